@@ -223,7 +223,7 @@ test("the power may fail at any moment of a roll: a new segment tells of nothing
   }
 });
 
-test("a state file that is newer than the log keeps its term and vote, and its commit index is cut", async () => {
+test("a state file that is newer than the log keeps its term and vote, and its commit index does not count", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: { term: 1, vote: 1, commit: 0 }, entries: entries(1, 4, 1) });
@@ -235,6 +235,24 @@ test("a state file that is newer than the log keeps its term and vote, and its c
   disk.crash();
   await withStore(disk, (again) => {
     assert.equal(again.storage.lastIndex(), 3);
-    assert.deepEqual(again.storage.initialState().hardState, { term: 2, vote: 9, commit: 3 });
+    assert.deepEqual(again.storage.initialState().hardState, { term: 2, vote: 9, commit: 0 });
   });
+});
+
+test("entries that a lost batch was to replace are not committed by the state file written beside it", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: { term: 1, vote: 1, commit: 2 }, entries: entries(1, 7, 1) });
+  disk.onOperation = ({ kind, path }) =>
+    kind === "datasync" && path.includes("/log-") ? { kind: "stall" } : null;
+  void store.append({ hardState: { term: 2, vote: 0, commit: 5 }, entries: entries(3, 6, 2) });
+  await settle();
+  disk.onOperation = undefined;
+  disk.crash();
+  for (const start of ["first", "second"]) {
+    await withStore(disk, ({ storage }) => {
+      assert.equal(storage.term(5), 1);
+      assert.deepEqual(storage.initialState().hardState, { term: 2, vote: 0, commit: 2 }, `${start} start`);
+    });
+  }
 });

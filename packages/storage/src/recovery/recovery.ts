@@ -283,6 +283,7 @@ function settleHardState(
       );
     }
     hardState = merged;
+    // Its commit index is about the log with its batch: without that, other entries may stand at the same places.
     if (state.record.sequence <= replay.sequence)
       commitProven = Math.max(commitProven, state.record.hardState.commit);
   }
@@ -297,6 +298,6 @@ function settleHardState(
   return {
     term,
     vote: term > hardState.term ? 0 : hardState.vote,
-    commit: Math.max(Math.min(hardState.commit, index.lastIndex), snapshot?.index ?? 0),
+    commit: Math.max(commitProven, snapshot?.index ?? 0),
   };
 }
