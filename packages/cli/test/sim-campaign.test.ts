@@ -185,3 +185,9 @@ test("a scenario above a threshold has failed, and the report compares", () => {
   assert.match(page, /<h2>Thresholds<\/h2>/);
   assert.match(readFileSync(join(report, "junit.xml"), "utf8"), /type="not as expected"/);
 });
+
+test("a run that a campaign directed at a pair is replayed by the command that it names", () => {
+  const { status, stdout } = sim("--seed", "318", "--flavour", "transferring/killed", "--members", "3");
+  assert.equal(status, 0);
+  assert.match(stdout, /faults planned, pairs/);
+});

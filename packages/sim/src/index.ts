@@ -30,7 +30,7 @@ export { type CoverageCounts, expectedMarks, registryMarks } from "./observe/cov
 export type { Ghost } from "./observe/ghost.ts";
 export type { Observation } from "./observe/observation.ts";
 export { allFlavours, flavourNames } from "./plan/flavours/all-flavours.ts";
-export { isPairMark, type Pair, pairMark } from "./plan/pairs.ts";
+export { isPairMark, type Pair, pairMark, pairNamed } from "./plan/pairs.ts";
 export type { Fault, FaultKind, Plan, Selector } from "./plan/plan.ts";
 export { type SwarmOptions, swarmPlan } from "./plan/swarm.ts";
 export {

@@ -134,6 +134,11 @@ describe("R3 lease read", () => {
       "1, leader of term 2, answered read 8 of 2 from its lease, and a leader of term 3 has committed",
     );
   });
+  test("after it told a successor to campaign", () => {
+    const stage = asked(makeR3, true);
+    stage.send(1, 3, MessageType.MsgTimeoutNow, { term: 2 });
+    assert.match(reply(stage, 2) ?? "", /from its lease after it told a successor to campaign/);
+  });
   test("an old answer that a client gets", () => {
     const stage = asked(makeR3, true);
     written(stage, 1, 7);

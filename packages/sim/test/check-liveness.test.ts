@@ -1,12 +1,12 @@
 /**
- * V1 to V5: each fires on a healed core that does not come to rest, and is quiet about one that does.
+ * V1 to V6: each fires on a healed core that does not come to rest, and is quiet about one that does.
  */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Role } from "@quorate/raft";
 import { putRequest } from "@quorate/store";
-import { makeV1, makeV2, makeV3, makeV4, makeV5 } from "../src/invariants/liveness.ts";
+import { makeV1, makeV2, makeV3, makeV4, makeV5, makeV6 } from "../src/invariants/liveness.ts";
 import { bytes, Stage, voters } from "./check-stage.ts";
 
 function begun(make: ConstructorParameters<typeof Stage>[0]): Stage {
@@ -129,4 +129,13 @@ describe("V5 leases end", () => {
     stage.nowUs += 20_000_000;
     assert.equal(stage.see(0, { kind: "liveness-ended" }), null);
   });
+});
+
+test("V6 a learner that never votes and a joint configuration that stays; quiet when both have ended", () => {
+  const stage = begun(makeV6);
+  assert.equal(stage.see(0, { kind: "liveness-ended", awaitingVote: [2] }), "2, healed, never came to vote");
+  stage.config(1, 5, voters([1, 2], { votersOutgoing: [1, 3] }));
+  assert.match(stage.see(0, { kind: "liveness-ended" }) ?? "", /of 1, 3 and 1, 2 is never left/);
+  stage.config(1, 6, voters([1, 2]));
+  assert.equal(stage.see(0, { kind: "liveness-ended", awaitingVote: [] }), null);
 });

@@ -32,7 +32,7 @@ test("within the model everything is owed", () => {
 });
 
 test("a cluster that may stop owes all but progress", () => {
-  assert.deepEqual(excused({ contract: "failstop" }), ["V1", "V2", "V3", "V4", "V5"]);
+  assert.deepEqual(excused({ contract: "failstop" }), ["V1", "V2", "V3", "V4", "V5", "V6"]);
   const { mayEnd, rest, answers } = owedBy({ ...calm, contract: "failstop" });
   assert.deepEqual({ mayEnd, rest, answers }, { mayEnd: true, rest: false, answers: true });
 });

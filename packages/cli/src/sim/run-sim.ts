@@ -6,6 +6,7 @@ import {
   exitCodes,
   findScenarios,
   flavourNames,
+  pairNamed,
   scenarioNames,
   studyElections,
   studyLines,
@@ -65,9 +66,12 @@ function checkReach(options: SimOptions): void {
       "--logs is about seeds and scenarios: say --seed, --seeds, --minutes or --scenario with it",
     );
   if (flavour === undefined || flavour === "none" || flavourNames.includes(flavour)) return;
+  if (pairNamed(flavour) !== null) return;
   const meant = nearest(flavour, flavourNames);
   const hint = meant === null ? "" : `; did you mean ${meant}?`;
-  throw usageError(`no flavour is called ${flavour}${hint} (there are none, ${flavourNames.join(", ")})`);
+  throw usageError(
+    `no flavour is called ${flavour}${hint} (there are none, ${flavourNames.join(", ")}, and pairs such as transferring/killed)`,
+  );
 }
 
 function print(text: string): void {

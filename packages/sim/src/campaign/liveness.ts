@@ -1,6 +1,6 @@
 /**
  * The liveness phase: a random majority is healed for good, what is wrong with the others stays so for ever, and within a
- * bound the majority must elect, answer and agree, and end leases that nobody keeps (V1–V5).
+ * bound the majority must elect, answer and agree, and end leases that nobody keeps (V1–V6).
  *
  * Now and then the healed are twins: all of them start at the same moment, on disks and links that take the same time, and
  * nobody else is there. Whatever one does the others do as well, unless chance tells them apart (Raft §5.2).
@@ -133,7 +133,7 @@ export class LivenessPhase {
       return world.atlas.haveMajorities((voter) => there.has(voter));
     };
     if (!isEnough(whole)) return [];
-    if (this.isChanging()) return this.alsoJoining(whole);
+    if (this.isChanging() && !this.isOnlyJoint()) return this.alsoJoining(whole);
     if (takesAll || isSomebodyLate) return whole;
     const least = Math.min(whole.length, majoritySize(voters.size));
     const core = random.sample(whole, random.between(least, whole.length));
@@ -151,6 +151,13 @@ export class LivenessPhase {
       if (mayHoldChange(view)) return true;
     }
     return false;
+  }
+
+  /** Whether all that is left to change is that a joint configuration is left: majorities of its halves are enough for that. */
+  private isOnlyJoint(): boolean {
+    const { ghost, plan } = this.world;
+    const changes = plan.faults.filter(({ kind }) => kind === "x-membership" || kind === "x-wipe-and-rejoin");
+    return changes.length === 1 && (ghost.latestConfig?.votersOutgoing.length ?? 0) > 0;
   }
 
   private alsoJoining(whole: readonly Machine[]): readonly Machine[] {
@@ -265,10 +272,18 @@ export class LivenessPhase {
     this.answered.add(id);
   }
 
+  /** The healed that are learners, and are to vote when they have caught up. */
+  get awaitingVote(): readonly NodeId[] {
+    const waits = ({ id, member }: Machine): boolean =>
+      member?.members().some((listed) => listed.id === id && listed.awaitsVote) === true;
+    return this.members.filter(waits).map(({ id }) => id);
+  }
+
   /** Whether everything has come to rest. */
   get isDone(): boolean {
-    const { members } = this;
     if (this.world.time.nowUs < this.restsUntilUs) return false;
+    if ((this.world.ghost.latestConfig?.votersOutgoing.length ?? 0) > 0) return false;
+    const { members } = this;
     if (members.some(({ id }) => !this.answered.has(id)) || this.answered.size < this.probes.size)
       return false;
     if (this.world.time.nowUs < this.waitsUntilUs && members.some(hasLeases)) return false;
@@ -279,7 +294,8 @@ export class LivenessPhase {
     const isSame = members.every(
       ({ view }) => view !== null && view.lead === lead && view.applied === last && view.lastIndex === last,
     );
-    return isSame && new Set(members.map(({ member }) => member?.digest()?.digest)).size === 1;
+    if (!isSame || this.awaitingVote.length > 0) return false;
+    return new Set(members.map(({ member }) => member?.digest()?.digest)).size === 1;
   }
 
   /** What is missing when the time is over. */

@@ -77,7 +77,7 @@ export class Referee {
 
   private find(invariant: string, { node, atUs }: Observation, found: string): void {
     const text = withNames(found, this.rules.nameOf);
-    // V1 to V5 are about what does not happen.
+    // V1 to V6 are about what does not happen.
     this.verdict = invariant.startsWith("V")
       ? { kind: "liveness", invariant, atUs, text }
       : { kind: "violation", invariant, node: this.rules.nameOf(node), atUs, text };

@@ -2,6 +2,7 @@
  * One run: the safety phase with its faults, the liveness phase, and the verdict.
  */
 
+import { resolveTiming } from "@quorate/member";
 import { storeSubject } from "../clients/store-subject.ts";
 import type { CallFate, RunSubject, RunWorkload, SearchResult, User } from "../clients/workload.ts";
 import { type CustomFaults, FaultDriver } from "../faults/fault-driver.ts";
@@ -157,7 +158,8 @@ export class Simulation {
     this.phase = "safety";
     const leaseReads = world.settings.leaseReads ?? false;
     const { sessionsMax } = world;
-    world.witness.see(0, { kind: "setup", leaseReads, driftPpm: driftPpmOf(plan), sessionsMax });
+    const timing = resolveTiming(world.settings.profile ?? "default", world.settings.timing);
+    world.witness.see(0, { kind: "setup", leaseReads, driftPpm: driftPpmOf(plan), sessionsMax, timing });
     world.start();
     this.faults.start();
     for (const user of this.users) user.start();
@@ -189,7 +191,7 @@ export class Simulation {
     const isDone = await world.time.run(Math.min(untilUs, endUs), isOver);
     this.restSteps = steps;
     if (!isDone && untilUs < endUs) return null;
-    world.witness.see(0, { kind: "liveness-ended" });
+    world.witness.see(0, { kind: "liveness-ended", awaitingVote: phase.awaitingVote });
     if (referee.verdict !== null) return referee.verdict;
     return !isDone && this.owed.rest ? phase.findings() : this.checkAnswers();
   }

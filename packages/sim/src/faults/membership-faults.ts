@@ -41,8 +41,15 @@ function change(what: Change, chosen: readonly Machine[], world: World, random: 
   const [first] = chosen;
   switch (what) {
     case "add":
-      if (world.voters().length < world.plan.members + growthMax) add(world, random);
+      if (world.voters().length < world.plan.members + growthMax)
+        add(newcomer(world), random.pick(additions), world, random);
       break;
+    case "add-absent": {
+      const absent = newcomer(world);
+      absent.destroy();
+      add(absent, "voter-later", world, random);
+      break;
+    }
     case "remove":
       if (first !== undefined && world.voters().length > 2) remove(first, world, random);
       break;
@@ -89,9 +96,14 @@ function newcomer(world: World): Machine {
   return machine;
 }
 
-function add(world: World, random: RandomStream): void {
-  const { id, name } = newcomer(world);
-  const as = random.pick(["voter", "learner", "voter-later"] as const);
+const additions = ["voter", "learner", "voter-later"] as const;
+
+function add(
+  { id, name }: Machine,
+  as: (typeof additions)[number],
+  world: World,
+  random: RandomStream,
+): void {
   const member = { id, name, addresses: [addressOf(name)] };
   ask(world, random, (machine) => machine.member?.addMember(member, { as, timeoutMs: changeTimeoutMs }));
 }

@@ -8,7 +8,7 @@ import { makeK1, makeK1OfCalls } from "./commands.ts";
 import { makeS7, makeS9, makeS10, makeS11, makeS12 } from "./durability.ts";
 import { makeS1, makeS4, makeS8, makeS14, makeS15 } from "./elections.ts";
 import { makeK2, makeL1, makeL2, makeL3 } from "./leases.ts";
-import { makeV1, makeV2, makeV3, makeV4, makeV5 } from "./liveness.ts";
+import { makeV1, makeV2, makeV3, makeV4, makeV5, makeV6 } from "./liveness.ts";
 import { makeC1, makeC2, makeC3, makeC4 } from "./membership.ts";
 import { makeA1, makeA2 } from "./permissions.ts";
 import { makeR1, makeR2, makeR3 } from "./reads.ts";
@@ -20,6 +20,8 @@ import { makeM1, makeM2 } from "./revisions.ts";
 import { makeK3 } from "./sessions.ts";
 import { makeN1, makeN2, makeN3 } from "./snapshots.ts";
 import { makeD1, makeD2, makeD3, makeD4 } from "./state-machine.ts";
+import { makeT1, makeT2 } from "./timing.ts";
+import { makeU1 } from "./upkeep.ts";
 import { makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7, makeW8 } from "./watches.ts";
 
 const raftCheckers: readonly MakeChecker[] = [
@@ -27,6 +29,7 @@ const raftCheckers: readonly MakeChecker[] = [
   ...[makeS8, makeS9, makeS10, makeS11, makeS12, makeS13, makeS14, makeS15, makeS16],
   ...[makeC1, makeC2, makeC3, makeC4],
   ...[makeN1, makeN2, makeN3],
+  ...[makeT1, makeT2],
 ];
 
 /** What clients are promised: reads, commands, revisions, watches, leases, permissions. */
@@ -37,10 +40,11 @@ const clientCheckers: readonly MakeChecker[] = [
   ...[makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7, makeW8],
   ...[makeL1, makeL2, makeL3],
   ...[makeA1, makeA2],
+  makeU1,
 ];
 
 /** What a healed majority must come to. They see nothing before `liveness-begun`. */
-const livenessCheckers: readonly MakeChecker[] = [makeV1, makeV2, makeV3, makeV4, makeV5];
+const livenessCheckers: readonly MakeChecker[] = [makeV1, makeV2, makeV3, makeV4, makeV5, makeV6];
 
 /** What the registry promises, to instances and to those who look for them. */
 const registryCheckers: readonly MakeChecker[] = [

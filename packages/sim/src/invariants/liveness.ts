@@ -1,5 +1,5 @@
 /**
- * What a healed majority must come to (V1 to V5). These see nothing before `liveness-begun`.
+ * What a healed majority must come to (V1 to V6). These see nothing before `liveness-begun`.
  */
 
 import { type NodeId, Role } from "@quorate/raft";
@@ -208,6 +208,26 @@ export function makeV5(): Checker {
         if (passedMs > electWithinMs + ttlSeconds * 1000 + expiryMs)
           return `lease ${id}, granted for ${ttlSeconds} s, is there ${Math.floor(passedMs)} ms after anybody could keep it`;
       return null;
+    },
+  };
+}
+
+/**
+ * V6: a change of the members comes to its end, whoever began it: a joint configuration is left (thesis §4.3), and a learner that
+ * was added to vote, and is healed, does so, whatever became of other learners (thesis §4.2.1).
+ */
+export function makeV6(): Checker {
+  return {
+    id: "V6",
+    title: "membership changes end",
+    kinds: ["liveness-ended"],
+    see(observation, { latestConfig }) {
+      if (observation.kind !== "liveness-ended") return null;
+      const { awaitingVote = [] } = observation;
+      if (awaitingVote.length > 0) return `${awaitingVote.join(", ")}, healed, never came to vote`;
+      return latestConfig === null || latestConfig.votersOutgoing.length === 0
+        ? null
+        : `the joint configuration of ${latestConfig.votersOutgoing.join(", ")} and ${latestConfig.voters.join(", ")} is never left`;
     },
   };
 }

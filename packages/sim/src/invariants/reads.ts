@@ -82,10 +82,12 @@ function judgeLease({
   confirmed,
   mayUseLease,
   highestTerm,
+  hasHandedOver,
 }: ReadAnswer): string | null {
   if (confirmed === null || !mayUseLease) return null;
   const name = `${node}, leader of term ${term}, answered read ${request.id} of ${request.from} from its lease`;
   if (highestTerm > term) return `${name}, and a leader of term ${highestTerm} has committed`;
+  if (hasHandedOver) return `${name} after it told a successor to campaign, whom no lease holds back`;
   return index < request.floor
     ? `${name} with index ${index}; ${request.floor} was committed when it was asked`
     : null;
@@ -175,10 +177,16 @@ type ReadAnswer = {
   readonly mayUseLease: boolean;
   /** The highest term in which a leader committed. */
   readonly highestTerm: number;
+  readonly hasHandedOver: boolean;
 };
 
 /** A leader's rounds in one term. */
-type Rounds = { readonly term: number; sent: number; readonly answered: MemberMap<number> };
+type Rounds = {
+  readonly term: number;
+  sent: number;
+  hasHandedOver: boolean;
+  readonly answered: MemberMap<number>;
+};
 
 /** A configuration, and since when another one is in force. */
 type Former = { readonly config: ConfState; readonly untilUs: number };
@@ -203,7 +211,7 @@ const bookOf = onePerRun(() => new AnswerBook());
 const answerMemory: SharedMemory = {
   kinds: ["setup", "life", "received", "sent", "raft", "config"],
   events: ["role-changed", "commit-advanced"],
-  sent: [MessageType.MsgHeartbeat, MessageType.MsgReadIndexResp],
+  sent: [MessageType.MsgHeartbeat, MessageType.MsgTimeoutNow, MessageType.MsgReadIndexResp],
   received: [MessageType.MsgHeartbeatResp, MessageType.MsgReadIndex],
   take: (observation, ghost) => bookOf(ghost).take(observation, ghost),
 };
@@ -263,7 +271,7 @@ class AnswerBook {
   private roundsOf(node: NodeId, term: number): Rounds {
     let known = this.rounds.get(node);
     if (known === undefined || known.term < term) {
-      known = { term, sent: 0, answered: new MemberMap() };
+      known = { term, sent: 0, hasHandedOver: false, answered: new MemberMap() };
       this.rounds.set(node, known);
     }
     return known;
@@ -306,6 +314,10 @@ class AnswerBook {
       if (known.term === term && context > known.sent) known.sent = context;
       return null;
     }
+    if (type === MessageType.MsgTimeoutNow) {
+      const known = this.roundsOf(node, term);
+      if (known.term === term) known.hasHandedOver = true;
+    }
     if (type !== MessageType.MsgReadIndexResp) return null;
     const request = requestOf(to, message, this.requests.get(node)?.get(context) ?? null);
     const view = ghost.inspect(node);
@@ -318,7 +330,7 @@ class AnswerBook {
     )
       return null;
     request.isAnswered = true;
-    const { answered } = this.roundsOf(node, term);
+    const { answered, hasHandedOver } = this.roundsOf(node, term);
     const hasAnswered = (voter: NodeId): boolean =>
       voter === node || (answered.get(voter) ?? 0) >= request.round;
     // What was decided and what changed in the same turn leave in one go.
@@ -333,6 +345,7 @@ class AnswerBook {
       confirmed: isFormer ? null : missingMajority(view.config, hasAnswered),
       mayUseLease: !request.insists && this.leaseReads !== false,
       highestTerm: this.highestTerm,
+      hasHandedOver,
     };
   }
 }

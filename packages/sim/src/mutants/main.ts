@@ -5,7 +5,7 @@
  * with a name finds it, within S seconds of processor time, at a seed at which the unchanged code is found innocent. Ends
  * with `N passed, N failed`; the exit code is 0 if none failed. With `--shrink DIR` the run that killed it is shrunk too, and
  * left in DIR as a scenario file, which must fail in the same way with the bug and pass without. With `--tests` the packages'
- * own tests look for the bugs instead of the simulator.
+ * own tests look for the bugs instead of the simulator; with `--undirected` the whole swarm does, not the flavour that a bug names.
  *
  * `--generate N --package P [--seed S] [--out FILE]` makes N small changes of a package, and lets both look for them; see
  * `generated.ts`. `main.ts hunt|shrink|replay …` is what runs in the scratch copy.
@@ -14,6 +14,7 @@
 import { mkdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { allFlavours } from "../plan/flavours/all-flavours.ts";
 import { tryGenerated } from "./generated.ts";
 import { type HuntOptions, hunt, huntPlan, replay, shrinkToFile } from "./hunt.ts";
 import { loadMutants, type Mutant } from "./mutant.ts";
@@ -37,6 +38,12 @@ function tell({ mutant, killedBy, seeds, seconds, hasPassed, remark }: Trial): v
   if (remark !== "") process.stdout.write(`      ${remark.slice(0, 240)}\n`);
 }
 
+/** A bug without the hint where to look for it, if the swarm comes there by itself. */
+function undirected(mutant: Mutant): Mutant {
+  const isDrawn = mutant.flavour === null || allFlavours.some(({ name }) => name === mutant.flavour);
+  return isDrawn ? { ...mutant, flavour: null, seeds: null } : mutant;
+}
+
 async function runAll(words: string[]): Promise<number> {
   const { values } = parseArgs({
     args: words,
@@ -47,6 +54,7 @@ async function runAll(words: string[]): Promise<number> {
       seconds: { type: "string", default: "60" },
       shrink: { type: "string" },
       "shrink-runs": { type: "string", default: "400" },
+      undirected: { type: "boolean", default: false },
       tests: { type: "boolean", default: false },
       generate: { type: "string" },
       package: { type: "string", default: "raft" },
@@ -72,7 +80,7 @@ async function runAll(words: string[]): Promise<number> {
     const head = ["mutant".padEnd(64), "killed by", "expected?", "seeds", "seconds"];
     process.stdout.write(`${head.join(" ")}\n`);
     for (const mutant of mutants) {
-      const trial = tryMutant(scratch, mutant, budget);
+      const trial = tryMutant(scratch, values.undirected ? undirected(mutant) : mutant, budget);
       tell(trial);
       if (
         trial.hasPassed &&

@@ -63,6 +63,8 @@ function hashOther(hash: RunningHash, observation: OtherThan<"sent" | "received"
       hash.number(last === undefined ? 0 : last.index);
       break;
     }
+    case "links-measured":
+      break;
     case "recovered":
       hash.number(observation.lastIndex);
       hash.number(observation.hardState.term);

@@ -2,7 +2,7 @@
  * What an outsider sees of a run: one line per thing that went through a seam, in order.
  */
 
-import type { MemberEvent } from "@quorate/member";
+import type { MemberEvent, TickTiming } from "@quorate/member";
 import type {
   ConfState,
   Entry,
@@ -120,6 +120,8 @@ export type Seen =
       /** Whether something that the world did to it explains why it ended. */
       readonly isCharged: boolean;
     }
+  /** After some dozens of writes to the log: the longest round trip to a peer, with four deviations, as the transport has it. */
+  | { readonly kind: "links-measured"; readonly slowestMs: number }
   | { readonly kind: "fault"; readonly id: string; readonly what: string; readonly on: boolean }
   /** A fault begins or ends on the ways between members, whatever it does to them. */
   | {
@@ -195,6 +197,7 @@ export type ClientSeen =
       readonly leaseReads: boolean;
       readonly driftPpm: number;
       readonly sessionsMax?: number;
+      readonly timing?: TickTiming;
     }
 
   // --- reads and commands
@@ -367,7 +370,11 @@ export type ClientSeen =
   /** The runner, before it asks a member of the core (`node`) to write something; and when that was answered. */
   | { readonly kind: "probe-called" | "probe-answered"; readonly probe: number }
   /** The runner, when the core came to rest, or its time is over. */
-  | { readonly kind: "liveness-ended" };
+  | {
+      readonly kind: "liveness-ended";
+      /** Those of the core that still wait for the vote that they were promised. */
+      readonly awaitingVote?: readonly NodeId[];
+    };
 
 /**
  * What a state machine did that somebody brought: the observations that D1 to D5 and K1 go by. Results are told as texts

@@ -3,7 +3,7 @@
  *
  * - `safe`: everything. Faults stay within the model, so every invariant holds, nobody ends without a reason, and what is
  *   healed comes to rest.
- * - `failstop`: members may stop, the cluster may stand still (V1–V5 are not asked for), and nobody may lie: every invariant
+ * - `failstop`: members may stop, the cluster may stand still (V1–V6 are not asked for), and nobody may lie: every invariant
  *   of safety holds, and every answer is right.
  * - `outOfModel`: the plan breaks an assumption, and says which. What rests on it is not owed; the rest is.
  */

@@ -82,7 +82,11 @@ export type FaultKind =
   | { readonly kind: "time-offset"; readonly offsetMs: number }
   | { readonly kind: "x-clock-drift"; readonly ppm: number }
   | { readonly kind: "x-clock-strobe"; readonly periodMs: number; readonly offsetMs: number }
-  | { readonly kind: "x-membership"; readonly change: "add" | "remove" | "replace" | "promote" | "update" }
+  /** `add-absent`: a member is added that is to vote, and nobody ever starts it. */
+  | {
+      readonly kind: "x-membership";
+      readonly change: "add" | "add-absent" | "remove" | "replace" | "promote" | "update";
+    }
   | { readonly kind: "x-transfer-leadership" }
   | { readonly kind: "x-isolate" }
   /** Clients' calls get lost on their way to the members, or the answers on their way back. */

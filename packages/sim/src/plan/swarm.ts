@@ -116,7 +116,7 @@ const lastingMs: Readonly<Record<string, number>> = {
 };
 
 /** So many of a million plans are directed at a situation; see `flavours/`. They are the shorter ones. */
-const directedPerMillion = 600_000;
+const directedPerMillion = 750_000;
 
 /** Flavours whose runs may be longer are about what only time brings about. */
 const longMs = 30_000;

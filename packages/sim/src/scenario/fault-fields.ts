@@ -86,7 +86,7 @@ const readers: Readers = {
     offsetMs: timeOf(fields, "offsetMs"),
   }),
   "x-membership": (fields) => ({
-    change: fields.choice("change", ["add", "remove", "replace", "promote", "update"]),
+    change: fields.choice("change", ["add", "add-absent", "remove", "replace", "promote", "update"]),
   }),
   "x-transfer-leadership": nothing,
   "x-isolate": nothing,

@@ -37,6 +37,8 @@ import { Priority, type VirtualTime } from "./virtual-time.ts";
 
 const logDirectory = "log";
 const token = "quorate";
+/** After so many writes a member has all but forgotten how long earlier ones took. */
+const measuredWrites = 48;
 
 /** How a machine begins. */
 type MachineRole = {
@@ -219,6 +221,7 @@ export class Machine {
     };
     const tell = watchEvents(see, () => process.view);
     const random = world.streams.stream(`member ${this.name} ${this.life}`);
+    let writes = 0;
     const settings: SubjectSettings = {
       ...world.settings,
       name: this.name,
@@ -229,6 +232,8 @@ export class Machine {
       onEvent: (event) => {
         tell(event);
         this.seeReplicated(event);
+        if (event.event.kind === "disk-write" && ++writes % measuredWrites === 0)
+          see({ kind: "links-measured", slowestMs: slowestLinkMs(transport) });
         if (gate.isAlive) listener?.event(event);
       },
     };
@@ -409,6 +414,11 @@ export class Machine {
       create: async () => watch(await place.create()),
     };
   }
+}
+
+function slowestLinkMs(transport: MemoryTransport): number {
+  const links = [...transport.peers()].map((peer) => transport.stats(peer));
+  return Math.max(0, ...links.map((link) => (link?.srttMs ?? 0) + 4 * (link?.rttvarMs ?? 0)));
 }
 
 /** Whether starting again cannot help: what was acknowledged is lost, or the member was removed. */

@@ -4,15 +4,29 @@
 
 import type { RandomStreams } from "../../world/random-streams.ts";
 import { changingPermissions, leaseUnderDelay, leaseUnderDrift, unheardClients } from "./client-flavours.ts";
-import { failingSyncs, rotAndRestart, untimelyPowerLoss } from "./disk-flavours.ts";
+import {
+  failingSyncs,
+  gatheredWrites,
+  rotAndRestart,
+  tornBatches,
+  untimelyPowerLoss,
+} from "./disk-flavours.ts";
 import { deafFollowers, lateAnswers, reinstatedLeader, scatteredBirths } from "./election-flavours.ts";
 import type { Flavour } from "./flavour.ts";
+import {
+  overruledTails,
+  returningLeaders,
+  unansweredProposals,
+  waitingTransfers,
+} from "./handover-flavours.ts";
 import { fullTables, repeatedCommands, untimelyEnds } from "./kept-for-clients.ts";
-import { lateSnapshots, leftBehind, resentEntries } from "./log-flavours.ts";
+import { lateSnapshots, leftBehind, overtakenAppends, resentEntries } from "./log-flavours.ts";
 import { crowdedTables, deepSleepers, longLife, wearyDisks } from "./long-lives.ts";
+import { absentLearner, halfChanged, quickNewcomers } from "./membership-flavours.ts";
 import { pairFlavour, rarePairs } from "./pair-flavours.ts";
 import { registryCuts } from "./registry-cuts.ts";
 import { registryFlavour } from "./registry-flavour.ts";
+import { busyUpkeep } from "./upkeep-flavours.ts";
 
 /** Those that are drawn. Their order does not matter. */
 export const allFlavours: readonly Flavour[] = [
@@ -38,6 +52,17 @@ export const allFlavours: readonly Flavour[] = [
   fullTables,
   untimelyEnds,
   repeatedCommands,
+  quickNewcomers,
+  halfChanged,
+  absentLearner,
+  returningLeaders,
+  waitingTransfers,
+  overruledTails,
+  unansweredProposals,
+  busyUpkeep,
+  overtakenAppends,
+  tornBatches,
+  gatheredWrites,
 ];
 
 /** Those that are had by their names only: their runs are about something else than the store. */

@@ -4,7 +4,7 @@
 
 import type { RandomStream } from "../../world/random-streams.ts";
 import type { Plan, PowerLossMoment, Selector } from "../plan.ts";
-import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";
+import { type Flavour, inOrder, moments, nearby, type Timed, withCalls, withLimits } from "./flavour.ts";
 
 /**
  * Syncs that fail, and soon after that the power, of those who went on as of those who did not: what was acknowledged must
@@ -129,6 +129,63 @@ export const untimelyPowerLoss: Flavour = {
         { minUs: 1000, meanUs: 8000 },
       ]),
       workload: withBursts(withWrites({ ...plan, workload: busy(plan, random) }), random),
+      faults: inOrder(faults),
+    };
+  },
+};
+
+/**
+ * A leader is cut off, and then its disk hangs. While it does the member hears of a later term, of entries that replace its own, and
+ * that they are committed: all that is one write to two files, in which the power fails.
+ */
+export const gatheredWrites: Flavour = {
+  name: "gathered-writes",
+  lengthMs: [5000, 7000],
+  direct: (plan, random) => {
+    const selector: Selector = { mode: "x-role", value: "leader" };
+    const faults: Timed[] = [];
+    for (let atMs = 1000; atMs + 1000 < plan.safetyMs; atMs += random.between(1300, 1600)) {
+      const cutMs = random.between(400, 600);
+      const stallMs = cutMs + random.between(100, 200);
+      faults.push(
+        { atMs, durationMs: cutMs, selector, kind: "network-partition", direction: "both" },
+        { atMs, durationMs: 100, selector, kind: "x-write-load", perSecond: random.pick([100, 500]) },
+        { atMs: atMs + 50, durationMs: stallMs, selector, kind: "x-io-stall" },
+        aimedLoss(atMs, stallMs + 100, selector, "writes-together", random),
+      );
+    }
+    return {
+      ...{ ...plan, ...nearby, members: 3 },
+      settings: withLimits(plan, { snapshotEntries: 1000, catchUpEntries: 1000, laggardBytesMax: 1_000_000 }),
+      workload: withWrites({ ...plan, workload: withCalls(plan, 60) }),
+      faults: inOrder(faults),
+    };
+  },
+};
+
+/** The power of all fails in a write of many sectors, and again when little has been written over what is left of it. */
+export const tornBatches: Flavour = {
+  name: "torn-batches",
+  lengthMs: [4000, 6000],
+  direct: (plan, random) => {
+    const selector: Selector = { mode: "all" };
+    const loss = {
+      selector,
+      durationMs: 20,
+      kind: "pod-kill",
+      losesPower: true,
+      keepsUnsyncedPercent: 70,
+    } as const;
+    const faults: Timed[] = [];
+    for (let atMs = 1000; atMs + 500 < plan.safetyMs; atMs += random.between(900, 1200))
+      faults.push(
+        { atMs, durationMs: 5, selector, kind: "x-write-load", perSecond: random.pick([3000, 6000]) },
+        { ...loss, atMs: atMs + random.between(1, 4) },
+        { ...loss, atMs: atMs + 10, when: "leading" },
+      );
+    return {
+      ...{ ...plan, ...nearby, members: random.pick([1, 1, 3]) },
+      diskUs: { minUs: 3000, meanUs: 5000 },
       faults: inOrder(faults),
     };
   },

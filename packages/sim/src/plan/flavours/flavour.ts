@@ -6,7 +6,7 @@
  */
 
 import type { RandomStream } from "../../world/random-streams.ts";
-import type { Fault, FaultKind, Plan } from "../plan.ts";
+import { type Fault, type FaultKind, memberName, type Plan, type Selector } from "../plan.ts";
 import { joinSettings } from "../settings.ts";
 
 export type Flavour = {
@@ -41,4 +41,28 @@ export function moments({ safetyMs }: Plan, random: RandomStream, fromMs: number
   for (let atMs = fromMs + random.below(everyMs); atMs < safetyMs; atMs += 1 + random.below(2 * everyMs))
     found.push(atMs);
   return found;
+}
+
+/** A plan's workload at so many calls a second of all clients together, with some of its parameters replaced. */
+export function withCalls(
+  { workload }: Plan,
+  perSecond: number,
+  parameters: Plan["workload"]["parameters"] = {},
+): Plan["workload"] {
+  const clients = Math.max(workload.clients, 6);
+  const thinkMs = Math.ceil((clients * 1000) / perSecond);
+  return { ...workload, clients, thinkMs, parameters: { ...workload.parameters, ...parameters } };
+}
+
+/** One rack: what is slow there is so because a fault says so. */
+export const nearby: Pick<Plan, "topology" | "latency" | "diskUs"> = {
+  topology: "mesh",
+  latency: { minUs: 200, meanUs: 1500 },
+  diskUs: { minUs: 500, meanUs: 1500 },
+};
+
+/** So many of the members that a plan begins with, by name: several faults can mean the same ones. */
+export function someOf(members: number, count: number, random: RandomStream): Selector {
+  const names = Array.from({ length: members }, (_, place) => memberName(place));
+  return { mode: "x-names", value: random.sample(names, count) };
 }

@@ -4,7 +4,7 @@
 
 import type { RandomStream } from "../../world/random-streams.ts";
 import type { Selector } from "../plan.ts";
-import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";
+import { type Flavour, inOrder, moments, nearby, type Timed, withCalls, withLimits } from "./flavour.ts";
 
 /**
  * Entries that are sent again to a follower that has them already, and more: its acknowledgements are lost or late, then it is
@@ -191,6 +191,27 @@ export const lateSnapshots: Flavour = {
       diskUs: { minUs: 100, meanUs: 500 },
       workload: { ...workload, thinkMs },
       faults: inOrder(faults),
+    };
+  },
+};
+
+/** Appends that come twice, the second time behind later ones, and before their entries are known to be committed. */
+export const overtakenAppends: Flavour = {
+  name: "overtaken-appends",
+  lengthMs: [3000, 4000],
+  direct: (plan, random) => {
+    const always = { atMs: 800, durationMs: null, selector: { mode: "all" } } as const;
+    const minUs = 1000 * random.between(10, 30);
+    const faults = inOrder([
+      { ...always, kind: "network-duplicate", percent: random.between(20, 50) },
+      { ...always, kind: "network-reorder", percent: random.between(3, 20), byMs: random.between(5, 30) },
+    ]);
+    return {
+      ...{ ...plan, ...nearby, members: 3 },
+      latency: { minUs, meanUs: minUs + 500 },
+      settings: withLimits(plan, { inflightMessagesMax: 256 }),
+      workload: withCalls(plan, 200, { shares: { get: 10, put: 80, cas: 10, delete: 0, scan: 0 } }),
+      faults: [...plan.faults, ...faults],
     };
   },
 };

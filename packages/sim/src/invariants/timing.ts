@@ -1,0 +1,118 @@
+/**
+ * Members' times (T1, T2): what a follower promises its leader, and how far election timeouts follow slow disks and links.
+ */
+
+import { type TickTiming, tickMs } from "@quorate/member";
+import { MessageType, type RaftEvent } from "@quorate/raft";
+import { MemberMap } from "../observe/member-map.ts";
+import type { Checker } from "./checker.ts";
+
+/** A heartbeat as it came to a follower. */
+type Heard = { readonly term: number; readonly round: number; readonly atUs: number };
+
+/**
+ * T1: with lease reads, who answers a heartbeat neither campaigns nor votes for an election timeout from when it came, restarts
+ * included, unless a leader handed over (thesis §6.4.1). A read is stale only if a majority breaks that at the worst moment; this
+ * sees the first who does.
+ */
+export function makeT1(): Checker {
+  const heard = new MemberMap<Heard>();
+  const answered = new MemberMap<Heard>();
+  let promisedUs = 0;
+  let handedOverIn = 0;
+  return {
+    id: "T1",
+    title: "a promise to the leader is kept",
+    kinds: ["setup", "sent", "received", "raft"],
+    events: ["campaign-started", "vote-granted", "timeout-now-sent"],
+    sent: [MessageType.MsgHeartbeatResp],
+    received: [MessageType.MsgHeartbeat],
+    see(observation) {
+      if (observation.kind === "setup" && observation.leaseReads && observation.timing !== undefined) {
+        // The tick in which it came may have been nearly over, and one behind a late turn is shorter.
+        const leastMs = (observation.timing.electionTicks - 2) * tickMs;
+        promisedUs = leastMs * 1000 * (1 - observation.driftPpm / 1_000_000);
+      }
+      if (promisedUs <= 0) return null;
+      const { node, atUs } = observation;
+      if (observation.kind === "received") {
+        heard.set(node, { term: observation.message.term, round: observation.message.context, atUs });
+      } else if (observation.kind === "sent") {
+        const last = heard.get(node);
+        const { term, context } = observation.message;
+        if (last?.term === term && last.round === context) answered.set(node, last);
+      } else if (observation.kind === "raft") {
+        const { event } = observation;
+        if (event.kind === "timeout-now-sent") handedOverIn = Math.max(handedOverIn, event.term);
+        const promise = answered.get(node);
+        if (promise === undefined || promise.term <= handedOverIn) return null;
+        const deed = deedAgainst(promise.term, event);
+        if (deed !== null && atUs - promise.atUs < promisedUs)
+          return `${node} ${deed} ${Math.floor((atUs - promise.atUs) / 1000)} ms after a heartbeat of term ${promise.term}, whose leader counts on ${Math.floor(promisedUs / 1000)} ms`;
+      }
+      return null;
+    },
+  };
+}
+
+function deedAgainst(term: number, event: RaftEvent): string | null {
+  if (event.kind === "campaign-started") return "campaigns";
+  return event.kind === "vote-granted" && event.candidateTerm > term ? `votes for ${event.candidate}` : null;
+}
+
+/** One life of a member. */
+type Adaption = {
+  lowMs: number;
+  /** The slowest write since the links were last told. */
+  slowestWriteMs: number;
+  /** Since when nothing explains the window; null: something does. */
+  unexplainedSinceUs: number | null;
+};
+
+/** A member looks ten times a second; one that is paused does not. */
+const unexplainedUsMax = 2_000_000;
+
+/**
+ * T2: election timeouts stay within what was configured, and are no longer than links and recent writes explain: a lost leader is
+ * missed for as long as they say (Raft §5.6).
+ */
+export function makeT2(): Checker {
+  const lives = new MemberMap<Adaption>();
+  let timing: TickTiming | null = null;
+  return {
+    id: "T2",
+    title: "timeouts adapt within bounds",
+    kinds: ["setup", "life", "member", "links-measured"],
+    see(observation) {
+      if (observation.kind === "setup") timing = observation.timing ?? null;
+      if (timing === null) return null;
+      const { node, atUs } = observation;
+      const leastMs = timing.electionTicks * tickMs;
+      if (observation.kind === "life" && observation.what === "started")
+        lives.set(node, { lowMs: leastMs, slowestWriteMs: 0, unexplainedSinceUs: null });
+      const life = lives.get(node);
+      if (life === undefined) return null;
+      if (observation.kind === "member") {
+        const { event } = observation;
+        if (event.kind === "disk-write")
+          life.slowestWriteMs = Math.max(life.slowestWriteMs, event.durationMs);
+        if (event.kind !== "election-window") return null;
+        life.lowMs = event.lowMs;
+        life.unexplainedSinceUs = null;
+        const mostMs = leastMs * timing.adaptionMax;
+        return event.lowMs >= leastMs && event.lowMs <= mostMs
+          ? null
+          : `${node} waits ${event.lowMs} ms before it campaigns; configured are ${leastMs} to ${mostMs} ms`;
+      }
+      if (observation.kind !== "links-measured") return null;
+      const { slowestWriteMs } = life;
+      life.slowestWriteMs = 0;
+      // A mean and four deviations are five times the slowest at most.
+      const explainedMs = leastMs + 2 * (observation.slowestMs + 5 * slowestWriteMs + tickMs);
+      life.unexplainedSinceUs = life.lowMs <= explainedMs ? null : (life.unexplainedSinceUs ?? atUs);
+      return atUs - (life.unexplainedSinceUs ?? atUs) <= unexplainedUsMax
+        ? null
+        : `${node} goes on waiting ${life.lowMs} ms before it campaigns, though its writes take ${Math.ceil(slowestWriteMs)} ms and its links ${Math.ceil(observation.slowestMs)} ms`;
+    },
+  };
+}

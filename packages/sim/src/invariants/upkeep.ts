@@ -1,0 +1,24 @@
+/**
+ * What members find when they look after their data (U1).
+ */
+
+import { AlarmType } from "@quorate/store";
+import type { Checker } from "./checker.ts";
+
+/**
+ * U1: nobody is called corrupt. That states are the same is what S5 and M3 say, so a corruption check that finds a difference has
+ * compared what cannot be compared; and its alarm stops the whole cluster. No client raises this alarm.
+ */
+export function makeU1(): Checker {
+  return {
+    id: "U1",
+    title: "no false alarm of corruption",
+    kinds: ["store"],
+    see(observation) {
+      if (observation.kind !== "store" || observation.event.kind !== "alarm-raised") return null;
+      const { alarm, memberId } = observation.event.alarm;
+      if (alarm !== AlarmType.corrupt) return null;
+      return `${memberId === 0n ? "the cluster" : memberId} is called corrupt, and all have applied the same`;
+    },
+  };
+}

@@ -1,0 +1,125 @@
+/**
+ * Flavours about what is under way while leadership moves: proposals, reads by a lease, and entries that will never count.
+ */
+
+import type { FaultKind, Selector } from "../plan.ts";
+import {
+  type Flavour,
+  inOrder,
+  moments,
+  nearby,
+  someOf,
+  type Timed,
+  withCalls,
+  withLimits,
+} from "./flavour.ts";
+
+const leader: Selector = { mode: "x-role", value: "leader" };
+const writing = { get: 10, put: 75, cas: 10, delete: 5, scan: 0 };
+/** A log that is cut as soon as it may be. */
+const shortLog = {
+  snapshotEntries: 5,
+  flushEntries: 5,
+  catchUpEntries: 0,
+  catchUpBytes: 0,
+  laggardBytesMax: 200,
+};
+
+function transferAt(atMs: number): Timed {
+  return { atMs, durationMs: 1, selector: leader, kind: "x-transfer-leadership" };
+}
+
+/**
+ * Leadership goes back and forth between two members, while what the third says is long on its way: its proposals come to a leader
+ * that has lost and regained its office since.
+ */
+export const returningLeaders: Flavour = {
+  name: "returning-leaders",
+  lengthMs: [4000, 6000],
+  direct: (plan, random) => {
+    const late: Timed = {
+      ...{ atMs: 800, durationMs: null, selector: { mode: "x-role", value: "follower" }, direction: "from" },
+      ...{ kind: "network-delay", latencyMs: random.between(200, 900), jitterMs: 0 },
+    };
+    return {
+      ...{ ...plan, ...nearby, members: 3 },
+      workload: withCalls(plan, 60, { shares: writing, sessionsPercent: random.pick([0, 0, 50]) }),
+      faults: inOrder([late, ...moments(plan, random, 1000, random.pick([100, 250])).map(transferAt)]),
+    };
+  },
+};
+
+/** Transfers that have to wait for their target, whose disk is behind, while leases serve reads. */
+export const waitingTransfers: Flavour = {
+  name: "waiting-transfers",
+  lengthMs: [4000, 6000],
+  direct: (plan, random) => ({
+    ...{ ...plan, ...nearby, members: random.pick([3, 3, 5]) },
+    latency: { minUs: 2000, meanUs: 1000 * random.between(3, 12) },
+    diskUs: { minUs: 3000, meanUs: 1000 * random.between(5, 20) },
+    settings: { ...plan.settings, leaseReads: true },
+    workload: withCalls(plan, 250, { shares: { get: 70, put: 30, cas: 0, delete: 0, scan: 0 } }),
+    faults: inOrder(moments(plan, random, 1000, 300).map(transferAt)),
+  }),
+};
+
+/**
+ * A leader is cut off and goes on appending, more than the others commit meanwhile. They cut their log, so a snapshot comes to
+ * one whose own log reaches beyond it; and it may die at any step of taking it.
+ */
+export const overruledTails: Flavour = {
+  name: "overruled-tails",
+  lengthMs: [6000, 9000],
+  direct: (plan, random) => {
+    const faults: Timed[] = [];
+    for (let atMs = 1000; atMs + 1500 < plan.safetyMs; atMs += random.between(2200, 2800)) {
+      const cutMs = random.between(1000, 1600);
+      faults.push(
+        { atMs, durationMs: cutMs, selector: leader, kind: "network-partition", direction: "both" },
+        { atMs, durationMs: 120, selector: leader, kind: "x-write-load", perSecond: 1000 },
+        {
+          ...{ atMs: atMs + cutMs, durationMs: random.between(20, 200), selector: { mode: "x-met" } },
+          when: random.pick(["taking-snapshot", "taking-snapshot", "loading-snapshot"] as const),
+          ...{
+            kind: "pod-kill",
+            losesPower: random.chance(500_000),
+            keepsUnsyncedPercent: random.pick([0, 50]),
+          },
+        },
+      );
+    }
+    return {
+      ...{ ...plan, ...nearby, members: 3 },
+      diskUs: random.pick([nearby.diskUs, { minUs: 100, meanUs: 300 }, { minUs: 2000, meanUs: 5000 }]),
+      settings: withLimits(plan, shortLog),
+      workload: withCalls(plan, 60, { shares: writing, bursts: 0 }),
+      faults: inOrder(faults),
+    };
+  },
+};
+
+/**
+ * A member that is heard and hears nothing: what it proposes is committed, and it learns neither that nor where. When it hears again
+ * there is another leader, and a snapshot in the place of those entries.
+ */
+export const unansweredProposals: Flavour = {
+  name: "unanswered-proposals",
+  lengthMs: [5000, 8000],
+  direct: (plan, random) => {
+    const faults: Timed[] = [];
+    const deaf: FaultKind = { kind: "network-partition", direction: "to" };
+    for (let atMs = 1000; atMs + 1000 < plan.safetyMs; atMs += random.between(1200, 1600)) {
+      const durationMs = random.between(400, 900);
+      faults.push(
+        { atMs, durationMs, selector: someOf(3, 1, random), ...deaf },
+        transferAt(atMs + random.between(200, durationMs + 100)),
+      );
+    }
+    return {
+      ...{ ...plan, ...nearby, members: 3 },
+      settings: withLimits(plan, shortLog),
+      workload: withCalls(plan, 120, { shares: writing, sessionsPercent: random.pick([0, 0, 50]) }),
+      faults: inOrder(faults),
+    };
+  },
+};

@@ -1,0 +1,22 @@
+/**
+ * A flavour about what members do by themselves.
+ */
+
+import { type Flavour, withCalls } from "./flavour.ts";
+
+/** Besides all that the swarm drew: members compare their hashes all the time, while compactions reach one after the other. */
+export const busyUpkeep: Flavour = {
+  name: "busy-upkeep",
+  lengthMs: [4000, 6000],
+  direct: (plan, random) => ({
+    ...plan,
+    members: Math.max(3, Math.min(plan.members, 5)),
+    settings: {
+      ...plan.settings,
+      corruptCheckMs: random.pick([20, 50, 150]),
+      initialCorruptCheck: random.chance(500_000),
+      autoCompaction: { mode: "periodic", retentionMs: random.pick([100, 300]) },
+    },
+    workload: withCalls(plan, 60, { compacts: true }),
+  }),
+};
