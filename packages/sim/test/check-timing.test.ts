@@ -60,7 +60,7 @@ test("T2 a wide window that neither links nor writes explain any more", () => {
 });
 
 test("U1 an alarm of corruption, and not one of space", () => {
-  const raise = (alarm: AlarmType) =>
+  const raise = (alarm: 1 | 2) =>
     new Stage(makeU1).see(1, {
       kind: "store",
       event: { kind: "alarm-raised", alarm: { memberId: 2n, alarm } },

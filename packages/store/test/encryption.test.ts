@@ -14,7 +14,7 @@ import {
   SortTarget,
   txnRequest,
 } from "../src/commands/request.ts";
-import type { KnownKey } from "../src/encryption/encryption-state.ts";
+import { type KnownKey, missingKey } from "../src/encryption/encryption-state.ts";
 import { sealValue, type ValueKeys } from "../src/encryption/sealed-value.ts";
 import { metaKey } from "../src/state/meta.ts";
 import { b, text } from "./bytes-of.ts";
@@ -151,4 +151,24 @@ test("a store that lacks a key which its state needs does nothing any more, and 
   const expected = { code: "encryption-key", message: /key "k1" of this member is another one/ };
   assert.throws(() => driver.put("a"), expected);
   assert.throws(() => driver.range("a"), expected);
+});
+
+test("a key that no value needs any more may be missing", () => {
+  const [old, present] = [
+    { id: "old", check: b("1") },
+    { id: "present", check: b("2") },
+  ];
+  const agreed = { version: 2, prefixes: [b("s/")], isSwept: true, resealings: 1 };
+  const missing = (isNeeded: boolean) =>
+    missingKey(
+      {
+        ...agreed,
+        keys: [
+          { ...old, isNeeded },
+          { ...present, isNeeded: true },
+        ],
+      },
+      [present],
+    );
+  assert.deepEqual([missing(true), missing(false)], [{ id: "old", isOther: false }, null]);
 });

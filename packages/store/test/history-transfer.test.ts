@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
-import type { Command } from "../src/commands/request.ts";
+import { type Command, putRequest } from "../src/commands/request.ts";
 import { HistoryExport } from "../src/state/history-export.ts";
 import { HistoryImport } from "../src/state/history-import.ts";
 import { Store } from "../src/store.ts";
@@ -65,6 +65,11 @@ async function checkTransfer(commands: readonly Command[]): Promise<void> {
   }
   assert.deepEqual(other.hashKv(0), driver.store.hashKv(0));
 }
+
+test("what was written before the compacted revision, and lived at it, comes over", async () => {
+  const puts = ["old", "older", "at", "later"].map((key) => putRequest({ key: b(key), value: b(key) }));
+  await checkTransfer([...puts, { kind: "compaction", revision: 4 }]);
+});
 
 test("any history comes over as it is", async () => {
   await fc.assert(

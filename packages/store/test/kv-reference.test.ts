@@ -2,7 +2,16 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { compare, putRequest, rangeRequest, type TxnRequest } from "../src/commands/request.ts";
+import { MemoryBackend } from "../src/backend/memory-backend.ts";
+import {
+  CompareTarget,
+  compare,
+  putRequest,
+  rangeRequest,
+  SortOrder,
+  SortTarget,
+  type TxnRequest,
+} from "../src/commands/request.ts";
 import { b } from "./bytes-of.ts";
 import { Driver, del, get, put } from "./driver.ts";
 
@@ -315,4 +324,40 @@ test("§2 txn: the end of a deleted range is not deleted, and may be put in any 
   assert.equal(driver.txn({ success: [del("a", "b"), put("b", "new")] })["revision"], 4);
   assert.equal(driver.txn({ success: [put("b", "newer"), del("a", "b")] })["revision"], 5);
   assert.deepEqual(driver.keys("a", "\0"), ["b"]);
+});
+
+test("a range of more rows than are sorted at once comes in order", () => {
+  const driver = new Driver();
+  const keys = Array.from({ length: 17_000 }, (_, at) => `k${(at * 7919) % 17_000}`);
+  for (const key of keys) driver.put(key);
+  const found = driver.keys("k", "l", { sortTarget: SortTarget.mod, sortOrder: SortOrder.ascend });
+  assert.ok(found.join() === keys.join());
+});
+
+test("compaction gives back every record of what nobody can ask for", () => {
+  const recordsAfter = (rounds: number): number => {
+    const backend = new MemoryBackend();
+    const driver = new Driver({ backend });
+    for (let round = 0; round < rounds; round++) {
+      driver.put("k", "v");
+      driver.delete("k");
+    }
+    driver.compact(driver.store.revision);
+    driver.compactFully();
+    driver.store.flush();
+    return backend.count(b("\0"), null);
+  };
+  assert.equal(recordsAfter(50), recordsAfter(1));
+});
+
+test("a condition on the values of a range is judged by all of them, and its guards hold until that changes", () => {
+  const driver = new Driver();
+  const condition = compare({ key: b("k"), rangeEnd: b("l"), target: CompareTarget.value, value: b("same") });
+  for (const key of ["k1", "k2", "k3"]) driver.put(key, "same");
+  const { holds, guards } = driver.store.judge(condition);
+  const guardsHold = () =>
+    driver.apply({ kind: "txn", compare: guards, success: [], failure: [] })["succeeded"];
+  assert.deepEqual([holds, guardsHold()], [true, true]);
+  driver.put("k2", "other");
+  assert.deepEqual([driver.store.judge(condition).holds, guardsHold()], [false, false]);
 });

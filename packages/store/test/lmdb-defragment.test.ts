@@ -144,8 +144,8 @@ test("a crash after any step leaves everything that was durable under the file's
   driver.store.flush();
   assert.equal(driver.store.durableIndex(), expected[0], "no commit is reported before the end");
   await running;
-  assert.deepEqual(seen.slice(0, 4), ["open", "datasync", "rename", "sync-directory"]);
-  for (const image of images.slice(0, 4)) {
+  assert.deepEqual(seen.slice(0, 5), ["open", "datasync", "open", "rename", "sync-directory"]);
+  for (const image of images.slice(0, 5)) {
     const copy = new LmdbBackend({
       path: join(image, "state"),
       mapBytes: 256 * 1024 * 1024,

@@ -291,3 +291,7 @@ test("a value of many megabytes leaves in parts, and comes in by small ones", ()
   feed(target, new Uint8Array(Buffer.concat(chunks)), 65_536);
   assert.deepEqual(target.hashKv(0), source.store.hashKv(0));
 });
+
+test("a snapshot begins with QSNP and its format, as those of every release do", () => {
+  assert.equal(Buffer.from(snapshotBytes(new Driver().store)).toString("latin1", 0, 5), "QSNP\u0001");
+});

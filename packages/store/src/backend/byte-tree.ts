@@ -6,7 +6,27 @@
  * under-full after deletions, never empty: the trees here grow, or die as a whole.
  */
 
+import { compareBytes } from "@quorate/bytes";
+
 const nodeEntriesMax = 64;
+
+/** A key as a tree holds it: itself, or the number under which it is kept elsewhere. */
+type Kept = Uint8Array | number;
+
+/** How a tree holds its keys. It gets back only what its own `keep` returned. */
+export type KeyKeeper = {
+  keep(key: Uint8Array): Kept;
+  /** As `compareBytes`. */
+  compare(kept: Kept, key: Uint8Array): number;
+  bytesOf(kept: Kept): Uint8Array;
+};
+
+/** Keys stay the arrays that they are. */
+export const asGiven: KeyKeeper = {
+  keep: (key) => key,
+  compare: compareBytes,
+  bytesOf: (key: Uint8Array) => key,
+};
 
 /** Identity of a tree that owns nodes; compared, never read. */
 type Owner = { readonly brand: "owner" };
@@ -14,41 +34,47 @@ type Owner = { readonly brand: "owner" };
 /** A leaf has values, an inner node children; `keys[i]` of an inner node is a lower bound of `children[i]` for i > 0. */
 type Node<V> = {
   readonly owner: Owner;
-  readonly keys: Uint8Array[];
+  readonly keys: Kept[];
   readonly values: V[] | null;
   readonly children: Node<V>[] | null;
 };
 
-function leaf<V>(owner: Owner, keys: Uint8Array[], values: V[]): Node<V> {
+function leaf<V>(owner: Owner, keys: Kept[], values: V[]): Node<V> {
   return { owner, keys, values, children: null };
 }
 
-function inner<V>(owner: Owner, keys: Uint8Array[], children: Node<V>[]): Node<V> {
+function inner<V>(owner: Owner, keys: Kept[], children: Node<V>[]): Node<V> {
   return { owner, keys, values: null, children };
 }
 
+/** As `splice`, which makes an array of what it took out, and costs more than to move some dozens. */
+function insertAt<Item>(items: Item[], at: number, item: Item): void {
+  for (let to = items.push(item) - 1; to > at; to--) items[to] = items[to - 1] as Item;
+  items[at] = item;
+}
+
 /** Index of the first key ≥ `key`. */
-function lowerBound(keys: readonly Uint8Array[], key: Uint8Array): number {
+function lowerBound(keeper: KeyKeeper, keys: readonly Kept[], key: Uint8Array): number {
   let low = 0;
   let high = keys.length;
   // What comes in order comes last.
-  if (high > 0 && compareBytes(keys[high - 1] as Uint8Array, key) < 0) return high;
+  if (high > 0 && keeper.compare(keys[high - 1] as Kept, key) < 0) return high;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareBytes(keys[middle] as Uint8Array, key) < 0) low = middle + 1;
+    if (keeper.compare(keys[middle] as Kept, key) < 0) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
 /** Index of the child that holds `key`. */
-function childIndex(keys: readonly Uint8Array[], key: Uint8Array): number {
+function childIndex(keeper: KeyKeeper, keys: readonly Kept[], key: Uint8Array): number {
   let low = 1;
   let high = keys.length;
-  if (high > 1 && compareBytes(keys[high - 1] as Uint8Array, key) <= 0) return high - 1;
+  if (high > 1 && keeper.compare(keys[high - 1] as Kept, key) <= 0) return high - 1;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareBytes(keys[middle] as Uint8Array, key) <= 0) low = middle + 1;
+    if (keeper.compare(keys[middle] as Kept, key) <= 0) low = middle + 1;
     else high = middle;
   }
   return low - 1;
@@ -59,6 +85,13 @@ export class ByteTree<V> {
   private owner: Owner = { brand: "owner" };
   private root: Node<V> = leaf<V>(this.owner, [], []);
   private entries = 0;
+  private readonly keeper: KeyKeeper;
+  /** The key that came last. */
+  private added: Kept | null = null;
+
+  constructor(keeper: KeyKeeper = asGiven) {
+    this.keeper = keeper;
+  }
 
   /** Number of entries. */
   get size(): number {
@@ -67,10 +100,10 @@ export class ByteTree<V> {
 
   get(key: Uint8Array): V | undefined {
     let node = this.root;
-    while (node.children !== null) node = node.children[childIndex(node.keys, key)] as Node<V>;
-    const at = lowerBound(node.keys, key);
+    while (node.children !== null) node = node.children[childIndex(this.keeper, node.keys, key)] as Node<V>;
+    const at = lowerBound(this.keeper, node.keys, key);
     const found = node.keys[at];
-    if (found === undefined || compareBytes(found, key) !== 0) return undefined;
+    if (found === undefined || this.keeper.compare(found, key) !== 0) return undefined;
     return (node.values as V[])[at];
   }
 
@@ -79,12 +112,12 @@ export class ByteTree<V> {
     const sizeBefore = this.entries;
     const root = this.owned(this.root);
     const before = this.insert(root, key, value);
-    const split = this.split(root, key);
+    const split = this.split(root);
     if (split === null) {
       this.root = root;
     } else {
-      const first = root.keys[0] as Uint8Array;
-      this.root = inner(this.owner, [first, split.keys[0] as Uint8Array], [root, split]);
+      const first = root.keys[0] as Kept;
+      this.root = inner(this.owner, [first, split.keys[0] as Kept], [root, split]);
     }
     return this.entries === sizeBefore ? before : undefined;
   }
@@ -103,7 +136,7 @@ export class ByteTree<V> {
 
   /** A copy with its own future, in constant time. */
   clone(): ByteTree<V> {
-    const copy = new ByteTree<V>();
+    const copy = new ByteTree<V>(this.keeper);
     copy.root = this.root;
     copy.entries = this.entries;
     this.owner = { brand: "owner" };
@@ -115,7 +148,7 @@ export class ByteTree<V> {
    * that outlives changes needs a clone.
    */
   cursor(low: Uint8Array, high: Uint8Array | null, reverse = false): TreeCursor<V> {
-    return new TreeCursor(this.root, low, high, reverse);
+    return new TreeCursor(this.keeper, this.root, low, high, reverse);
   }
 
   private owned(node: Node<V>): Node<V> {
@@ -128,37 +161,38 @@ export class ByteTree<V> {
   private insert(node: Node<V>, key: Uint8Array, value: V): V | undefined {
     if (node.children === null) {
       const values = node.values as V[];
-      const at = lowerBound(node.keys, key);
+      const at = lowerBound(this.keeper, node.keys, key);
       const found = node.keys[at];
-      if (found !== undefined && compareBytes(found, key) === 0) {
+      if (found !== undefined && this.keeper.compare(found, key) === 0) {
         const before = values[at];
         values[at] = value;
         return before;
       }
-      node.keys.splice(at, 0, key);
-      values.splice(at, 0, value);
+      this.added = this.keeper.keep(key);
+      insertAt(node.keys, at, this.added);
+      insertAt(values, at, value);
       this.entries++;
       return undefined;
     }
-    const at = childIndex(node.keys, key);
+    const at = childIndex(this.keeper, node.keys, key);
     const child = this.owned(node.children[at] as Node<V>);
     node.children[at] = child;
     const before = this.insert(child, key, value);
-    const split = this.split(child, key);
+    const split = this.split(child);
     if (split !== null) {
-      node.keys.splice(at + 1, 0, split.keys[0] as Uint8Array);
+      node.keys.splice(at + 1, 0, split.keys[0] as Kept);
       node.children.splice(at + 1, 0, split);
     }
     return before;
   }
 
   /**
-   * Moves the upper half of an over-full node to a new one; only what was `added`, if that came last: where keys come in order
+   * Moves the upper half of an over-full node to a new one; only what was added, if that came last: where keys come in order
    * the nodes behind them stay full.
    */
-  private split(node: Node<V>, added: Uint8Array): Node<V> | null {
+  private split(node: Node<V>): Node<V> | null {
     if (node.keys.length <= nodeEntriesMax) return null;
-    const half = node.keys.at(-1) === added ? nodeEntriesMax : node.keys.length >>> 1;
+    const half = node.keys.at(-1) === this.added ? nodeEntriesMax : node.keys.length >>> 1;
     const keys = node.keys.splice(half);
     if (node.children !== null) return inner(this.owner, keys, node.children.splice(half));
     return leaf(this.owner, keys, (node.values as V[]).splice(half));
@@ -166,12 +200,12 @@ export class ByteTree<V> {
 
   private remove(node: Node<V>, key: Uint8Array): void {
     if (node.children === null) {
-      const at = lowerBound(node.keys, key);
+      const at = lowerBound(this.keeper, node.keys, key);
       node.keys.splice(at, 1);
       (node.values as V[]).splice(at, 1);
       return;
     }
-    const at = childIndex(node.keys, key);
+    const at = childIndex(this.keeper, node.keys, key);
     const child = this.owned(node.children[at] as Node<V>);
     node.children[at] = child;
     this.remove(child, key);
@@ -186,26 +220,28 @@ export class ByteTree<V> {
 export class TreeCursor<V> {
   key!: Uint8Array;
   value!: V;
+  private readonly keeper: KeyKeeper;
   private readonly nodes: Node<V>[] = [];
   private readonly positions: number[] = [];
   private readonly low: Uint8Array;
   private readonly high: Uint8Array | null;
   private readonly step: 1 | -1;
 
-  constructor(root: Node<V>, low: Uint8Array, high: Uint8Array | null, reverse: boolean) {
+  constructor(keeper: KeyKeeper, root: Node<V>, low: Uint8Array, high: Uint8Array | null, reverse: boolean) {
+    this.keeper = keeper;
     this.low = low;
     this.high = high;
     this.step = reverse ? -1 : 1;
     const target = reverse ? high : low;
     let node = root;
     while (node.children !== null) {
-      const at = target === null ? node.children.length - 1 : childIndex(node.keys, target);
+      const at = target === null ? node.children.length - 1 : childIndex(this.keeper, node.keys, target);
       this.nodes.push(node);
       this.positions.push(at);
       node = node.children[at] as Node<V>;
     }
     this.nodes.push(node);
-    const first = target === null ? node.keys.length : lowerBound(node.keys, target);
+    const first = target === null ? node.keys.length : lowerBound(this.keeper, node.keys, target);
     this.positions.push(reverse ? first : first - 1);
   }
 
@@ -218,14 +254,14 @@ export class TreeCursor<V> {
       node = this.nodes[top] as Node<V>;
       at = this.step === 1 ? 0 : node.keys.length - 1;
     }
-    const key = node.keys[at] as Uint8Array;
+    const key = node.keys[at] as Kept;
     if (this.step === 1) {
-      if (this.high !== null && compareBytes(key, this.high) >= 0) return false;
-    } else if (compareBytes(key, this.low) < 0) {
+      if (this.high !== null && this.keeper.compare(key, this.high) >= 0) return false;
+    } else if (this.keeper.compare(key, this.low) < 0) {
       return false;
     }
     this.positions[top] = at;
-    this.key = key;
+    this.key = this.keeper.bytesOf(key);
     this.value = (node.values as V[])[at] as V;
     return true;
   }
@@ -248,5 +284,3 @@ export class TreeCursor<V> {
     return true;
   }
 }
-
-import { compareBytes } from "@quorate/bytes";

@@ -4,6 +4,7 @@
 
 import { compareBytes, noBytes } from "@quorate/bytes";
 import type { BackendView, Cursor } from "./backend.ts";
+import { ByteArena } from "./byte-arena.ts";
 import { type SplitCursor, SplitTree } from "./split-tree.ts";
 
 /** Bits of the filter: at 30,000 entries about 3 % of the look-ups for other keys go to the tree in vain. */
@@ -11,7 +12,15 @@ const filterBits = 1 << 20;
 /** Entries from which there is a filter: beyond the first leaf of the tree. */
 const filteredFrom = 64;
 
+/** In the place of a value's number. */
+const deleted = -1;
+
 type Filter = Uint32Array<ArrayBuffer>;
+type Walk = { readonly arena: ByteArena; readonly cursor: SplitCursor<number> };
+
+function valueAt(arena: ByteArena, place: number): Uint8Array | null {
+  return place === deleted ? null : arena.bytesOf(place);
+}
 
 /**
  * Changes in the order of their keys; null deletes. A bitmap says at once that a key is *not* here. Most look-ups are for keys
@@ -19,10 +28,13 @@ type Filter = Uint32Array<ArrayBuffer>;
  * small the walk is short: the bitmap, which is large and has to be zeroed, is made when it begins to pay.
  */
 export class Layer {
-  private readonly tree: SplitTree<Uint8Array | null>;
+  private readonly arena: ByteArena;
+  /** Values by their numbers in the arena. */
+  private readonly tree: SplitTree<number>;
   private filter: Filter | null;
 
-  constructor(tree = new SplitTree<Uint8Array | null>(), filter: Filter | null = null) {
+  constructor(arena = new ByteArena(), tree = new SplitTree<number>(arena), filter: Filter | null = null) {
+    this.arena = arena;
     this.tree = tree;
     this.filter = filter;
   }
@@ -32,24 +44,27 @@ export class Layer {
   }
 
   get(key: Uint8Array): Uint8Array | null | undefined {
-    if (this.tree.size === 0) return undefined;
-    return this.filter === null || hasBit(this.filter, key) ? this.tree.get(key) : undefined;
+    if (this.tree.size === 0 || (this.filter !== null && !hasBit(this.filter, key))) return undefined;
+    const place = this.tree.get(key);
+    return place === undefined ? undefined : valueAt(this.arena, place);
   }
 
-  /** Sets a value; returns the one it replaced, or undefined. */
-  set(key: Uint8Array, value: Uint8Array | null): Uint8Array | null | undefined {
+  /** Sets a value; returns the length of the one it replaced (0 of a deletion), or undefined. */
+  set(key: Uint8Array, value: Uint8Array | null): number | undefined {
     if (this.filter !== null) setBit(this.filter, key);
     else if (this.tree.size >= filteredFrom) this.filter = this.makeFilter(key);
-    return this.tree.set(key, value);
+    const before = this.tree.set(key, value === null ? deleted : this.arena.borrow(value));
+    if (before === undefined) return undefined;
+    return before === deleted ? 0 : this.arena.lengthOf(before);
   }
 
-  cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): SplitCursor<Uint8Array | null> {
-    return this.tree.cursor(low, high, reverse);
+  walk(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Walk {
+    return { arena: this.arena, cursor: this.tree.cursor(low, high, reverse) };
   }
 
-  /** A copy that stays as it is. The filter is shared: what comes later only makes it less sharp. */
+  /** A copy that stays as it is. Arena and filter are shared: what comes later only makes the filter less sharp. */
   clone(): Layer {
-    return new Layer(this.tree.clone(), this.filter);
+    return new Layer(this.arena, this.tree.clone(), this.filter);
   }
 
   /** Of everything that is here, and one key more. */
@@ -84,39 +99,39 @@ export class LayersCursor {
   key: Uint8Array = noBytes;
   value: Uint8Array | null = null;
   /** Each stands on its next entry. */
-  private readonly cursors: SplitCursor<Uint8Array | null>[] = [];
+  private readonly walks: Walk[] = [];
   private readonly sign: 1 | -1;
 
   constructor(layers: readonly Layer[], low = noBytes, high: Uint8Array | null = null, reverse = false) {
     this.sign = reverse ? -1 : 1;
     for (const layer of layers) {
       if (layer.size === 0) continue;
-      const cursor = layer.cursor(low, high, reverse);
-      if (cursor.next()) this.cursors.push(cursor);
+      const walk = layer.walk(low, high, reverse);
+      if (walk.cursor.next()) this.walks.push(walk);
     }
   }
 
   /** Whether nothing is left. */
   get isAtEnd(): boolean {
-    return this.cursors.length === 0;
+    return this.walks.length === 0;
   }
 
   next(): boolean {
-    const { cursors } = this;
-    let nearest = cursors[0];
+    const { walks } = this;
+    let nearest = walks[0];
     if (nearest === undefined) return false;
     // Of equal keys the newest layer's, which comes first.
-    for (let at = 1; at < cursors.length; at++) {
-      const cursor = cursors[at] as SplitCursor<Uint8Array | null>;
-      if (compareBytes(cursor.key, nearest.key) * this.sign < 0) nearest = cursor;
+    for (let at = 1; at < walks.length; at++) {
+      const walk = walks[at] as Walk;
+      if (compareBytes(walk.cursor.key, nearest.cursor.key) * this.sign < 0) nearest = walk;
     }
-    const { key, value } = nearest;
+    const { key, value } = nearest.cursor;
     this.key = key;
-    this.value = value;
-    for (let at = cursors.length - 1; at >= 0; at--) {
-      const cursor = cursors[at] as SplitCursor<Uint8Array | null>;
-      const isHere = cursor === nearest || compareBytes(cursor.key, key) === 0;
-      if (isHere && !cursor.next()) cursors.splice(at, 1);
+    this.value = valueAt(nearest.arena, value);
+    for (let at = walks.length - 1; at >= 0; at--) {
+      const { cursor } = walks[at] as Walk;
+      const isHere = cursor === nearest.cursor || compareBytes(cursor.key, key) === 0;
+      if (isHere && !cursor.next()) walks.splice(at, 1);
     }
     return true;
   }

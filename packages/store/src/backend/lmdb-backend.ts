@@ -189,6 +189,8 @@ export class LmdbBackend implements Backend {
     const old = this.file;
     const path = `${this.path}-${old.path.endsWith("-dense-1") ? "dense-2" : "dense-1"}`;
     let dense: LmdbFile;
+    // Whoever closes a file last that has no name waits until its room is given back: that must not be LMDB, on the event loop.
+    let holder: Awaited<ReturnType<LmdbDisk["open"]>>;
     try {
       await removeFile(disk, path);
       await old.copyCompacted(path);
@@ -200,6 +202,7 @@ export class LmdbBackend implements Backend {
       }
       dense = this.open(path);
       await dense.seedFreeList();
+      holder = await disk.open(this.path, "write");
     } catch (error) {
       // While the copy is still there: without it there may be room again.
       const why = this.explain(
@@ -215,10 +218,12 @@ export class LmdbBackend implements Backend {
     } catch (error) {
       // Which of the two has the name after a crash is unknown: nothing may be added to either.
       this.failure = new StoreError("io", `the dense copy could not take its place: ${String(error)}`, error);
+      await holder.close().catch(() => undefined);
       throw this.failure;
     }
     this.file = dense;
     const closed = old.retire().then(async () => {
+      await holder.close();
       if (old.path !== this.path) await removeFile(disk, `${old.path}-lock`);
     });
     // What could not be tidied away does no harm, and the next attempt meets it again.

@@ -6,6 +6,7 @@ import { readU32be } from "@quorate/bytes";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import { type BackendSizes, type Changes, type PinnedView, pinnedView } from "./backend.ts";
+import { walkingOptions } from "./lmdb-codec.ts";
 import { LongKeyWriter, segmentBytes, type Table, type Tables, TableView } from "./lmdb-tables.ts";
 
 /** A name that no table has. */
@@ -47,7 +48,9 @@ export class LmdbFile {
           encoding: "binary",
           cache: false,
         });
-      this.tables = { state: table("state"), long: table("long"), longKeys: 0 };
+      const state = table("state");
+      const walked = this.root.openDB<Uint8Array, Uint8Array>({ name: "state", ...walkingOptions });
+      this.tables = { state, walked, long: table("long"), longKeys: 0 };
     } catch (error) {
       throw new StoreError("io", `cannot open ${path}: ${explain(error)}`, error);
     }

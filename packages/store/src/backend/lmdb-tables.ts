@@ -17,8 +17,13 @@ export const segmentBytes = 1900;
 
 export type Table = Database<Uint8Array, Uint8Array>;
 
-/** The tables of a file; `longKeys` counts the spaces of long keys. */
-export type Tables = { readonly state: Table; readonly long: Table; longKeys: number };
+/** The tables of a file; `walked` is `state` once more, for walks between two bounds; `longKeys` counts the spaces of long keys. */
+export type Tables = {
+  readonly state: Table;
+  readonly walked: Table;
+  readonly long: Table;
+  longKeys: number;
+};
 
 /** Whether an entry's key (in its space) is the name of a space. */
 function isSpaceName(local: Uint8Array): boolean {
@@ -263,7 +268,7 @@ class LmdbCursor implements Cursor {
     if (!isVoid(low, high)) {
       const range = bounds(localLow(low), localHigh(high), reverse);
       this.levels.push({
-        iterator: iterate(tables.state.getRange({ ...range, ...options })),
+        iterator: iterate(tables.walked.getRange({ ...range, ...options })),
         path: noBytes,
         keyOffset: 0,
       });

@@ -244,7 +244,7 @@ export class WriteBuffer implements BackendView {
     const before = this.target.set(key, value);
     let bytes = value?.length ?? 0;
     if (before === undefined) bytes += key.length + entryOverheadBytes;
-    else bytes -= before?.length ?? 0;
+    else bytes -= before;
     if (this.target === this.draft) this.draftBytes += bytes;
     else this.activeBytes += bytes;
   }

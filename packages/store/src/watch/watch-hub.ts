@@ -68,6 +68,8 @@ export class WatchHub {
   private gathered: Gathered | null = null;
   private readonly limits: WatchLimits;
   private sentEvents = 0;
+  /** Watchers that keep up. */
+  private inStep = 0;
 
   /** `onReady` is called, inside of apply, when the list of ready watchers stops being empty. It must only take note. */
   constructor(source: () => WatchSource, onReady: () => void, limits: WatchLimits) {
@@ -176,17 +178,15 @@ export class WatchHub {
     const { revision, events } = group;
     const [first] = events;
     if (first !== undefined && events.length === 1) {
-      const bytes = eventsBytes(events);
-      this.recent.push(group, bytes);
-      if (this.byKey.size === 0 && this.byRange.size === 0) return;
-      for (const watcher of this.holding(first.kv.key))
-        this.hand(watcher, revision, selectEvents(watcher, events));
+      if (this.inStep > 0)
+        for (const watcher of this.holding(first.kv.key))
+          this.hand(watcher, revision, selectEvents(watcher, events));
+      this.remember(group, eventsBytes(events));
       return;
     }
     const gathered = this.gathered ?? nothingGathered();
     this.gathered = null;
     this.sortByWatcher(gathered, events);
-    this.recent.push(group, gathered.bytes);
     for (const [watcher, selected] of gathered.concerned) {
       if (watcher.synced && !gathered.late.has(watcher)) this.hand(watcher, revision, selected);
     }
@@ -197,11 +197,18 @@ export class WatchHub {
       this.unsync(watcher);
       this.list(watcher);
     }
+    this.remember(group, gathered.bytes);
+  }
+
+  /** Only while somebody lags: to keep every revision for a moment costs the garbage collector as much as to apply it. */
+  private remember(group: RevisionChanges, bytes: number): void {
+    if (this.inStep < this.watchers.size) this.recent.push(group, bytes);
+    else this.recent.clear();
   }
 
   /** Sorts the events that are not gathered yet by the watchers in step that asked for them. */
   private sortByWatcher(gathered: Gathered, events: readonly WatchEvent[]): void {
-    const isWatched = this.byKey.size > 0 || this.byRange.size > 0;
+    const isWatched = this.inStep > 0;
     const { concerned } = gathered;
     for (; gathered.events < events.length; gathered.events++) {
       const event = events[gathered.events] as WatchEvent;
@@ -259,6 +266,7 @@ export class WatchHub {
 
   private sync(watcher: Watcher): void {
     watcher.synced = true;
+    this.inStep++;
     this.gathered?.late.add(watcher);
     if (watcher.request.rangeEnd.length > 0) {
       watcher.indexId = this.byRange.add(watcher.range, watcher);
@@ -272,6 +280,7 @@ export class WatchHub {
   private unsync(watcher: Watcher): void {
     if (!watcher.synced) return;
     watcher.synced = false;
+    this.inStep--;
     if (watcher.request.rangeEnd.length > 0) {
       this.byRange.remove(watcher.range, watcher.indexId);
       return;
@@ -404,6 +413,7 @@ class RecentChanges {
   }
 
   clear(): void {
+    if (this.groups.length === 0) return;
     this.groups = [];
     this.sizes = [];
     this.head = 0;

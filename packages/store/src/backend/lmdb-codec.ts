@@ -1,0 +1,38 @@
+/**
+ * How keys and values come out of lmdb's own memory in a walk. Left to itself it makes a Buffer with memory of its own of each: that
+ * costs more than to find them, and the garbage collector has to give every one back.
+ */
+
+import { Slab } from "@quorate/bytes";
+
+const slab = new Slab();
+/** Whether lmdb has shown that it marks the memory that it uses again: then what is not marked was made for one long value. */
+let marksShared = false;
+
+const keyEncoder = {
+  writeKey(key: Uint8Array, target: Uint8Array, start: number): number {
+    target.set(key, start);
+    return start + key.length;
+  },
+  readKey(source: Uint8Array, start: number, end: number): Uint8Array {
+    const key = slab.cut(end - start);
+    for (let at = 0; at < key.length; at++) key[at] = source[start + at] as number;
+    return key;
+  },
+};
+
+const encoder = {
+  encode: (value: Uint8Array): Uint8Array => value,
+  decode(source: Uint8Array & { readonly isGlobal?: boolean }): Uint8Array {
+    // Its `length` is the value's, whatever the array's is.
+    const view = new Uint8Array(source.buffer, source.byteOffset, source.length);
+    if (source.isGlobal === true) marksShared = true;
+    else if (marksShared) return view;
+    const value = slab.cut(view.length);
+    value.set(view);
+    return value;
+  },
+};
+
+/** Options of a table that is only walked. It is `binary` all the same, so that a long value is read into memory of its own. */
+export const walkingOptions = { encoding: "binary", cache: false, keyEncoder, encoder } as const;
