@@ -103,3 +103,20 @@ function methodsOf(machine: Tally): StateMachine & { readonly digest: () => stri
     digest: () => machine.digest(),
   };
 }
+
+test("snapshots that are read in chunks are closed", () => {
+  const open = new Set<object>();
+  let taken = 0;
+  const makeMachine = (): StateMachine => {
+    const machine = new Tally();
+    const snapshot = () => {
+      const chunks = [machine.snapshot()];
+      open.add(chunks);
+      taken++;
+      return { next: () => chunks.pop() ?? null, close: () => void open.delete(chunks) };
+    };
+    return { ...methodsOf(machine), snapshot };
+  };
+  assert.equal(problemsOf(makeMachine), "");
+  assert.deepEqual([taken > 0, open.size], [true, 0]);
+});

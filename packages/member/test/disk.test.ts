@@ -264,3 +264,24 @@ test("election timeouts follow a disk that is slow, and come back when it is fas
   await cluster.advance(200);
   assert.equal(lowMs(), 150);
 });
+
+for (const place of [0, 1]) {
+  test(`a leader whose disk stalls hands over to the follower with the longest log: not number ${place}`, async () => {
+    const cluster = await VirtualCluster.started();
+    const lead = await cluster.leader();
+    await cluster.converged();
+    const followers = cluster.followers();
+    const [behind, ahead] = [followers[place], followers[1 - place]];
+    // It answers, and gets no entries.
+    cluster.loses = ({ to, lane }) => to === behind?.id && lane === "bulk";
+    await cluster.propose(lead.name, "before");
+    lead.stallDisk();
+    lead.running.propose(text("during")).catch(() => undefined);
+    await cluster.advance(2000);
+    const chosen = cluster.events.events.flatMap(({ sourced: { event } }) =>
+      event.kind === "transfer-started" ? [event.transferee] : [],
+    );
+    assert.deepEqual(chosen, [ahead?.id]);
+    lead.unstallDisk();
+  });
+}

@@ -342,3 +342,29 @@ test("whoever is added finds a full snapshot ready when it starts, and there is 
   assert.deepEqual(joiner.machine.texts, lead.machine.texts);
   assert.equal(made(), 1);
 });
+
+for (const bound of [{ flushEntries: 20 }, { flushBytes: 2000 }]) {
+  test(`a commit begins before its time when enough is gathered: ${JSON.stringify(bound)}`, async () => {
+    const commitsWith = async (more: object): Promise<number> => {
+      const cluster = await start(more);
+      const { name } = await cluster.leader();
+      await write(cluster, name, 300);
+      return cluster.events.of("state-flushed", name).length;
+    };
+    assert.ok((await commitsWith(bound)) > (await commitsWith({})) + 2);
+  });
+}
+
+test("entries that are on their way to a follower that answers are kept until it has them", async () => {
+  const cluster = await start();
+  const lead = await cluster.leader();
+  const [slow] = cluster.followers();
+  assert.ok(slow);
+  await cluster.converged();
+  cluster.loses = ({ to, lane }) => to === slow.id && lane === "bulk";
+  await write(cluster, lead.name, 200);
+  await cluster.advance(1000);
+  cluster.loses = () => false;
+  await cluster.converged();
+  assert.deepEqual(cluster.events.of("snapshot-restored", slow.name), []);
+});

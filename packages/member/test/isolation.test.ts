@@ -124,3 +124,38 @@ test("what a step-down would do is told by the leader, and changes nothing", asy
   assertRefused(refused, "refused", /^heartbeats of member/);
   assert.equal(await cluster.leader(), lead);
 });
+
+test("without a leader that is what speaks against an isolation, and it can be forced", async () => {
+  const cluster = await VirtualCluster.started();
+  for (const name of ["b", "c"]) cluster.host(name).kill();
+  await cluster.advance(1000);
+  const last = cluster.member("a");
+  assert.match((await cluster.run(last.planIsolation(last.id))).join(), /^no leader is known/);
+  await cluster.run(last.setStatus(last.id, "isolated", { force: true }));
+  assert.ok(last.isIsolated);
+});
+
+test("an operator's question sits out an election", async () => {
+  const cluster = await VirtualCluster.started({ names: ["a", "b", "c", "d", "e"] });
+  const [asked] = cluster.followers();
+  assert.ok(asked);
+  cluster.loses = () => true;
+  await cluster.clock.until(() => asked.running.status().lead === 0, 2000);
+  const plan = asked.running.planIsolation(asked.id);
+  cluster.loses = () => false;
+  assert.doesNotMatch((await cluster.run(plan)).join(), /no leader/);
+});
+
+test("an isolation that is taken back at any moment of its beginning can be asked for again", async () => {
+  for (const afterMs of [2, 5, 10, 20, 40]) {
+    const cluster = await VirtualCluster.started();
+    const [one] = cluster.followers();
+    assert.ok(one);
+    await cluster.advance(500);
+    const first = one.running.setStatus(one.id, "isolated").catch(() => undefined);
+    await cluster.advance(afterMs);
+    await cluster.run(Promise.all([first, one.running.setStatus(one.id, "active")]));
+    await cluster.run(one.running.setStatus(one.id, "isolated"));
+    assert.ok(one.running.isIsolated, `after ${afterMs} ms`);
+  }
+});

@@ -235,3 +235,19 @@ test("a learner can be promoted in the first moment after its start", async () =
     assert.ok(config.voters.includes(learner.id));
   }
 });
+
+test("a member that has itself removed gets the answer, and says once that it was removed", async () => {
+  const cluster = await VirtualCluster.started();
+  const lead = await cluster.leader();
+  const [leaving] = cluster.followers();
+  assert.ok(leaving);
+  await cluster.advance(500);
+  await cluster.run(leaving.running.removeMember(leaving.id), 500);
+  await cluster.advance(3000);
+  const told = cluster.events.of("membership", leaving.name).filter(({ event }) => event.step === "removed");
+  assert.equal(told.length, 1);
+  assert.deepEqual(
+    lead.running.status().peers.map(({ role }) => role),
+    ["voter", "voter"],
+  );
+});

@@ -53,3 +53,9 @@ test("in flight while a snapshot came, and never answered: a later term says not
   table.expire(5000);
   assert.ok(ends[0] !== "resolved" && ends[0]?.definite === false);
 });
+
+test("the bound of bytes may be reached, and not passed", () => {
+  const table = new ProposalTable({ proposalsMax: 10, bytesMax: 100 });
+  table.add(1, 60, 1000, { resolve: () => undefined, reject: () => undefined });
+  assert.deepEqual([table.refusal(40), table.refusal(41)?.code], [null, "too-many-requests"]);
+});

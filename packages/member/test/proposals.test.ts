@@ -214,3 +214,43 @@ test("a proposal that comes late to its leader, which was replaced and leads aga
   await cluster.advance(3000);
   assert.deepEqual(await cluster.converged(), ["between", "after"]);
 });
+
+test("what a leader refused while it tried to hand over is taken when it has given that up", async () => {
+  const cluster = await VirtualCluster.started();
+  const lead = await cluster.leader();
+  const [target, other] = cluster.followers();
+  assert.ok(target && other);
+  await cluster.advance(500);
+  const { term } = lead.running;
+  cluster.cutOff(target);
+  lead.running.transferLeadership(target.id).catch(() => undefined);
+  await cluster.advance(5);
+  assert.equal(await cluster.propose(other.name, "meanwhile"), 1);
+  assert.equal(lead.running.term, term);
+});
+
+test("proposals of one turn that fill several batches are all applied, in order", async () => {
+  const cluster = await VirtualCluster.started();
+  for (const [round, { running }] of [await cluster.leader(), ...cluster.followers().slice(1)].entries()) {
+    const calls = [1, 2, 3].map(() => running.propose(text("x".repeat(300_000))));
+    assert.deepEqual(
+      await cluster.run(Promise.all(calls)),
+      [1, 2, 3].map((count) => 3 * round + count),
+    );
+  }
+});
+
+test("a proposal that got lost ends in its time, however much else is applied meanwhile", async () => {
+  const cluster = await VirtualCluster.started({ settings: { limits: { requestTimeoutMs: 1000 } } });
+  const lead = await cluster.leader();
+  const [follower] = cluster.followers();
+  assert.ok(follower);
+  cluster.loses = ({ kind, from }) => kind === "request" && from === follower.id;
+  let end = "";
+  follower.running.propose(text("lost")).catch((error: unknown) => (end = (error as MemberError).code));
+  for (let count = 0; count < 15; count++) {
+    await cluster.propose(lead.name, "other");
+    await cluster.advance(100);
+  }
+  assert.equal(end, "timeout");
+});

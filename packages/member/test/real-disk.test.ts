@@ -88,7 +88,7 @@ test("a failed fsync ends the member with one line and 70; on a good disk it goe
   writeFileSync(trigger, "");
   const others = [cluster.member("a"), cluster.member("b")];
   await cluster.add1("default", others);
-  await assertEnded(member, /EIO/);
+  await assertEnded(member, /log-0+1.*EIO/);
   await cluster.add1("default", others);
 
   rmSync(trigger);

@@ -54,3 +54,14 @@ describe("what can be seen of a member", () => {
     assert.notDeepEqual(before.config, emptyConfState);
   });
 });
+
+test("an observer gets the entries that he asks for, as far as they are there", () => {
+  const cluster = new Cluster();
+  const { view } = cluster.elect(1).node;
+  for (const word of ["a", "b", "c"]) cluster.propose(1, word);
+  const indexes = (lo: number, hi: number) => view.entries(lo, hi).map(({ index }) => index);
+  const last = view.lastIndex;
+  assert.deepEqual(indexes(last - 2, last), [last - 2, last - 1]);
+  assert.deepEqual(indexes(last, last + 9), [last]);
+  assert.equal(indexes(0, last)[0], view.firstIndex);
+});

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LogStore, MemoryDisk, type StorageEvent } from "../src/index.ts";
+import { checkFileHeader, Magic, putFileHeader, segmentName, snapshotName } from "../src/layout.ts";
 import {
   createStore,
   directory,
@@ -13,10 +14,12 @@ import {
   identity,
   isError,
   logOf,
+  metadata,
   openStore,
   settle,
   smallSegments,
   stopAt,
+  takeSnapshot,
   withStore,
 } from "./fixture.ts";
 
@@ -255,4 +258,54 @@ test("entries that a lost batch was to replace are not committed by the state fi
       assert.deepEqual(storage.initialState().hardState, { term: 2, vote: 0, commit: 2 }, `${start} start`);
     });
   }
+});
+
+test("closing waits for a mark that is being written", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: null, entries: entries(1, 3, 1) });
+  disk.onOperation = ({ kind }) => (kind === "datasync" ? { kind: "stall" } : null);
+  const marked = store.confirm();
+  const closed = store.close().then(() => "closed");
+  assert.equal(await Promise.race([closed, settle()]), undefined);
+  disk.onOperation = undefined;
+  disk.resume();
+  await marked;
+  assert.equal(await closed, "closed");
+});
+
+test("a directory that has lost its identity is not initialised over its log", async () => {
+  const disk = new MemoryDisk();
+  await (await createStore(disk)).close();
+  await disk.remove(`${directory}/identity`);
+  const names = disk.names(directory);
+  await assert.rejects(createStore(disk), isError("exists"));
+  assert.deepEqual(disk.names(directory), names);
+});
+
+test("a sector of other data in the place of the last batch is rot, though nothing proves that batch", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: null, entries: entries(1, 3, 1) });
+  disk.kill();
+  const file = await disk.open(`${directory}/${segmentName(1)}`, "write");
+  await file.write(new Uint8Array(512).fill(0xa5), 512);
+  await file.close();
+  await assert.rejects(openStore(disk), isError("corrupt", { file: segmentName(1) }));
+});
+
+test("a file of format 0 is corrupt", () => {
+  const view = new DataView(new ArrayBuffer(8));
+  putFileHeader(view, Magic.batch, 0);
+  assert.throws(() => checkFileHeader("file", view, Magic.batch, "a batch"), isError("corrupt"));
+});
+
+test("a damaged snapshot that took the log's place is named", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await takeSnapshot(store, 9, 2);
+  await store.install({ metadata: metadata(9, 2), data: new Uint8Array(0) }, { term: 2, vote: 0, commit: 9 });
+  await store.close();
+  disk.flip(`${directory}/${snapshotName(9, 2)}`, 12, 1);
+  await assert.rejects(openStore(disk), isError("corrupt", { file: snapshotName(9, 2) }));
 });

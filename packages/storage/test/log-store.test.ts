@@ -150,9 +150,9 @@ test("small entries do not pile up in memory: only the newest are there, and the
   const [read, again] = [store.storage.entries(1, 61, 10_000), store.storage.entries(1, 61, 10_000)];
   assert.ok(typeof read !== "string" && typeof again !== "string");
   assert.equal(read.length, 60);
-  // What is in memory is the same object each time.
+  // What is in memory stands in the same buffer each time.
   assert.deepEqual(
-    read.filter((entry, at) => entry === again[at]).map(({ index }) => index),
+    read.filter((entry, at) => entry.data.buffer === again[at]?.data.buffer).map(({ index }) => index),
     [56, 57, 58, 59, 60],
   );
   await store.close();

@@ -26,6 +26,7 @@ import { type TickTiming, tickMs } from "../timing.ts";
 import type { MemberTracer } from "../tracer.ts";
 import { Applier } from "./apply.ts";
 import { BirthGuard } from "./birth-guard.ts";
+import { CommitNotices } from "./commit-notices.ts";
 import { Conditions } from "./conditions.ts";
 import type { EngineParts, LoopContext } from "./context.ts";
 import { coreConfig } from "./core.ts";
@@ -72,6 +73,7 @@ export class Engine implements LoopContext {
   private readonly snapshotter: Snapshotter;
   private readonly leadership: LeadershipWatch;
   private readonly heartbeats: HeartbeatWatch;
+  private readonly notices: CommitNotices;
 
   private inbox: Message[] = [];
   private finished: Message[] = [];
@@ -107,6 +109,7 @@ export class Engine implements LoopContext {
     this.heartbeats = new HeartbeatWatch(parts.timing.heartbeatTicks * tickMs, (peers, lateMs) =>
       this.emit({ kind: "heartbeat-late", peers, lateMs }),
     );
+    this.notices = new CommitNotices(clock, (messages) => this.transport.send(messages));
     this.conditions = new Conditions(this, {
       refuse: (error) => this.refuseWaiting(error),
       noteActive: (id) => this.proposals.submit({ kind: "member-active", id }, parts.limits.requestTimeoutMs),
@@ -160,6 +163,7 @@ export class Engine implements LoopContext {
   private end(makeError: () => MemberError): void {
     this.endError = makeError();
     this.ticker.stop();
+    this.notices.release();
     this.proposals.end(makeError);
     this.reads.rejectAll(makeError);
     this.leadership.tell();
@@ -285,7 +289,7 @@ export class Engine implements LoopContext {
     if (this.tracer !== null) this.tracer.send(messages);
     this.births.mark(messages);
     this.heartbeats.note(messages, this.now);
-    this.transport.send(messages);
+    this.notices.send(messages, this.proposals.awaitedIndex);
   }
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {

@@ -52,6 +52,8 @@ export class Proposals {
   private readonly conditions: Pick<Conditions, "refusal">;
   private readonly table: ProposalTable;
   readonly times: WriteTimes;
+  /** The last entry that others wait for: a peer proposed it, or it changes the members. */
+  awaitedIndex = 0;
   private nextSerial = 1;
   private waiting: Outgoing[] = [];
   private remote: RemoteBatch[] = [];
@@ -112,6 +114,7 @@ export class Proposals {
       const { node, clock } = this.loop;
       this.table.add(serial, 0, clock.now() + timeoutMs, this.traced(serial, { resolve, reject }));
       const outcome = node.proposeConfChange(change);
+      this.awaitedIndex = node.lastIndex;
       if (outcome.ok) this.place(serial, node.lastIndex, node.term, true);
       else this.table.refuse(serial, toMemberError(outcome));
       this.loop.wake();
@@ -223,6 +226,7 @@ export class Proposals {
         answer(toMemberError(outcome));
         continue;
       }
+      this.awaitedIndex = node.lastIndex;
       const index = node.lastIndex - batch.length + 1;
       if (tracer !== null && carried !== null) tracer.accept(carried, index);
       answer({ index, term: node.term });

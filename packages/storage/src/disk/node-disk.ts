@@ -142,7 +142,11 @@ export class NodeDisk implements Disk {
 
 class NodeFile implements DiskFile {
   readonly path: string;
+  /** Elsewhere O_DSYNC may leave the drive's cache as it is. */
+  readonly writeDurably = process.platform === "linux" ? this.writeThrough.bind(this) : undefined;
   private handle: number | null;
+  /** A second one, through which every write syncs itself; opened when it is first needed. */
+  private syncingHandle: Promise<number> | null = null;
 
   constructor(path: string, handle: number) {
     this.path = path;
@@ -183,7 +187,17 @@ class NodeFile implements DiskFile {
   }
 
   async write(bytes: Uint8Array, position: number): Promise<void> {
-    const handle = this.opened();
+    await this.writeTo(this.opened(), bytes, position);
+  }
+
+  private async writeThrough(bytes: Uint8Array, position: number): Promise<void> {
+    this.opened();
+    const flags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
+    this.syncingHandle ??= settle<number>(this.path, (done) => fs.open(this.path, flags, done));
+    await this.writeTo(await this.syncingHandle, bytes, position);
+  }
+
+  private async writeTo(handle: number, bytes: Uint8Array, position: number): Promise<void> {
     let written = 0;
     while (written < bytes.length) {
       written += await settle<number>(this.path, (done) =>
@@ -217,6 +231,8 @@ class NodeFile implements DiskFile {
   async close(): Promise<void> {
     const handle = this.opened();
     this.handle = null;
+    const syncing = await this.syncingHandle?.catch(() => undefined);
+    if (syncing !== undefined) await settle<void>(this.path, (done) => fs.close(syncing, done));
     await settle<void>(this.path, (done) => fs.close(handle, done));
   }
 

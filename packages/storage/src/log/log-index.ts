@@ -9,7 +9,14 @@
  * ```
  */
 
-import { type Entry, entryBytes, makeEntry, noEntries, type StorageFault } from "@quorate/raft";
+import {
+  type Entry,
+  type EntryType,
+  entryBytes,
+  makeEntry,
+  noEntries,
+  type StorageFault,
+} from "@quorate/raft";
 import { decodeEntryRecord, type LogStart, recordHeaderBytes } from "./batch-format.ts";
 
 /** Where an entry's record stands. */
@@ -21,6 +28,9 @@ export type SegmentReader = (
   buffer: Uint8Array,
   position: number,
 ) => number | StorageFault;
+
+/** An entry in memory is the block that it stands in, and no object for the garbage collector to move; or itself, if it is long. */
+type Cached = ArrayBuffer | Entry | null;
 
 /** What an entry costs in memory besides its data, roughly. */
 const entryOverheadBytes = 96;
@@ -44,7 +54,10 @@ export class LogIndex {
   private offsets = new Uint32Array(64);
   private lengths = new Uint32Array(64);
   private seeds = new Uint32Array(64);
-  private cache: (Entry | null)[] = emptySlots(64);
+  private cache: Cached[] = emptySlots(64);
+  /** Where in its block an entry begins, and its type. */
+  private places = new Uint32Array(64);
+  private types = new Uint8Array(64);
   private block = new Uint8Array(0);
   private blockUsed = 0;
 
@@ -103,7 +116,7 @@ export class LogIndex {
     let bytes = 0;
     let index = lo;
     while (index < hi) {
-      const cached = this.cache[this.slot(index)] ?? null;
+      const cached = this.cached(index);
       if (cached !== null) {
         bytes += entryBytes(cached);
         if (bytes > bytesMax && result.length > 0) return result;
@@ -136,7 +149,7 @@ export class LogIndex {
     this.segmentIds[slot] = location.segmentId;
     this.offsets[slot] = location.offset;
     this.seeds[slot] = location.seed;
-    this.cache[slot] = entry === null ? null : this.settle(entry);
+    this.cache[slot] = entry === null ? null : this.settle(entry, slot);
     this.count++;
     if (entry === null) {
       this.evictBefore(this.count);
@@ -181,17 +194,26 @@ export class LogIndex {
    * Moves an entry's data out of the buffer in which they came, which may be far larger. Thousands of small buffers that live
    * for minutes would also lie scattered among those that live for a moment, and the process could never give that memory back.
    */
-  private settle(entry: Entry): Entry {
+  private settle(entry: Entry, slot: number): Cached {
     const { length } = entry.data;
     if (length === 0 || length > blockBytes / 4) return entry;
     if (this.blockUsed + length > this.block.length) {
       this.block = new Uint8Array(blockBytes);
       this.blockUsed = 0;
     }
-    const data = this.block.subarray(this.blockUsed, this.blockUsed + length);
-    data.set(entry.data);
+    this.block.set(entry.data, this.blockUsed);
+    this.places[slot] = this.blockUsed;
+    this.types[slot] = entry.type;
     this.blockUsed += length;
-    return makeEntry(entry.type, entry.term, entry.index, data);
+    return this.block.buffer;
+  }
+
+  private cached(index: number): Entry | null {
+    const slot = this.slot(index);
+    const cached = this.cache[slot] ?? null;
+    if (!(cached instanceof ArrayBuffer)) return cached;
+    const data = new Uint8Array(cached, this.places[slot], this.lengths[slot]);
+    return makeEntry(this.types[slot] as EntryType, this.terms[slot] as number, index, data);
   }
 
   private slot(index: number): number {
@@ -258,7 +280,7 @@ export class LogIndex {
   /** Moves everything to the front, into arrays twice as long if they are more than half full. */
   private makeRoom(): void {
     const capacity = this.count * 2 > this.terms.length ? this.terms.length * 2 : this.terms.length;
-    const move = <T extends Float64Array | Uint32Array>(from: T, to: T): T => {
+    const move = <T extends Float64Array | Uint32Array | Uint8Array>(from: T, to: T): T => {
       to.set(from.subarray(this.head, this.head + this.count));
       return to;
     };
@@ -267,6 +289,8 @@ export class LogIndex {
     this.offsets = move(this.offsets, new Uint32Array(capacity));
     this.lengths = move(this.lengths, new Uint32Array(capacity));
     this.seeds = move(this.seeds, new Uint32Array(capacity));
+    this.places = move(this.places, new Uint32Array(capacity));
+    this.types = move(this.types, new Uint8Array(capacity));
     const cache = emptySlots(capacity);
     for (let position = 0; position < this.count; position++)
       cache[position] = this.cache[this.head + position] ?? null;
@@ -275,8 +299,8 @@ export class LogIndex {
   }
 }
 
-function emptySlots(count: number): (Entry | null)[] {
-  const slots: (Entry | null)[] = [];
+function emptySlots(count: number): Cached[] {
+  const slots: Cached[] = [];
   for (let slot = 0; slot < count; slot++) slots.push(null);
   return slots;
 }

@@ -282,8 +282,7 @@ export class LogWriter {
     const parts = group.map(({ part }) => part);
     const frame = { sequence, segmentId, segmentSeed: segments.seed, offset: this.offset, hardState };
     const isVote = hardState.term !== this.durable.term || hardState.vote !== this.durable.vote;
-    const { seed, written } = this.begin(file, bytes, frame, parts);
-    const log = this.finish(file, written);
+    const { seed, log } = this.begin(file, bytes, frame, parts);
     const state = isVote ? states.write({ hardState, sequence, durable: this.sequence }) : null;
     const [writtenAt] = await Promise.all([log, state]);
     const base = this.offset;
@@ -306,21 +305,24 @@ export class LogWriter {
       void segments.prepareSpare(false);
   }
 
-  /** Begins to write a batch where the log ends; `seed` is its header's checksum. */
+  /** Begins to write a batch where the log ends; `seed` is its header's checksum, `log` as of {@link finish}. */
   private begin(
     file: DiskFile,
     bytes: number,
     frame: BatchFrame,
     parts: readonly WriterPart[],
-  ): { readonly seed: number; readonly written: Promise<void> } {
+  ): { readonly seed: number; readonly log: Promise<number> } {
     if (bytes <= Math.max(sliceBytes, this.options.batchBytesMax + batchBytes(0))) {
       const room = this.roomFor(bytes);
       const seed = encodeBatch(room.bytes, room.view, frame, parts);
-      return { seed, written: file.write(room.bytes, this.offset) };
+      if (file.writeDurably === undefined)
+        return { seed, log: this.finish(file, file.write(room.bytes, this.offset)) };
+      const encodedAt = this.options.now();
+      return { seed, log: file.writeDurably(room.bytes, this.offset).then(() => encodedAt) };
     }
     const header = new Uint8Array(batchHeaderBytes);
     const seed = encodeBatchHeader(header, viewOf(header), frame, parts);
-    return { seed, written: this.writeSlices(file, frame, parts) };
+    return { seed, log: this.finish(file, this.writeSlices(file, frame, parts)) };
   }
 
   /** Others have their turn between the slices, and no copy of the whole is made. */

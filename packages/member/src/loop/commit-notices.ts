@@ -1,0 +1,87 @@
+/**
+ * A leader tells its followers of each commit by an append without entries, which they answer. Where one write follows the other that
+ * is half of all messages, and the next append says the same a moment later. So while writes do follow each other, such a notice
+ * waits for that moment. One write by itself is told at once, and so is whatever a follower is known to wait for.
+ *
+ * Nothing rests on it: messages may be late or lost anyway (Raft §5.1).
+ */
+
+import { type Message, MessageType, type NodeId } from "@quorate/raft";
+import type { Clock } from "@quorate/transport";
+
+/** How long a notice waits at most; entries that come within it have followed at once. */
+const holdMs = 2;
+/** So many notices in a row must have been followed at once. */
+const streakMin = 8;
+
+type Follower = {
+  /** The commit index that it was sent last. */
+  told: number;
+  /** When a notice was due that no entries have followed yet. */
+  noticedAtMs: number | null;
+  streak: number;
+};
+
+/** Stands between one member's core and its links. */
+export class CommitNotices {
+  private readonly clock: Clock;
+  private readonly transmit: (messages: readonly Message[]) => void;
+  private readonly followers = new Map<NodeId, Follower>();
+  private readonly held = new Map<NodeId, Message>();
+  private cancel: (() => void) | null = null;
+
+  constructor(clock: Clock, transmit: (messages: readonly Message[]) => void) {
+    this.clock = clock;
+    this.transmit = transmit;
+  }
+
+  /** Sends all but notices that may wait. `awaitedIndex`: the last entry for whose commit somebody waits at another member. */
+  send(messages: readonly Message[], awaitedIndex: number): void {
+    const { held } = this;
+    const due: Message[] = [];
+    for (const message of messages) {
+      const before = held.get(message.to);
+      if (before !== undefined) held.delete(message.to);
+      if (message.type !== MessageType.MsgApp) {
+        // The answer to a read, for one, is of use only to who knows how far the log is committed.
+        if (before !== undefined) due.push(before);
+        due.push(message);
+      } else if (this.mayWait(message, awaitedIndex)) held.set(message.to, message);
+      else due.push(message);
+    }
+    if (held.size === 0) this.disarm();
+    else this.cancel ??= this.clock.setTimer(this.release, holdMs);
+    if (due.length > 0) this.transmit(due);
+  }
+
+  /** Sends what waits, and expects nothing to follow it. */
+  readonly release = (): void => {
+    const due = [...this.held.values()];
+    this.disarm();
+    this.held.clear();
+    this.followers.clear();
+    if (due.length > 0) this.transmit(due);
+  };
+
+  private disarm(): void {
+    this.cancel?.();
+    this.cancel = null;
+  }
+
+  private mayWait({ to, entries, commit }: Message, awaitedIndex: number): boolean {
+    let follower = this.followers.get(to);
+    if (follower === undefined) {
+      follower = { told: 0, noticedAtMs: null, streak: 0 };
+      this.followers.set(to, follower);
+    }
+    if (entries.length === 0) {
+      follower.noticedAtMs ??= this.clock.now();
+      if (follower.streak >= streakMin && follower.told >= awaitedIndex) return true;
+    } else if (follower.noticedAtMs !== null) {
+      follower.streak = this.clock.now() - follower.noticedAtMs < holdMs ? follower.streak + 1 : 0;
+      follower.noticedAtMs = null;
+    }
+    follower.told = commit;
+    return false;
+  }
+}

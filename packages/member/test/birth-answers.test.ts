@@ -1,0 +1,46 @@
+/** What a member with an empty disk makes of answers that no member of a running cluster of today gives. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { encodeBirthAnswer } from "../src/cluster/birth.ts";
+import { decodeLookUpAnswer } from "../src/cluster/look-up.ts";
+import { FormatError } from "../src/index.ts";
+import { text } from "./tally.ts";
+import { VirtualCluster } from "./virtual-cluster.ts";
+
+/** Starts `a` among two others that say this whatever they are asked; whether it takes part. */
+async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> {
+  const cluster = new VirtualCluster();
+  const host = cluster.host("a");
+  const now = (): number => cluster.clock.nowMs;
+  const clock = { now, setTimer: () => () => undefined };
+  for (const name of ["b", "c"]) {
+    const end = cluster.network.attach({ self: cluster.host(name).id, incarnation: 1, clock, wallNow: now });
+    end.setPeers(new Map([[host.id, ["a:7000"]]]));
+    const nothing = (): void => undefined;
+    end.start({
+      onMessage: nothing,
+      onUnreachable: nothing,
+      onSnapshotResult: nothing,
+      onSnapshotProgress: nothing,
+      snapshotSource: null,
+      snapshotSink: null,
+      onRequest: () => Promise.resolve(answer),
+    });
+  }
+  host.start({ join });
+  return cluster.clock.until(() => host.member !== null, 2000);
+}
+
+test("a new cluster begins with members of a version that knows no births", async () => {
+  assert.ok(await beginsAmong(Uint8Array.of(0), false));
+});
+
+test("a member that joins does not wait for a birth that nobody can tell it", async () => {
+  const unborn = { isKnown: false, stage: "unborn", birth: 7, follows: 0, isOtherList: false } as const;
+  assert.ok(await beginsAmong(encodeBirthAnswer(unborn), true));
+});
+
+test("a list of members with a hole in it is no answer", () => {
+  assert.throws(() => decodeLookUpAnswer(text('{"ids":[],"members":[null]}')), FormatError);
+});

@@ -1,0 +1,47 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
+import { CommitNotices } from "../src/loop/commit-notices.ts";
+import { VirtualClock } from "./virtual-clock.ts";
+
+const append = (index: number): Message =>
+  makeMessage(MessageType.MsgApp, {
+    ...{ to: 2, commit: index - 1 },
+    entries: [makeEntry(EntryType.normal, 1, index, Uint8Array.of(1))],
+  });
+const notice = (commit: number): Message => makeMessage(MessageType.MsgApp, { to: 2, commit });
+
+/** Twenty writes, `pauseMs` apart, up to the notice of the last. */
+async function written(pauseMs: number, isAwaited = false) {
+  const time = new VirtualClock();
+  const sent: Message[] = [];
+  const setTimer = (callback: () => void, ms: number) => {
+    const timer = time.at(ms, callback);
+    return () => void Object.assign(timer, { isCancelled: true });
+  };
+  const notices = new CommitNotices({ now: () => time.nowMs, setTimer }, (due) => sent.push(...due));
+  for (let index = 1; index <= 20; index++) {
+    await time.advance(pauseMs);
+    for (const message of [append(index), notice(index)]) notices.send([message], isAwaited ? index : 0);
+  }
+  return { time, sent, notices };
+}
+
+test("writes that follow each other tell each other's commits, and the last is told a moment later", async () => {
+  const { time, sent } = await written(0.5);
+  assert.deepEqual(sent.slice(-3), [append(18), append(19), append(20)]);
+  await time.advance(2);
+  assert.deepEqual(sent.at(-1), notice(20));
+});
+
+test("commits of writes with pauses between them, and of a follower's own, are told at once", async () => {
+  assert.equal((await written(5)).sent.length, 40);
+  assert.equal((await written(0.5, true)).sent.length, 40);
+});
+
+test("the answer to a read does not leave before the commit that it names", async () => {
+  const { sent, notices } = await written(0.5);
+  const answer = makeMessage(MessageType.MsgReadIndexResp, { to: 2, index: 20 });
+  notices.send([answer], 0);
+  assert.deepEqual(sent.slice(-2), [notice(20), answer]);
+});
