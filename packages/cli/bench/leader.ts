@@ -1,19 +1,22 @@
 /** Finds who leads a cluster, by asking the members. */
 
-import { credentials, makeGenericClientConstructor } from "@grpc/grpc-js";
+import { credentials, Metadata, makeGenericClientConstructor } from "@grpc/grpc-js";
 import { decode, encode, maintenanceService, StatusRequest, StatusResponse } from "@quorate/etcd-api";
 import type { ProcessCluster } from "../test/acceptance/process-cluster.ts";
 
 /** A member's own view of who leads. */
-function askStatus(url: string): Promise<StatusResponse> {
+function askStatus(url: string, token?: string): Promise<StatusResponse> {
   const Client = makeGenericClientConstructor({}, "status");
   const client = new Client(url.replace("http://", ""), credentials.createInsecure());
+  const metadata = new Metadata();
+  if (token !== undefined) metadata.set("token", token);
   return new Promise((resolve, reject) => {
     client.makeUnaryRequest(
       maintenanceService.methods.status.path,
       (request: StatusRequest) => Buffer.from(encode(StatusRequest, request)),
       (bytes: Buffer) => decode(StatusResponse, bytes),
       StatusRequest.create(),
+      metadata,
       (error, response) => {
         client.close();
         if (error !== null || response === undefined) reject(error ?? new Error("no status"));
@@ -26,11 +29,12 @@ function askStatus(url: string): Promise<StatusResponse> {
 /** The client URLs of the leader and of one follower. */
 export async function findLeader(
   cluster: ProcessCluster,
+  token?: string,
 ): Promise<{ readonly leader: string; readonly follower: string }> {
   let leader = "";
   let follower = "";
   for (const { clientUrl } of cluster.members) {
-    const { header, leader: lead } = await askStatus(clientUrl);
+    const { header, leader: lead } = await askStatus(clientUrl, token);
     if (header?.memberId === lead) leader = clientUrl;
     else follower = clientUrl;
   }

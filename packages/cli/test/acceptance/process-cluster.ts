@@ -56,6 +56,8 @@ export type ClusterOptions = {
   readonly members?: number;
   /** Flags for every member, besides names, URLs and directories. */
   readonly flags?: readonly string[];
+  /** The program of etcd; default: the one on the PATH. */
+  readonly etcd?: string;
   /** Default `http`. */
   readonly clientScheme?: "http" | "https";
 };
@@ -66,13 +68,15 @@ export class ProcessCluster {
   readonly members: readonly ServerProcess[];
   private readonly root: string;
   private readonly flags: readonly string[];
+  private readonly etcd: string;
 
   private constructor(
     kind: ServerKind,
     root: string,
     members: readonly ServerProcess[],
-    flags: readonly string[],
+    { flags = [], etcd = "etcd" }: ClusterOptions,
   ) {
+    this.etcd = etcd;
     this.kind = kind;
     this.root = root;
     this.members = members;
@@ -81,7 +85,7 @@ export class ProcessCluster {
 
   /** Starts all members; resolves when all are ready. */
   static async start(kind: ServerKind, options: ClusterOptions = {}): Promise<ProcessCluster> {
-    const { members: count = 3, flags = [], clientScheme = "http" } = options;
+    const { members: count = 3, clientScheme = "http" } = options;
     const root = mkdtempSync(join(tmpdir(), `quorate-${kind}-`));
     const ports = await freePorts(count * 2);
     const members = Array.from({ length: count }, (_, position): ServerProcess => {
@@ -95,7 +99,7 @@ export class ProcessCluster {
         output: "",
       };
     });
-    const cluster = new ProcessCluster(kind, root, members, flags);
+    const cluster = new ProcessCluster(kind, root, members, options);
     try {
       await Promise.all(members.map((member) => cluster.startMember(member)));
     } catch (error) {
@@ -135,7 +139,7 @@ export class ProcessCluster {
     ];
     const child =
       this.kind === "etcd"
-        ? spawn("etcd", args, { stdio: ["ignore", "pipe", "pipe"] })
+        ? spawn(this.etcd, args, { stdio: ["ignore", "pipe", "pipe"] })
         : spawn(process.execPath, [...memberStart.flags, program, "serve", ...args], {
             stdio: ["ignore", "pipe", "pipe"],
             env: { ...memberStart.environment, ...process.env },

@@ -13,7 +13,7 @@ import {
   WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import type { LoadResult } from "./h2load.ts";
+import type { LoadResult } from "./load.ts";
 
 const watchersPerStream = 25;
 const writersInFlight = 10;
