@@ -254,3 +254,15 @@ test("a proposal that got lost ends in its time, however much else is applied me
   }
   assert.equal(end, "timeout");
 });
+
+test("an inbox that is smaller than the cluster does not leave the same member unheard for ever", async () => {
+  const names = ["a", "b", "c", "d", "e"];
+  const cluster = await VirtualCluster.started({ names, settings: { limits: { inboxMax: 3 } } });
+  const lead = await cluster.leader();
+  for (const follower of cluster.followers()) {
+    cluster.cutOff(follower);
+    await cluster.propose(lead.name, follower.name);
+    cluster.heal();
+    assert.equal((await cluster.converged(2000)).at(-1), follower.name);
+  }
+});

@@ -139,3 +139,12 @@ test("V6 a learner that never votes and a joint configuration that stays; quiet 
   stage.config(1, 6, voters([1, 2]));
   assert.equal(stage.see(0, { kind: "liveness-ended", awaitingVote: [] }), null);
 });
+
+test("V1 counts anew when one of the others, who led the healed, gives up", () => {
+  const stage = begun(makeV1).view(1, { lead: 3 });
+  stage.nowUs += 90_000;
+  stage.role(3, 1, Role.follower);
+  stage.nowUs += 90_000;
+  assert.equal(stage.role(1, 2, Role.candidate), null);
+  assert.match(later(stage).role(1, 3, Role.candidate) ?? "", /^nobody of 1, 2/);
+});

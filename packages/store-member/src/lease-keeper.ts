@@ -68,6 +68,8 @@ export class LeaseKeeper {
   private isExpiring = false;
   private isCheckpointing = false;
   private notBeforeMs = 0;
+  /** No checkpoint is made before: it may be what took the room of a revocation, and would again at the next try. */
+  private yieldsUntilMs = 0;
   private isStopped = false;
 
   constructor(parts: LeaseKeeperParts) {
@@ -255,7 +257,9 @@ export class LeaseKeeper {
     if (outcome === "unknown" || this.term !== term) return;
     if (outcome !== "refused" && (outcome.ok || outcome.code === "lease-not-found")) return;
     this.revoking.delete(id);
-    this.deadlines.putBack(id, this.parts.clock.now() + retryAfterMs);
+    const retryAtMs = this.parts.clock.now() + retryAfterMs;
+    this.deadlines.putBack(id, retryAtMs);
+    this.yieldsUntilMs = retryAtMs + 2 * lookEveryMs;
   }
 
   private async proposeInTerm(command: Command, term: number): Promise<Outcome | "refused" | "unknown"> {
@@ -273,7 +277,7 @@ export class LeaseKeeper {
   private async checkpoint(): Promise<void> {
     const { store, clock, checkpointMs } = this.parts;
     const { term } = this;
-    if (term === 0 || this.isCheckpointing) return;
+    if (term === 0 || this.isCheckpointing || clock.now() < this.yieldsUntilMs) return;
     this.isCheckpointing = true;
     try {
       const ids = [...this.deadlines.ids()].filter(

@@ -322,3 +322,16 @@ test("a cluster that is marked corrupt keeps its leases, and does not fill its l
   await all.cluster.advance(1000);
   assert.notEqual(all.removedAtMs(id), null);
 });
+
+test("a lease ends although checkpoints take all the room for entries whenever it is looked at", async () => {
+  const all = await StoreCluster.started({
+    store: { leaseCheckpointMs: 100 },
+    settings: { limits: { uncommittedBytesMax: 30 } },
+  });
+  const leader = await all.leader();
+  await all.cluster.advance(1000);
+  await all.grant(leader, 3600);
+  const id = await all.grant(leader, 2);
+  await all.cluster.advance(8000);
+  assert.notEqual(all.removedAtMs(id), null);
+});

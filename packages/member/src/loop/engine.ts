@@ -257,7 +257,9 @@ export class Engine implements LoopContext {
       this.refuse(message);
       return;
     }
-    if (this.inbox.length >= this.limits.inboxMax) this.inbox.shift();
+    // With less room than there are peers, the quickest answer to every heartbeat would be the one that is dropped.
+    const { length } = this.inbox;
+    if (length >= this.limits.inboxMax && length >= this.transport.peers().length) this.inbox.shift();
     this.inbox.push(message);
     this.wake();
   }

@@ -56,6 +56,8 @@ export class LivenessPhase {
   /** Leases are waited for until then. */
   private waitsUntilUs = 0;
   private electWithinMs: number;
+  /** The end of the longest log when the majority was healed. */
+  private lastIndex = 0;
 
   constructor(world: World) {
     this.world = world;
@@ -80,6 +82,8 @@ export class LivenessPhase {
     world.network.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
     world.network.snapshotDelayUs = 0;
     if (areTwins) this.fellAll();
+    for (const { id } of world.machines.values())
+      this.lastIndex = Math.max(this.lastIndex, world.ghost.nodes.get(id)?.log.lastIndex ?? 0);
     this.core = this.chooseCore(areTwins);
     if (this.core.length === 0) {
       world.witness.see(0, { kind: "liveness-impossible" });
@@ -270,6 +274,14 @@ export class LivenessPhase {
   private noteAnswer({ id }: Machine, probe: number): void {
     this.world.witness.see(id, { kind: "probe-answered", probe });
     this.answered.add(id);
+  }
+
+  /** Whether a change that was in a log before the healing has come into force since, and left the healed without a majority. */
+  get isOutvoted(): boolean {
+    const { configs, latestConfig } = this.world.ghost;
+    if (latestConfig === null || Math.max(...configs.keys()) > this.lastIndex) return false;
+    const { voters } = latestConfig;
+    return this.core.filter(({ id }) => voters.includes(id)).length < majoritySize(voters.length);
   }
 
   /** The healed that are learners, and are to vote when they have caught up. */

@@ -191,6 +191,11 @@ export class Simulation {
     const isDone = await world.time.run(Math.min(untilUs, endUs), isOver);
     this.restSteps = steps;
     if (!isDone && untilUs < endUs) return null;
+    if (!isDone && phase.isOutvoted) {
+      this.liveness = "impossible";
+      world.witness.see(0, { kind: "liveness-impossible" });
+      return this.checkAnswers();
+    }
     world.witness.see(0, { kind: "liveness-ended", awaitingVote: phase.awaitingVote });
     if (referee.verdict !== null) return referee.verdict;
     return !isDone && this.owed.rest ? phase.findings() : this.checkAnswers();

@@ -224,7 +224,9 @@ function beginDiskFault(fault: Fault, machine: Machine, world: World, random: Ra
     case "x-fsync-lie":
       return trouble(machine, { what: { kind: "lie" }, perMillion: 5 * often });
     case "x-bit-rot":
-      if (world.atlas.charge(machine.id)) rot(machine, fault.flips, random);
+      // Not while it starts: the ghost reads the log right behind the recovery, and must find what that found.
+      if (!(machine.isUp && machine.view === null) && world.atlas.charge(machine.id))
+        rot(machine, fault.flips, random);
       return () => undefined;
     default:
       return null;

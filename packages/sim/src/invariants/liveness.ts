@@ -2,9 +2,10 @@
  * What a healed majority must come to (V1 to V6). These see nothing before `liveness-begun`.
  */
 
-import { type NodeId, Role } from "@quorate/raft";
+import { type NodeId, none, Role } from "@quorate/raft";
 import type { Ghost } from "../observe/ghost.ts";
 import { MemberMap } from "../observe/member-map.ts";
+import type { Observation } from "../observe/observation.ts";
 import type { Checker } from "./checker.ts";
 import { historyMemory, historyOf } from "./revision-history.ts";
 
@@ -35,6 +36,8 @@ export function makeV1(): Checker {
           return null;
         case "raft": {
           const { event, node } = observation;
+          if (untilUs !== Number.POSITIVE_INFINITY && isOutsiderGivingUp(observation, core, ghost))
+            untilUs = observation.atUs + withinMs * 1000;
           // Once somebody led in time, it is V2 that he stays.
           if (
             event.kind === "role-changed" &&
@@ -52,6 +55,17 @@ export function makeV1(): Checker {
       }
     },
   };
+}
+
+/** Whether the healed follow a member that is none of them. It may hear just enough to stay in office, and get nothing done. */
+function isFollowedOutsider(node: NodeId, core: readonly NodeId[], ghost: Ghost): boolean {
+  return node !== none && !core.includes(node) && core.some((one) => ghost.inspect(one)?.lead === node);
+}
+
+/** Whether such a one steps down here: only from now on is it up to the healed. */
+function isOutsiderGivingUp(observation: Observation, core: readonly NodeId[], ghost: Ghost): boolean {
+  if (observation.kind !== "raft" || observation.event.kind !== "role-changed") return false;
+  return observation.event.role === Role.follower && isFollowedOutsider(observation.node, core, ghost);
 }
 
 /** Whether a member leads, or follows one who does. */
@@ -192,16 +206,19 @@ const expiryMs = 15_000;
 export function makeV5(): Checker {
   let begunAtUs = Number.POSITIVE_INFINITY;
   let electWithinMs = 0;
+  let core: readonly NodeId[] = [];
   return {
     id: "V5",
     title: "leases end",
-    kinds: ["liveness-begun", "liveness-ended"],
+    kinds: ["liveness-begun", "liveness-ended", "raft"],
+    events: ["role-changed"],
     shares: [historyMemory],
     see(observation, ghost) {
       if (observation.kind === "liveness-begun") {
         begunAtUs = observation.atUs;
-        ({ electWithinMs } = observation);
+        ({ electWithinMs, core } = observation);
       }
+      if (isOutsiderGivingUp(observation, core, ghost)) begunAtUs = observation.atUs;
       if (observation.kind !== "liveness-ended") return null;
       const passedMs = (observation.atUs - begunAtUs) / 1000;
       for (const [id, { ttlSeconds }] of historyOf(ghost).model.leases)
