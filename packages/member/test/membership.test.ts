@@ -251,3 +251,18 @@ test("a member that has itself removed gets the answer, and says once that it wa
     ["voter", "voter"],
   );
 });
+
+test("a learner gets its vote although the leader looks at it just when it has checked its quorum, each time", async () => {
+  // Both happen every 100 ms with this profile; an election decides how they lie to each other.
+  for (let seed = 1; seed <= 12; seed++) {
+    const cluster = await VirtualCluster.started({ seed, settings: { profile: "lan" } });
+    const lead = (await cluster.leader()).running;
+    await cluster.advance(300);
+    const { id, name } = cluster.startJoiner("d");
+    await cluster.run(lead.addMember({ id, name, addresses: ["d:7000"] }, { as: "voter-later" }));
+    assert.ok(
+      await cluster.clock.until(() => lead.status().config.voters.includes(id), 3000),
+      `seed ${seed}`,
+    );
+  }
+});

@@ -159,7 +159,7 @@ export class MembershipChecks {
   lag(id: NodeId): number {
     const { progress, lastIndex } = this.engine.status();
     const known = progress.get(id);
-    if (known === undefined || known.match === 0 || !known.recentActive) return Number.POSITIVE_INFINITY;
+    if (known === undefined || known.match === 0 || !this.isReached(id)) return Number.POSITIVE_INFINITY;
     return lastIndex - known.match;
   }
 
