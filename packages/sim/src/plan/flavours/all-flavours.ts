@@ -14,6 +14,7 @@ import {
 import { deafFollowers, lateAnswers, reinstatedLeader, scatteredBirths } from "./election-flavours.ts";
 import type { Flavour } from "./flavour.ts";
 import {
+  doubledVotes,
   overruledTails,
   returningLeaders,
   unansweredProposals,
@@ -63,6 +64,7 @@ export const allFlavours: readonly Flavour[] = [
   overtakenAppends,
   tornBatches,
   gatheredWrites,
+  doubledVotes,
 ];
 
 /** Those that are had by their names only: their runs are about something else than the store. */

@@ -49,6 +49,26 @@ export const returningLeaders: Flavour = {
   },
 };
 
+/** Election after election among many, where a near voter's answer comes twice before a far one's comes once. */
+export const doubledVotes: Flavour = {
+  name: "doubled-votes",
+  lengthMs: [3000, 4000],
+  direct: (plan, random) => {
+    const doubles: Timed = {
+      atMs: 0,
+      durationMs: null,
+      selector: { mode: "all" },
+      kind: "network-duplicate",
+      percent: 50,
+    };
+    return {
+      ...{ ...plan, ...nearby, members: random.pick([4, 5, 5]) },
+      diskUs: { minUs: 500, meanUs: 10_000 },
+      faults: inOrder([doubles, ...moments(plan, random, 800, 200).map(transferAt)]),
+    };
+  },
+};
+
 /** Transfers that have to wait for their target, whose disk is behind, while leases serve reads. */
 export const waitingTransfers: Flavour = {
   name: "waiting-transfers",
