@@ -6,7 +6,7 @@
 
 import { spawn } from "node:child_process";
 import { globSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 
 /** One step; `command` is looked up in node_modules/.bin. */
 type Step = { readonly name: string; readonly command: string; readonly args: readonly string[] };
@@ -20,10 +20,10 @@ const isColoured = process.stdout.isTTY && (process.env["NO_COLOR"] ?? "") === "
 const steps: readonly Step[] = [
   { name: "types", command: "tsc", args: ["-p", "tsconfig.json"] },
   // A package that must run without Node has a stricter project of its own, without Node's types.
-  ...globSync("packages/*/src/tsconfig.json", { cwd: root })
+  ...globSync("packages/*/src/**/tsconfig.json", { cwd: root })
     .toSorted()
     .map((project) => ({
-      name: `types of ${project.split(/[\\/]/)[1] ?? project} alone`,
+      name: `types of ${basename(dirname(project).replace(/.src$/, ""))} alone`,
       command: "tsc",
       args: ["-p", project],
     })),
@@ -55,7 +55,7 @@ for (const step of steps) {
   const { ok, output } = await run(step);
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
   console.log(
-    `${ok ? paint("ok    ", 32) : paint("FAILED", 31)} ${step.name.padEnd(24)} ${seconds.padStart(5)} s`,
+    `${ok ? paint("ok    ", 32) : paint("FAILED", 31)} ${step.name.padEnd(26)} ${seconds.padStart(5)} s`,
   );
   if (ok) continue;
   failed++;

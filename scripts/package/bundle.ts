@@ -51,12 +51,13 @@ function buildFacts(): string {
   return `export const packagedBuild = ${JSON.stringify({ version, commit: readCommit() })};`;
 }
 
-/** The page is one text by the time when it is published. */
+/** Each page is one text by the time when it is published. */
 async function builtPage(): Promise<string> {
   const { readPage } = (await import(pathToFileURL(pageModule).href)) as {
-    readonly readPage: () => Promise<string>;
+    readonly readPage: (name: string) => Promise<string>;
   };
-  return `export const readPage = async () => ${JSON.stringify(await readPage())};`;
+  const pages = { dashboard: await readPage("dashboard"), playground: await readPage("playground") };
+  return `const pages = ${JSON.stringify(pages)};\nexport const readPage = async (name) => pages[name];`;
 }
 
 function readCommit(): string | null {

@@ -40,6 +40,7 @@ const everythingBelowCli = [
   "doctor",
   "dashboard",
   "sim",
+  "lab",
 ];
 
 /** The house. A package that is not in it is a finding. */
@@ -71,7 +72,8 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["sim", layer(["bytes", "raft", "store", "storage", "transport", "member", "store-member", "registry"])],
   ["discovery", layer(["etcd-api", "registry", "client"], { testImports: ["server"] })],
   ["doctor", layer([], { isPure: true })],
-  ["dashboard", layer([])],
+  ["dashboard", layer(["raft", "transport", "sim"])],
+  ["lab", layer(["raft", "transport", "client", "sim"])],
   ["cli", layer(everythingBelowCli)],
 ]);
 

@@ -12,6 +12,7 @@ const memberCommands: ReadonlyMap<string, () => Promise<(program: Command) => vo
   ["serve", async () => (await import("./serve/register-serve.ts")).registerServe],
   ["cluster", async () => (await import("./cluster/register-cluster.ts")).registerCluster],
   ["sim", async () => (await import("./sim/register-sim.ts")).registerSim],
+  ["lab", async () => (await import("./lab/register-lab.ts")).registerLab],
 ]);
 
 /**

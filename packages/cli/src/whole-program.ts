@@ -6,6 +6,7 @@ import type { Command } from "commander";
 import { registerClientCommands } from "./client-commands/register-client-commands.ts";
 import { registerCluster } from "./cluster/register-cluster.ts";
 import { registerCompletion } from "./completion/register-completion.ts";
+import { registerLab } from "./lab/register-lab.ts";
 import { makeProgram, registerVersion } from "./program.ts";
 import { refuseBrokenText } from "./raw-arguments.ts";
 import { registerServe } from "./serve/register-serve.ts";
@@ -17,6 +18,7 @@ export function makeWholeProgram(): Command {
   registerServe(program);
   registerCluster(program);
   registerSim(program);
+  registerLab(program);
   registerCompletion(program);
   refuseBrokenText(program.commands);
   registerClientCommands(program);

@@ -95,6 +95,11 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       assert.equal(await browser.evaluate("document.title"), "m1 · Quorate");
     });
 
+    test("has a playground beside it, which runs under the member's policy", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard/playground`);
+      await browser.sees(/leads in term/, ".story");
+    });
+
     test("shows that the leader was killed, who leads instead, and why", async () => {
       await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
       const [, first = ""] =

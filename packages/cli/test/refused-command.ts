@@ -6,10 +6,11 @@ import { CommanderError } from "commander";
 import { registerCluster } from "../src/cluster/register-cluster.ts";
 import { CommandError } from "../src/command-error.ts";
 import { ExitCode } from "../src/exit-code.ts";
+import { registerLab } from "../src/lab/register-lab.ts";
 import { makeProgram } from "../src/program.ts";
 import { registerSim } from "../src/sim/register-sim.ts";
 
-/** How `quorate sim` or `quorate cluster` ends, and what it says. @throws Error if it is not refused */
+/** How `quorate sim`, `quorate lab` or `quorate cluster` ends, and what it says. @throws Error if it is not refused */
 export async function refuse(
   ...args: readonly string[]
 ): Promise<{ readonly code: number; readonly stderr: string }> {
@@ -19,7 +20,7 @@ export async function refuse(
       stderr += text;
     },
   });
-  for (const register of [registerCluster, registerSim]) register(program);
+  for (const register of [registerCluster, registerLab, registerSim]) register(program);
   try {
     await program.parseAsync(args, { from: "user" });
   } catch (error) {

@@ -4,8 +4,9 @@
  */
 
 import { buildPage } from "./build-page.ts";
+import type { PageName } from "./view.ts";
 
 /** The whole page, as HTML. */
-export function readPage(): Promise<string> {
-  return buildPage();
+export function readPage(name: PageName): Promise<string> {
+  return buildPage(name);
 }

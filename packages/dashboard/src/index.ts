@@ -2,7 +2,7 @@
  * The public interface of `@quorate/dashboard`: the page as a file, and the data that it shows.
  */
 
-export { type Page, pageOf } from "./page-file.ts";
+export { type Page, pageOf, playgroundWith } from "./page-file.ts";
 export type {
   ClusterHistory,
   ClusterView,
@@ -16,5 +16,6 @@ export type {
   LossReason,
   LostLeaderView,
   MemberView,
+  PageName,
   SamplesView,
 } from "./view.ts";

@@ -3,24 +3,37 @@
  */
 
 import { createHash } from "node:crypto";
+import type { PageName } from "./view.ts";
 
 /** The page, and what goes with it. */
 export type Page = { readonly html: string; readonly headers: Readonly<Record<string, string>> };
 
-let page: Promise<Page> | null = null;
+const pages = new Map<PageName, Promise<Page>>();
 
-/** The page; it is read when somebody first wants it. */
-export function pageOf(): Promise<Page> {
-  page ??= readOnce().catch((error: unknown) => {
-    page = null;
-    throw error;
-  });
+/** A page; it is read when somebody first wants it. */
+export function pageOf(name: PageName = "dashboard"): Promise<Page> {
+  const page =
+    pages.get(name) ??
+    readOnce(name).catch((error: unknown) => {
+      pages.delete(name);
+      throw error;
+    });
+  pages.set(name, page);
   return page;
 }
 
-async function readOnce(): Promise<Page> {
+/** The playground as one file that begins with a run: the text of a scenario. */
+export async function playgroundWith(scenario: string): Promise<string> {
+  const { html } = await pageOf("playground");
+  return html.replace(
+    "<title>",
+    () => `<meta name="run" content="${encodeURIComponent(scenario)}">\n<title>`,
+  );
+}
+
+async function readOnce(name: PageName): Promise<Page> {
   const { readPage } = await import("./built-page.ts");
-  const html = await readPage();
+  const html = await readPage(name);
   const policy = [
     "default-src 'none'",
     `script-src ${hashOf(html, "script")}`,

@@ -171,3 +171,6 @@ export type ConfigurationView = {
   readonly by: string;
   readonly members: readonly { readonly id: string; readonly name: string; readonly isVoter: boolean }[];
 };
+
+/** The page about a running cluster, or the one that simulates its own. */
+export type PageName = "dashboard" | "playground";

@@ -9,7 +9,10 @@ export { type ShrinkOptions, type ShrinkProgress, type Shrunk, shrinkPlan } from
 export { type RunFigures, type RunOptions, type RunReport, Simulation } from "./campaign/simulation.ts";
 export { describeVerdict, exitCodes, type Verdict as RunVerdict } from "./campaign/verdict.ts";
 export type { Client } from "./clients/client.ts";
+export { isSingleCall } from "./clients/single-calls.ts";
 export type { CustomFault, CustomFaults } from "./faults/fault-driver.ts";
+export { faultyWays } from "./faults/network-faults.ts";
+export { type Selectable, select } from "./faults/selection.ts";
 export { allCheckers, checkerTitles, machineCheckers } from "./invariants/all-checkers.ts";
 export type { Checker, MakeChecker } from "./invariants/checker.ts";
 export { type CheckOptions, checkHistory, type HistoryReport } from "./linearizability/check-history.ts";
@@ -28,10 +31,10 @@ export {
 export type { Evidence, Verdict } from "./linearizability/search.ts";
 export { type CoverageCounts, expectedMarks, registryMarks } from "./observe/coverage.ts";
 export type { Ghost } from "./observe/ghost.ts";
-export type { Observation } from "./observe/observation.ts";
+export type { Observation, Seen } from "./observe/observation.ts";
 export { allFlavours, flavourNames } from "./plan/flavours/all-flavours.ts";
 export { isPairMark, type Pair, pairMark, pairNamed } from "./plan/pairs.ts";
-export type { Fault, FaultKind, Plan, Selector } from "./plan/plan.ts";
+export { type Fault, type FaultKind, memberName, type Plan, type Selector } from "./plan/plan.ts";
 export { type SwarmOptions, swarmPlan } from "./plan/swarm.ts";
 export {
   ModuleShapeError,
@@ -51,10 +54,11 @@ export {
   type SimulatedWorkload,
 } from "./plugin/simulated-machine.ts";
 export { historyPage } from "./report/history-page.ts";
-export type { RunMeasurement, Spread } from "./report/measurement.ts";
+export { type RunMeasurement, recoveriesMs, type Spread } from "./report/measurement.ts";
 export { junitText, reportFormat, reportJson } from "./report/report-data.ts";
 export { framePage, reportPage } from "./report/report-page.ts";
 export { type GroupCount, type ReportSummary, summarize } from "./report/report-summary.ts";
+export { RunMeter } from "./report/run-meter.ts";
 export {
   pairFlavourOf,
   RecordKeeper,
@@ -88,6 +92,7 @@ export {
   studyLines,
 } from "./study/election-study.ts";
 export type { BegunProcess, ListenToProcess, Machine, ProcessListener } from "./world/machine.ts";
-export type { RandomStream } from "./world/random-streams.ts";
+export type { WayFault } from "./world/network.ts";
+export { type RandomStream, RandomStreams } from "./world/random-streams.ts";
 export { Priority } from "./world/virtual-time.ts";
 export type { World } from "./world/world.ts";

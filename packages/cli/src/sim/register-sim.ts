@@ -23,6 +23,7 @@ Examples:
   $ quorate sim --seeds 1..500 --keep-going --report ./report
   $ quorate sim --scenario diverging-follower
   $ quorate sim --scenario ./failure-seed-7.json
+  $ quorate sim --open 7                     step through it in the browser
   $ quorate sim --state-machine ./mine.ts --seeds 1..100
   $ quorate sim --election-study             how long elections take
 
@@ -47,6 +48,7 @@ export function registerSim(program: Command): void {
     .option("--seeds <range>", "seeds from A to B", seedRange)
     .option("--minutes <m>", "seeds for so long", positive)
     .option("--scenario <name>", "a scenario by name, or a file")
+    .option("--open <run>", "watch a seed, a scenario or a file in the browser")
     .option("--list", "the scenarios that come with Quorate")
     .option("--election-study", "kill leaders and measure elections; takes --seed")
     .optionsGroup("What is tested (default: Quorate's store):")
@@ -64,7 +66,7 @@ export function registerSim(program: Command): void {
     .option("--keep-going", "go on after a failure")
     .option("--no-shrink", "leave failures as they are")
     .option("--shrink-runs <n>", "most runs to shrink a failure", wholeNumber, 400)
-    .option("--out <dir>", "where failures are written as scenario files", ".")
+    .option("--out <dir>", "where failures are written as scenario files, and pages", ".")
     .optionsGroup("What is told:")
     .option("--logs <dir>", "write what the members would log, a file each, for quorate doctor")
     .option("--report <dir>", "measure runs, and write report.html, report.json and junit.xml")
@@ -78,7 +80,8 @@ export function registerSim(program: Command): void {
     });
 }
 
-function collect(path: string, before: readonly string[] = []): readonly string[] {
+/** For an option that may be repeated. */
+export function collect(path: string, before: readonly string[] = []): readonly string[] {
   return [...before, path];
 }
 
@@ -92,7 +95,8 @@ function jobCount(text: string): number {
   return Number(text);
 }
 
-function memberCount(text: string): number {
+/** For `--members`. */
+export function memberCount(text: string): number {
   if (!/^[1-9]$/.test(text)) throw new InvalidArgumentError("It must be a number from 1 to 9.");
   return Number(text);
 }

@@ -127,7 +127,7 @@ class ScenarioCommand {
 }
 
 /** Reads a file, or else a scenario of the book, made fit for what is simulated. */
-async function loadScenarios(source: string, experiment: Experiment): Promise<readonly Scenario[]> {
+export async function loadScenarios(source: string, experiment: Experiment): Promise<readonly Scenario[]> {
   if (!existsSync(source)) {
     const found = findScenarios(source);
     if (found !== null) return found.map((scenario) => experiment.scenario(scenario));

@@ -14,6 +14,7 @@ import {
 import { usageError } from "../command-error.ts";
 import { nearest } from "../serve/flags/nearest.ts";
 import { loadExperiment, Strays } from "./experiment.ts";
+import { openRun } from "./open-run.ts";
 import { runCampaign } from "./run-campaign.ts";
 import { runScenarios } from "./run-scenarios.ts";
 import type { SimOptions } from "./sim-options.ts";
@@ -21,13 +22,21 @@ import type { SimOptions } from "./sim-options.ts";
 /** Runs; the promise is rejected only if the command is wrong, or a file cannot be read or written. */
 export async function runSim(options: SimOptions): Promise<number> {
   const { seed, seeds, minutes, scenario, list = false, electionStudy = false, kills } = options;
-  const asked = [seeds !== undefined, minutes !== undefined, scenario !== undefined, list, electionStudy];
+  const asked = [
+    seeds !== undefined,
+    minutes !== undefined,
+    scenario !== undefined,
+    list,
+    electionStudy,
+    options.open !== undefined,
+  ];
   const count = asked.filter(Boolean).length + (seed !== undefined && !electionStudy ? 1 : 0);
   if (count !== 1)
     throw usageError(
       "say one of --seed N, --seeds A..B, --minutes M, --scenario NAME, --list and --election-study; see quorate help sim",
     );
   checkReach(options);
+  if (options.open !== undefined) return openRun(options.open, options);
   if (list) {
     print(listing());
     return 0;

@@ -9,6 +9,8 @@ export type SimOptions = {
   readonly seeds?: readonly [number, number];
   readonly minutes?: number;
   readonly scenario?: string;
+  /** A seed, a scenario or a file, to be looked at in a browser. */
+  readonly open?: string;
   readonly list?: boolean;
   readonly electionStudy?: boolean;
   /** Modules of somebody's own; see `experiment.ts`. */

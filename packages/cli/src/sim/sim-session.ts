@@ -95,7 +95,7 @@ const signalNumbers = { SIGINT: 2, SIGTERM: 15 } as const;
  * Ctrl-C: the first asks a campaign to come to its summary, the second ends the program at once. Listens from its making on until
  * {@link end}.
  */
-class Interruption {
+export class Interruption {
   private readonly controller = new AbortController();
   private readonly listeners = new Map<keyof typeof signalNumbers, () => void>();
   private askedAtMs = 0;
@@ -140,7 +140,7 @@ const files: readonly (readonly [name: string, write: (input: ReportInput) => st
 ];
 
 /** `--report DIR`: makes sure that reports can be written there, before hours are spent on them. */
-function prepareReport(directory: string): void {
+export function prepareReport(directory: string): void {
   attempt(directory, () => {
     mkdirSync(directory, { recursive: true });
     for (const [name] of files) writeFileSync(join(directory, name), "", { flag: "a" });
@@ -148,7 +148,7 @@ function prepareReport(directory: string): void {
 }
 
 /** Writes them; gives the line that says so. */
-function writeReport(directory: string, input: ReportInput): string {
+export function writeReport(directory: string, input: ReportInput): string {
   attempt(directory, () => {
     for (const [name, write] of files) writeFileSync(join(directory, name), write(input));
   });

@@ -84,6 +84,7 @@ function create(tag: string, parent: Element): Element {
 }
 
 function update(element: Element, view: View): void {
+  if (drawn.get(element) === view) return;
   const before: Attributes = drawn.get(element)?.attributes ?? {};
   drawn.set(element, view);
   for (const name of Object.keys(before))

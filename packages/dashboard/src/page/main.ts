@@ -94,6 +94,15 @@ class Page {
           Object.entries(this.names).map(([name, text]) =>
             h("a", { key: name, href: `#${name}`, "aria-current": name === this.place && "page" }, text),
           ),
+          h(
+            "a",
+            {
+              key: "playground",
+              href: "/dashboard/playground",
+              title: "A simulated cluster to try faults on",
+            },
+            "Playground",
+          ),
         ),
       h(
         "div",

@@ -4,7 +4,13 @@
  */
 
 import { finished } from "node:stream/promises";
-import { type ClusterHistory, type ClusterView, type FindingView, pageOf } from "@quorate/dashboard";
+import {
+  type ClusterHistory,
+  type ClusterView,
+  type FindingView,
+  type PageName,
+  pageOf,
+} from "@quorate/dashboard";
 import type { SourcedEvent } from "@quorate/member";
 import { snapshotBlobs } from "@quorate/store-member/node";
 import { toRpcError } from "../calls/error-table.ts";
@@ -95,14 +101,16 @@ export class Dashboard {
       return true;
     }
     const answer = this.answers.get(name);
-    if (name !== "" && name !== "snapshot" && answer === undefined) return false;
+    if (name !== "" && name !== "playground" && name !== "snapshot" && answer === undefined) return false;
     if (name === "snapshot" || (request.method !== "GET" && request.method !== "HEAD")) {
       closeAfter(request, response);
       respondWrongMethod(response, name === "snapshot" ? "POST" : "GET");
       return true;
     }
     const served =
-      answer === undefined ? servePage(response) : this.serveJson(answer, query, request, response, origins);
+      answer === undefined
+        ? servePage(response, name === "" ? "dashboard" : "playground")
+        : this.serveJson(answer, query, request, response, origins);
     refuseLater(response, served);
     return true;
   }
@@ -218,8 +226,8 @@ async function collectHistory({ colleagues, query }: Asked): Promise<ClusterHist
   return { members: Object.fromEntries(members) };
 }
 
-async function servePage(response: HttpResponse): Promise<void> {
-  const { html, headers } = await pageOf();
+async function servePage(response: HttpResponse, name: PageName): Promise<void> {
+  const { html, headers } = await pageOf(name);
   respondText(response, 200, html, headers);
 }
 

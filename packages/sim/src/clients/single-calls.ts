@@ -14,6 +14,11 @@ const timeoutMs = 2000;
 /** Numbers of these calls begin above those of all others. */
 const firstNumber = 1_000_000;
 
+/** Whether the number of a call is that of a single one. Clients of the whole grammar count far above them. */
+export function isSingleCall(call: number): boolean {
+  return call >= firstNumber && call < 1000 * firstNumber;
+}
+
 /** `write` puts a value that tells where and in which millisecond it was written; `read` asks for it, linearizably. */
 export const singleCalls: CustomFaults = {
   write: calling((place, nowMs) => ({ kind: "put", key, value: `${place}${nowMs}`, inSession: false })),

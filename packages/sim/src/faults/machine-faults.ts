@@ -48,10 +48,11 @@ function beginProcessFault(fault: Fault, machine: Machine, world: World, random:
       machine.pause();
       return () => machine.resume();
     case "x-late-timers":
-      machine.clock.lateUpToUs = fault.upToMs * 1000;
-      return () => {
-        machine.clock.lateUpToUs = 0;
-      };
+      return lateTimers(machine, fault.upToMs);
+    case "stress-cpu":
+      return lateTimers(machine, fault.workers * sliceMs);
+    case "stress-memory":
+      return lateTimers(machine, sliceMs);
     case "x-busy-loop":
       return holdUp(machine, world, fault, random);
     case "x-write-load":
@@ -70,6 +71,16 @@ function beginProcessFault(fault: Fault, machine: Machine, world: World, random:
     default:
       return null;
   }
+}
+
+/** How long a scheduler lets somebody else run. */
+const sliceMs = 4;
+
+function lateTimers({ clock }: Machine, upToMs: number): Undo {
+  clock.lateUpToUs = upToMs * 1000;
+  return () => {
+    clock.lateUpToUs = 0;
+  };
 }
 
 /** So many of a million moments that fit are taken: each time another one. */

@@ -3,49 +3,22 @@
  */
 
 import type { Fault, Selector, Ways } from "../plan/plan.ts";
-import type { Machine } from "../world/machine.ts";
 import { noWayFault, type WayFault } from "../world/network.ts";
 import type { RandomStream } from "../world/random-streams.ts";
 import type { World } from "../world/world.ts";
-import { candidates, partitionPairs, select } from "./selection.ts";
+import { candidates, type Fleet, partitionPairs, type Selectable, select } from "./selection.ts";
 
 /** Takes a fault back. */
 export type Undo = () => void;
 
-type Pair = readonly [from: Machine, to: Machine];
+type Pair<Machine> = readonly [from: Machine, to: Machine];
+
+/** Which ways a fault is on, and what it does to them. */
+export type FaultyWays<Machine> = { readonly pairs: readonly Pair<Machine>[]; readonly wayFault: WayFault };
 
 /** Begins a fault; null if it is none of the network. */
 export function beginNetworkFault(fault: Fault, world: World, random: RandomStream): Undo | null {
   switch (fault.kind) {
-    case "network-delay": {
-      const delays = { delayUs: fault.latencyMs * 1000, jitterUs: fault.jitterMs * 1000 };
-      return onWays(fault, world, random, { ...noWayFault, ...delays });
-    }
-    case "network-loss":
-      return onWays(fault, world, random, {
-        ...noWayFault,
-        lossPerMillion: perMillion(fault.percent),
-      });
-    case "network-duplicate":
-      return onWays(fault, world, random, {
-        ...noWayFault,
-        duplicatePerMillion: perMillion(fault.percent),
-      });
-    case "network-reorder":
-      return onWays(fault, world, random, {
-        ...noWayFault,
-        reorderPerMillion: perMillion(fault.percent),
-        reorderByUs: fault.byMs * 1000,
-      });
-    case "network-bandwidth":
-      return onWays(fault, world, random, {
-        ...noWayFault,
-        bytesPerSecond: fault.bytesPerSecond,
-      });
-    case "network-partition":
-      return cut(partitioned(fault, world, random), world, { ...noWayFault, isCut: true });
-    case "x-link-cut":
-      return cut(named(fault.links, world), world, { ...noWayFault, isCut: true });
     case "x-snapshot-cut":
       world.network.snapshotCutAtBytes = fault.atBytes;
       return () => {
@@ -58,11 +31,46 @@ export function beginNetworkFault(fault: Fault, world: World, random: RandomStre
         world.network.snapshotDelayUs -= byUs;
       };
     }
-    case "x-clog": {
-      const one = select(fault.selector, world, random);
-      const others = fault.target === undefined ? candidates(world) : select(fault.target, world, random);
-      return cut(between(one, others, "both"), world, { ...noWayFault, isClogged: true });
+    default: {
+      const ways = faultyWays(fault, world, random);
+      return ways === null ? null : cut(ways.pairs, world, ways.wayFault);
     }
+  }
+}
+
+/** What a fault means for the ways between members as they are now; null if it is not about those. */
+export function faultyWays<Machine extends Selectable>(
+  fault: Fault,
+  world: Fleet<Machine>,
+  random: RandomStream,
+): FaultyWays<Machine> | null {
+  const on = (pairs: readonly Pair<Machine>[], what: Partial<WayFault>): FaultyWays<Machine> => ({
+    pairs,
+    wayFault: { ...noWayFault, ...what },
+  });
+  switch (fault.kind) {
+    case "network-delay":
+      return on(selected(fault, world, random), {
+        delayUs: fault.latencyMs * 1000,
+        jitterUs: fault.jitterMs * 1000,
+      });
+    case "network-loss":
+      return on(selected(fault, world, random), { lossPerMillion: perMillion(fault.percent) });
+    case "network-duplicate":
+      return on(selected(fault, world, random), { duplicatePerMillion: perMillion(fault.percent) });
+    case "network-reorder":
+      return on(selected(fault, world, random), {
+        reorderPerMillion: perMillion(fault.percent),
+        reorderByUs: fault.byMs * 1000,
+      });
+    case "network-bandwidth":
+      return on(selected(fault, world, random), { bytesPerSecond: fault.bytesPerSecond });
+    case "network-partition":
+      return on(partitioned(fault, world, random), { isCut: true });
+    case "x-link-cut":
+      return on(named(fault.links, world), { isCut: true });
+    case "x-clog":
+      return on(selected(fault, world, random), { isClogged: true });
     default:
       return null;
   }
@@ -72,22 +80,21 @@ function perMillion(percent: number): number {
   return Math.round(percent * 10_000);
 }
 
-function onWays(
+function selected<Machine extends Selectable>(
   { selector, direction = "both", target }: Ways & { readonly selector: Selector },
-  world: World,
+  world: Fleet<Machine>,
   random: RandomStream,
-  wayFault: WayFault,
-): Undo {
+): readonly Pair<Machine>[] {
   const chosen = select(selector, world, random);
   const others = target === undefined ? candidates(world) : select(target, world, random);
-  return cut(between(chosen, others, direction), world, wayFault);
+  return between(chosen, others, direction);
 }
 
-function partitioned(
+function partitioned<Machine extends Selectable>(
   fault: Fault & { kind: "network-partition" },
-  world: World,
+  world: Fleet<Machine>,
   random: RandomStream,
-): readonly Pair[] {
+): readonly Pair<Machine>[] {
   const { selector, direction, target } = fault;
   if (selector.mode === "x-target" && target === undefined) {
     return partitionPairs(selector.value, world, random).flatMap(([one, other]) => {
@@ -95,27 +102,28 @@ function partitioned(
       return direction === "to" ? [[other, one] as const] : [[one, other] as const];
     });
   }
-  const chosen = select(selector, world, random);
-  const others = target === undefined ? candidates(world) : select(target, world, random);
-  return between(chosen, others, direction);
+  return selected(fault, world, random);
 }
 
 /** Ways by their names; those between machines that are not there are left out. */
-function named(links: readonly string[], world: World): readonly Pair[] {
-  return links.flatMap((link): Pair[] => {
+function named<Machine extends Selectable>(
+  links: readonly string[],
+  world: Fleet<Machine>,
+): readonly Pair<Machine>[] {
+  return links.flatMap((link): Pair<Machine>[] => {
     const [from, to] = link.split(">").map((name) => world.machines.get(name));
     return from === undefined || to === undefined ? [] : [[from, to]];
   });
 }
 
 /** Ways between two groups; within the first, if all are in both, every way. */
-function between(
+function between<Machine extends Selectable>(
   ones: readonly Machine[],
   others: readonly Machine[],
   direction: "to" | "from" | "both",
-): readonly Pair[] {
+): readonly Pair<Machine>[] {
   const isWhole = ones.length === others.length;
-  const pairs: Pair[] = [];
+  const pairs: Pair<Machine>[] = [];
   for (const one of ones) {
     for (const other of others) {
       if (one === other || (!isWhole && ones.includes(other))) continue;
@@ -126,7 +134,7 @@ function between(
   return pairs;
 }
 
-function cut(pairs: readonly Pair[], { network, witness }: World, wayFault: WayFault): Undo {
+function cut(pairs: readonly Pair<Selectable>[], { network, witness }: World, wayFault: WayFault): Undo {
   const ways = pairs.map(([from, to]) => [from.id, to.id] as const);
   const isCut = wayFault.isCut || wayFault.isClogged;
   witness.see(0, { kind: "ways", ways, on: true, isCut });

@@ -2,19 +2,34 @@
  * Who is meant: a plan's selectors, against the machines as they are when a fault begins.
  */
 
-import { Role } from "@quorate/raft";
+import { type ConfState, type CoreView, type NodeId, Role } from "@quorate/raft";
 import type { Selector } from "../plan/plan.ts";
-import type { Machine } from "../world/machine.ts";
 import type { RandomStream } from "../world/random-streams.ts";
-import type { World } from "../world/world.ts";
+
+/** What a selector goes by: of a simulated machine, or of a real member. */
+export type Selectable = {
+  readonly id: NodeId;
+  readonly name: string;
+  /** Why it will never run again; null: it may. */
+  readonly brokenBy: string | null;
+  /** Null while it does not run. */
+  readonly view: (Pick<CoreView, "role" | "term"> & { readonly config: Pick<ConfState, "learners"> }) | null;
+};
+
+/** All that there are, by name. */
+export type Fleet<Machine> = { readonly machines: ReadonlyMap<string, Machine> };
 
 /** Machines that faults may hit. */
-export function candidates(world: World): Machine[] {
+export function candidates<Machine extends Selectable>(world: Fleet<Machine>): Machine[] {
   return [...world.machines.values()].filter(({ brokenBy }) => brokenBy === null);
 }
 
 /** The machines that a selector means now. */
-export function select(selector: Selector, world: World, random: RandomStream): readonly Machine[] {
+export function select<Machine extends Selectable>(
+  selector: Selector,
+  world: Fleet<Machine>,
+  random: RandomStream,
+): readonly Machine[] {
   const all = candidates(world);
   const share = (percent: number): number => Math.ceil((all.length * percent) / 100);
   switch (selector.mode) {
@@ -40,7 +55,7 @@ export function select(selector: Selector, world: World, random: RandomStream): 
   }
 }
 
-function ofRole(
+function ofRole<Machine extends Selectable>(
   role: "leader" | "follower" | "learner",
   all: readonly Machine[],
   random: RandomStream,
@@ -59,7 +74,11 @@ function ofRole(
 
 type Target = Extract<Selector, { mode: "x-target" }>["value"];
 
-function target(value: Target, all: readonly Machine[], random: RandomStream): readonly Machine[] {
+function target<Machine extends Selectable>(
+  value: Target,
+  all: readonly Machine[],
+  random: RandomStream,
+): readonly Machine[] {
   const majority = Math.floor(all.length / 2) + 1;
   switch (value) {
     case "minority":
@@ -77,9 +96,9 @@ function target(value: Target, all: readonly Machine[], random: RandomStream): r
 }
 
 /** Ways that a partition by a target cuts: pairs that do not see each other, both ways. */
-export function partitionPairs(
+export function partitionPairs<Machine extends Selectable>(
   value: Target,
-  world: World,
+  world: Fleet<Machine>,
   random: RandomStream,
 ): readonly (readonly [Machine, Machine])[] {
   const all = random.sample(candidates(world), world.machines.size);

@@ -71,6 +71,9 @@ export type FaultKind =
   | { readonly kind: "x-busy-loop"; readonly everyMs: number; readonly upToMs: number }
   /** So many writes a second come to each of the selected members besides those of the workload. */
   | { readonly kind: "x-write-load"; readonly perSecond: number }
+  /** Others want the machine's processors, or its memory. A simulated member feels that as timers that ring late. */
+  | { readonly kind: "stress-cpu"; readonly workers: number }
+  | { readonly kind: "stress-memory"; readonly mebibytes: number }
   | { readonly kind: "io-latency"; readonly delayMs: number; readonly percent: number }
   | { readonly kind: "io-fault"; readonly errno: "EIO" | "ENOSPC"; readonly methods: readonly string[] }
   | { readonly kind: "x-io-stall" }

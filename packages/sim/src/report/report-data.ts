@@ -48,7 +48,7 @@ export function junitText(input: ReportInput): string {
 <property name="wallSeconds" value="${(input.wallMs / 1000).toFixed(1)}"/>
 </properties>
 ${records.map(testcase)}</testsuite>`;
-  return `<?xml version="1.0" encoding="UTF-8"?>\n<testsuites name="quorate sim">\n${suite.text}\n</testsuites>\n`;
+  return `<?xml version="1.0" encoding="UTF-8"?>\n<testsuites name="quorate ${input.isLive === true ? "lab" : "sim"}">\n${suite.text}\n</testsuites>\n`;
 }
 
 function testcase({ name, flavour, virtualMs, problem, replay, verdict }: RunRecord): Markup {

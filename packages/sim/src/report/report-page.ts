@@ -21,7 +21,8 @@ import { Markup, markup, pageStyle } from "./web-page.ts";
 /** Makes the page. */
 export function reportPage(input: ReportInput): string {
   const summary = summarize(input.records, input.coverage);
-  const runs = runSections(input.records);
+  const { isLive = false } = input;
+  const runs = runSections(input.records, isLive);
   const recovery = recoverySection(summary, input.records);
   const body = markup`<header><h1>${input.title}</h1>${badge(summary, input.isInterrupted)}</header>
 ${about(input)}
@@ -30,10 +31,8 @@ ${failuresSection(input.records, input.titles)}
 ${thresholdsSection(input.records)}
 ${summary.runs === 1 ? [runs, recovery] : [recovery, runs]}
 ${measuredSections(summary)}
-${verdictsSection(summary)}
-${coverageSection(summary)}
-${pairsSection(summary, input.coverage)}`;
-  return framePage(`${input.title} · quorate sim`, body);
+${isLive ? null : [verdictsSection(summary), coverageSection(summary), pairsSection(summary, input.coverage)]}`;
+  return framePage(`${input.title} · quorate ${isLive ? "lab" : "sim"}`, body);
 }
 
 /** A page around a body. */
@@ -57,23 +56,26 @@ function badge({ runs, failed }: ReportSummary, isInterrupted: boolean): Markup 
   return markup`<span class="badge good">${runs === 0 ? "nothing was run" : text}${rest}</span>`;
 }
 
-function about({ command, commit, startedAt, wallMs, jobs }: ReportInput): Markup {
+function about({ command, commit, startedAt, wallMs, jobs, isLive }: ReportInput): Markup {
   const when = startedAt.replace("T", " ").replace(/\.\d+Z$/, " UTC");
   const processes = jobs === 1 ? "one process" : `${jobs} processes`;
-  return markup`<p class="about"><code>${command}</code> · commit ${commit} · ${when} · ${timeText(wallMs)} on ${processes}</p>`;
+  return markup`<p class="about"><code>${command}</code> · commit ${commit} · ${when} · ${timeText(wallMs)} on ${isLive === true ? "real members" : processes}</p>`;
 }
 
 function tile(value: string, name: string, isBad = false): Markup {
   return markup`<div class="tile"><b${isBad ? markup` class="bad"` : null}>${value}</b><span>${name}</span></div>`;
 }
 
-function tiles({ runs, failed, virtualMs, measured }: ReportSummary, { wallMs }: ReportInput): Markup {
+function tiles(
+  { runs, failed, virtualMs, measured }: ReportSummary,
+  { wallMs, isLive }: ReportInput,
+): Markup {
   const all = [
     tile(countText(runs), runs === 1 ? "run" : "runs"),
     tile(countText(failed), "failed", failed > 0),
-    tile(timeText(virtualMs), "virtual time"),
-    tile(`${countText(virtualMs / Math.max(wallMs, 1))} ×`, "as fast as time"),
+    tile(timeText(virtualMs), isLive === true ? "real time" : "virtual time"),
   ];
+  if (isLive !== true) all.push(tile(`${countText(virtualMs / Math.max(wallMs, 1))} ×`, "as fast as time"));
   if (measured !== null) {
     const { recoveryMs, requests, lagMaxMs } = measured;
     const asked = requests.writes + requests.reads;
@@ -126,20 +128,23 @@ function thresholdsSection(records: readonly RunRecord[]): Markup | null {
 }
 
 /** A picture of every run that has a time line. */
-function runSections(records: readonly RunRecord[]): Markup {
+function runSections(records: readonly RunRecord[], isLive: boolean): Markup {
   const shown = records.filter(({ measurement }) => (measurement?.timeline ?? null) !== null);
   const isOnly = records.length === 1;
-  return markup`${shown.map((record) => runSection(record, isOnly))}`;
+  return markup`${shown.map((record) => runSection(record, isOnly, isLive))}`;
 }
 
-function runSection(record: RunRecord, isOnly: boolean): Markup | null {
+function runSection(record: RunRecord, isOnly: boolean, isLive: boolean): Markup | null {
   const { measurement, name, problem, replay, verdict, members, figures, hash } = record;
   if (measurement === null || measurement.timeline === null) return null;
   const { outages, timeline } = measurement;
   const failedAtMs = "atUs" in verdict ? verdict.atUs / 1000 : null;
-  const why = problem === null ? "the slowest recovery" : "failed";
+  const why = problem !== null ? "failed" : isLive ? "passed" : "the slowest recovery";
   const heading = isOnly ? "Time line" : `${name}: ${why}`;
-  const facts = `${members} members, ${countText(timeline.committed)} entries committed, ${countText(figures.observations)} observations, hash ${hash}`;
+  const seen = isLive
+    ? "roles as members tell them, candidacies not among them"
+    : `${countText(figures.observations)} observations, hash ${hash}`;
+  const facts = `${members} members, ${countText(timeline.committed)} entries committed, ${seen}`;
   return markup`<section><h2>${heading}</h2><p class="note">${facts}${isOnly ? null : markup` · <code>${replay}</code>`}</p>
 ${legend}
 <div class="scroll">${timelinePicture(timeline, { outages, failedAtMs })}</div>

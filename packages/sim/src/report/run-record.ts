@@ -133,6 +133,8 @@ export type ReportInput = {
   readonly jobs: number;
   /** Whether it was broken off. */
   readonly isInterrupted: boolean;
+  /** Whether the runs were of real processes: their times are real then, and nothing is known of coverage. Default false. */
+  readonly isLive?: boolean;
   readonly records: readonly RunRecord[];
   readonly coverage: CoverageCounts;
   /** Titles of invariants by id. */

@@ -147,7 +147,7 @@ function familyOf(kind: string): string {
   if (/io-|torn|write|fsync|rot|disk|x-io/.test(kind)) return "disk";
   if (/time|clock/.test(kind)) return "clock";
   if (/membership|rejoin|transfer/.test(kind)) return "membership";
-  if (/pod|restart|pause|timers/.test(kind)) return "process";
+  if (/pod|restart|pause|timers|stress/.test(kind)) return "process";
   return "other";
 }
 

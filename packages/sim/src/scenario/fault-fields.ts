@@ -65,6 +65,8 @@ const readers: Readers = {
     upToMs: fields.whole("upToMs", 1, timeMaxMs),
   }),
   "x-write-load": (fields) => ({ perSecond: fields.whole("perSecond", 1, 100_000) }),
+  "stress-cpu": (fields) => ({ workers: fields.whole("workers", 1, 64) }),
+  "stress-memory": (fields) => ({ mebibytes: fields.whole("mebibytes", 1, 1_048_576) }),
   "io-latency": (fields) => ({
     delayMs: timeOf(fields, "delayMs"),
     percent: fields.whole("percent", 0, 100, 100),

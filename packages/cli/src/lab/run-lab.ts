@@ -1,0 +1,182 @@
+/**
+ * `quorate lab`: one scenario after the other, a row for each, and the report.
+ */
+
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { ClientError } from "@quorate/client";
+import {
+  checkRunnable,
+  LabError,
+  type LiveRun,
+  type LocalTarget,
+  remarksOn,
+  runLive,
+  type Target,
+} from "@quorate/lab";
+import { exitCodes, makeExperiment, type RunRecord, recoveriesMs, type Scenario } from "@quorate/sim";
+import { failure, usageError } from "../command-error.ts";
+import { memberNodeFlags } from "../serve/node-settings.ts";
+import { worse } from "../sim/campaign-tally.ts";
+import { commit } from "../sim/commit.ts";
+import { ProgressLine, progressBar } from "../sim/progress-line.ts";
+import { loadScenarios } from "../sim/run-scenarios.ts";
+import { commandText } from "../sim/sim-options.ts";
+import { Interruption, prepareReport, print, writeReport } from "../sim/sim-session.ts";
+
+/** Options as the parser gives them. */
+export type LabOptions = Partial<
+  Readonly<Record<"report" | "out" | "program" | "endpoints" | "cacert" | "cert" | "key" | "user", string>>
+> & {
+  readonly scenario?: readonly string[];
+  readonly target: LocalTarget["kind"];
+  readonly network: LocalTarget["network"];
+  readonly flag?: readonly string[];
+  readonly members?: number;
+};
+
+const suite = [
+  ...["leader-lost", "minority-partition", "one-way-links", "restart-storm"],
+  ...["slow-disk", "full-disk", "paused-leader", "delay-and-partition"],
+];
+const columns = ["verdict", "calls", "failed", "recovery", "no write", "    lag", " SHA-256"];
+
+/** Runs; gives the exit code. */
+export async function runLab(options: LabOptions): Promise<number> {
+  const target = targetOf(options);
+  const members = options.members ?? (options.scenario === undefined ? 3 : undefined);
+  const scenarios: Scenario[] = [];
+  for (const source of options.scenario ?? suite)
+    for (const { plan, ...rest } of await loadScenarios(source, makeExperiment()))
+      scenarios.push({ ...rest, plan: { ...plan, members: members ?? plan.members } });
+  const interruption = new Interruption();
+  try {
+    for (const scenario of scenarios) checkRunnable(scenario, target);
+    if (options.report !== undefined) prepareReport(options.report);
+    return (await runAll(scenarios, target, options, interruption.signal)) || interruption.exitCode;
+  } catch (error) {
+    throw error instanceof LabError || error instanceof ClientError
+      ? failure(error.message, { cause: error })
+      : error;
+  } finally {
+    interruption.end();
+  }
+}
+
+async function runAll(
+  scenarios: readonly Scenario[],
+  target: Target,
+  { out = tmpdir(), report }: LabOptions,
+  signal: AbortSignal,
+): Promise<number> {
+  const progress = new ProgressLine(process.stderr, process.env);
+  const width = Math.max("scenario".length, ...scenarios.map(({ plan }) => plan.name.length));
+  const row = (name: string, cells: readonly string[]): string =>
+    [name.padEnd(width), ...cells.map((cell, at) => cell.padStart(columns[at]?.length ?? 0))].join(" ");
+  const startedAt = new Date();
+  const records: RunRecord[] = [];
+  let exitCode = 0;
+  for (const scenario of scenarios) {
+    progress.show(() => `${progressBar(records.length / scenarios.length)} ${scenario.plan.name}`);
+    const directory = attempt(`--out ${out}`, () => {
+      mkdirSync(out, { recursive: true });
+      return mkdtempSync(join(out, "quorate-lab-"));
+    });
+    let run: LiveRun | null = null;
+    try {
+      run = await runLive(scenario, { target, directory, signal });
+    } catch (error) {
+      if (signal.aborted) break;
+      throw error;
+    } finally {
+      progress.clear();
+      if (run === null || run.record.problem === null) rmSync(directory, { recursive: true, force: true });
+    }
+    const { record, historyPage } = run;
+    if (records.length === 0) print([row("scenario", columns)]);
+    records.push({ ...record, replay: commandText() });
+    print([row(record.name, cellsOf(run)), ...remarksOn(scenario).map((remark) => `  note: ${remark}`)]);
+    if (record.problem === null) continue;
+    if (historyPage !== null) writeFileSync(join(directory, "history.html"), historyPage);
+    print([`  ${record.problem}`, `  kept: ${directory}`]);
+    exitCode = worse(exitCode, exitCodes[record.verdict.kind] || exitCodes.unknown);
+  }
+  const passed = records.filter(({ problem }) => problem === null).length;
+  print([`${signal.aborted ? "interrupted: " : ""}${passed} of ${records.length} passed`]);
+  if (report === undefined) return exitCode;
+  const title = `${{ quorate: "Quorate", etcd: "etcd", remote: "A running cluster" }[target.kind]} under real faults`;
+  const line = writeReport(report, {
+    ...{
+      title,
+      command: commandText(),
+      commit: commit(),
+      isLive: true,
+      jobs: 1,
+      isInterrupted: signal.aborted,
+    },
+    ...{ startedAt: startedAt.toISOString(), wallMs: Date.now() - startedAt.getTime() },
+    ...{ records, coverage: new Map(), titles: makeExperiment().titles },
+  });
+  print([line]);
+  return exitCode;
+}
+
+function cellsOf({ record: { problem, figures, measurement }, sha256 }: LiveRun): readonly string[] {
+  const { calls, answered, unansweredMs } = figures;
+  const time = (ms: number | null = null): string => (ms === null || ms < 0 ? "–" : `${ms.toFixed(0)} ms`);
+  return [
+    ...[
+      problem === null ? "pass" : "FAILED",
+      `${calls}`,
+      `${((100 * (calls - answered)) / Math.max(1, calls)).toFixed(1)} %`,
+    ],
+    time(Math.max(-1, ...(measurement === null ? [] : recoveriesMs(measurement)))),
+    ...[time(unansweredMs), time(measurement?.lag.maxMs), sha256?.slice(0, 8) ?? "–"],
+  ];
+}
+
+function targetOf(options: LabOptions): Target {
+  const { target: kind, network, program, flag: flags = [], endpoints, user } = options;
+  if (endpoints === undefined) {
+    const idle = (["cacert", "cert", "key", "user"] as const).find((name) => options[name] !== undefined);
+    if (idle !== undefined)
+      throw usageError(`--${idle} is about a cluster that runs already: say --endpoints with it`);
+    const own = [process.execPath, ...memberNodeFlags, fileURLToPath(new URL("../main.ts", import.meta.url))];
+    const command =
+      kind === "etcd" ? [program ?? "etcd"] : [...(program === undefined ? own : [program]), "serve"];
+    return { kind, command, flags, network };
+  }
+  const password = process.env["QUORATE_PASSWORD"] ?? "";
+  if (user !== undefined && (password === "" || user.includes(":")))
+    throw usageError(
+      "--user takes a name alone, for the command stands in reports: put the password into QUORATE_PASSWORD",
+    );
+  const files = (
+    [
+      ["ca", "cacert"],
+      ["certificate", "cert"],
+      ["key", "key"],
+    ] as const
+  ).flatMap(([name, flag]) => {
+    const path = options[flag];
+    return path === undefined
+      ? []
+      : [[name, attempt(`--${flag} ${path}`, () => readFileSync(path))] as const];
+  });
+  return {
+    kind: "remote",
+    endpoints: endpoints.split(",").map((endpoint) => endpoint.trim()),
+    ...(files.length === 0 ? {} : { tls: Object.fromEntries(files) }),
+    ...(user === undefined ? {} : { credentials: { username: user, password } }),
+  };
+}
+
+function attempt<Value>(given: string, act: () => Value): Value {
+  try {
+    return act();
+  } catch (error) {
+    throw failure(`${given} cannot be used: ${(error as Error).message}; name another`, { cause: error });
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * `quorate sim --open`: writes the playground with one run in it, and has the desktop open that.
+ */
+
+import { spawn } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { pathToFileURL } from "node:url";
+import { playgroundWith } from "@quorate/dashboard";
+import { makeExperiment, runPlan, type Scenario, scenarioOfFailure, writeScenario } from "@quorate/sim";
+import { failure, usageError } from "../command-error.ts";
+import { makeCampaignOptions } from "./experiment.ts";
+import { loadScenarios } from "./run-scenarios.ts";
+import { moduleFlags, type SimOptions } from "./sim-options.ts";
+import { print } from "./sim-session.ts";
+
+/** Gives the exit code. */
+export async function openRun(source: string, options: SimOptions): Promise<number> {
+  if (moduleFlags(options) !== "")
+    throw usageError("--open shows Quorate's store: leave out --state-machine, --workload and --plugin");
+  const scenario = await find(source, options);
+  const path = resolve(options.out, `run-${scenario.plan.name.replaceAll(/[^\w-]+/g, "-")}.html`);
+  const page = await playgroundWith(writeScenario(scenario));
+  try {
+    mkdirSync(options.out, { recursive: true });
+    writeFileSync(path, page);
+  } catch (error) {
+    throw failure(`the page cannot be written: ${(error as Error).message}; choose another --out`, {
+      cause: error,
+    });
+  }
+  const { href } = pathToFileURL(path);
+  print([href]);
+  if (!process.stdout.isTTY) return 0;
+  const opener =
+    process.platform === "darwin" ? "open" : process.platform === "win32" ? "explorer" : "xdg-open";
+  // Without a desktop there is the address.
+  spawn(opener, [href], { stdio: "ignore", detached: true })
+    .on("error", () => undefined)
+    .unref();
+  return 0;
+}
+
+/** Of a file with several plans the first. A seed that fails is opened where it does. */
+async function find(source: string, options: SimOptions): Promise<Scenario> {
+  const experiment = makeExperiment();
+  if (!/^\d{1,15}$/.test(source)) {
+    const [first] = await loadScenarios(source, experiment);
+    if (first === undefined) throw usageError(`${source} has no plan; give its parameters values`);
+    return first;
+  }
+  const plan = makeCampaignOptions({ options, experiment, takeStrays: () => [] }).makePlan(Number(source));
+  const { verdict } = await runPlan(plan, experiment.run);
+  const scenario = scenarioOfFailure(plan, verdict);
+  return verdict.kind === "pass" ? { ...scenario, description: "" } : scenario;
+}

@@ -1,0 +1,13 @@
+/**
+ * The playground as a folder that any static host serves: `npm run build:page [-- FOLDER]`; default `dist-page`.
+ */
+
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { buildPage } from "../src/build-page.ts";
+
+const folder = process.argv[2] ?? "dist-page";
+const page = await buildPage("playground");
+mkdirSync(folder, { recursive: true });
+writeFileSync(join(folder, "index.html"), page);
+process.stdout.write(`${join(folder, "index.html")}: ${Math.ceil(Buffer.byteLength(page) / 1000)} kB\n`);

@@ -1,0 +1,162 @@
+/**
+ * What the spectator can do: to time, and to the member that he chose.
+ */
+
+import type { Fault } from "@quorate/sim";
+import { type Attributes, h, type View, valueOf } from "../page/dom.ts";
+import type { FaultSpan } from "./film.ts";
+import { aheadUs, faultWord, horizonUs, timeLine } from "./pictures.ts";
+import type { Player } from "./player.ts";
+import { call, type Deed, named } from "./run.ts";
+
+const speeds = [0.01, 0.02, 0.05, 0.1, 0.25, 1];
+
+export function button(text: string, onclick: () => void, more: Attributes = {}): View {
+  return h("button", { type: "button", onclick, ...more }, text);
+}
+
+export function timeControls(player: Player): View {
+  const { isPlaying, atUs, branches, branch, run } = player;
+  const seconds = `${(atUs / 1e6).toFixed(3)} s`;
+  const scrub = (event: Event): void => {
+    const share = Number(valueOf(event)) / 1000;
+    player.set({ isPlaying: false });
+    const endUs = horizonUs(player);
+    // Short of where the line grows: it would double with every move of a hand that is at its end.
+    void player.seek(
+      Math.min(Math.round(share * endUs), player.run.verdict === null ? endUs - 2 * aheadUs : endUs),
+    );
+  };
+  return h(
+    "section",
+    { class: "time" },
+    h(
+      "div",
+      { class: "row" },
+      button(isPlaying ? "Pause" : "Run", () => player.set({ isPlaying: !player.isPlaying }), {
+        class: "main",
+        title: "Space",
+      }),
+      button("‹", () => player.step(-1), { "aria-label": "Step back", title: "Step back: ←" }),
+      button("›", () => player.step(1), { "aria-label": "Step forward", title: "Step forward: →" }),
+      h(
+        "select",
+        {
+          "aria-label": "Speed",
+          onchange: (event) =>
+            player.set({ speed: speeds[(event.currentTarget as HTMLSelectElement).selectedIndex] ?? 1 }),
+        },
+        speeds.map((speed) =>
+          h(
+            "option",
+            { selected: speed === player.speed },
+            speed === 1 ? "real time" : `${1 / speed} × slower`,
+          ),
+        ),
+      ),
+      button("Fork", () => player.fork(), {
+        title: "Go another way from here",
+        disabled: !run.isOpenAt(atUs),
+      }),
+      branches.length > 1 &&
+        branches.map((one) =>
+          button(one.title, () => player.set({ branch: one }), {
+            class: "chip",
+            "aria-pressed": `${one === branch}`,
+          }),
+        ),
+      h(
+        "span",
+        { key: "clock", class: "clock" },
+        h("b", {}, seconds),
+        " ",
+        h("code", { id: "hash", title: "The hash of all that has happened" }, run.film.hashAt(atUs)),
+      ),
+    ),
+    h(
+      "div",
+      { class: "scrubber" },
+      timeLine(player),
+      h("input", {
+        type: "range",
+        min: 0,
+        max: 1000,
+        value: `${Math.round((1000 * atUs) / Math.max(1, horizonUs(player)))}`,
+        "aria-label": "Time",
+        "aria-valuetext": seconds,
+        oninput: scrub,
+      }),
+    ),
+  );
+}
+
+export function memberControls(player: Player): View {
+  const { chosen, atUs, run } = player;
+  const selector = named(chosen);
+  const lasting = { selector, durationMs: null };
+  const plannedOf = ({ id }: FaultSpan): Fault | undefined =>
+    run.plan.faults.find((fault) => fault.id === id);
+  const whom = (span: FaultSpan): readonly string[] => {
+    const meant = plannedOf(span)?.selector;
+    return meant?.mode === "x-names" ? meant.value : span.victims;
+  };
+  const active = run.film
+    .faultsAt(atUs)
+    .filter((span) => plannedOf(span)?.when === undefined && plannedOf(span)?.durationMs !== 1);
+  const toggle = (begin: string, end: string, deed: Deed, more: Attributes = {}): View => {
+    const isIt = (span: FaultSpan): boolean =>
+      deed.kind === "x-link-cut"
+        ? span.cuts.join() === deed.links.join()
+        : faultWord(span.kind) === faultWord(deed.kind) && whom(span).includes(chosen);
+    const found = active.find(isIt);
+    return found === undefined
+      ? button(begin, () => player.act(deed), more)
+      : button(end, () => player.mend(found.id), { ...more, class: "on" });
+  };
+  const link = (from: string, to: string): View =>
+    toggle(
+      `${from} → ${to}`,
+      `${from} ✕ ${to}`,
+      { ...lasting, kind: "x-link-cut", links: [`${from}>${to}`] },
+      { title: `Cut or mend the way from ${from} to ${to}` },
+    );
+  const others = run.film.membersAt(atUs).filter(({ name }) => name !== chosen);
+  return h(
+    "fieldset",
+    { disabled: !run.isOpenAt(atUs) },
+    h(
+      "legend",
+      {},
+      `Member ${chosen}`,
+      h("small", {}, "click a circle for another · an arrow cuts that way"),
+    ),
+    h(
+      "div",
+      { class: "row" },
+      button("Write", () => player.act(call("write", selector))),
+      button("Read", () => player.act(call("read", selector))),
+      toggle("Kill", "Restart", { ...lasting, kind: "pod-failure" }),
+      toggle("Freeze", "Thaw", { ...lasting, kind: "x-event-loop-pause" }),
+      toggle("Cut off", "Reconnect", { ...lasting, kind: "network-partition", direction: "both" }),
+      toggle("Slow disk", "Fast disk", { ...lasting, kind: "io-latency", delayMs: 60, percent: 100 }),
+    ),
+    h(
+      "div",
+      { class: "row links", role: "group", "aria-label": "Cut or mend one way of a link" },
+      others.map(({ name }) => [link(chosen, name), link(name, chosen)]),
+    ),
+    active.length > 0 &&
+      h(
+        "div",
+        { class: "row" },
+        active.map((span) => {
+          const text = `${faultWord(span.kind)} ${(span.kind === "x-link-cut" ? span.cuts : whom(span)).join(" ")}`;
+          return button(`${text} ✕`, () => player.mend(span.id), {
+            key: span.id,
+            class: "chip on",
+            "aria-label": `End: ${text}`,
+          });
+        }),
+      ),
+  );
+}

@@ -1,0 +1,63 @@
+/**
+ * A moment of a run as the fragment of an address, which no server gets to see: `v` the version of the page, `run` the plan with its
+ * seed and all that was done (JSON, deflated, base64url), `t` the time in microseconds, `h` the hash of the run up to then.
+ */
+
+import { type Plan, parseScenarios, type Scenario } from "@quorate/sim";
+
+/** What a link says. */
+export type Shared = {
+  readonly version: string;
+  readonly plan: Plan;
+  readonly atUs: number;
+  readonly hash: string;
+};
+
+/** Of a scenario, in a file or in a link. */
+export const scenarioBytesMax = 1_000_000;
+
+export async function writeLink({ version, plan, atUs, hash }: Shared): Promise<string> {
+  const packed = await new Response(
+    new Blob([JSON.stringify(plan)]).stream().pipeThrough(new CompressionStream("deflate")),
+  ).arrayBuffer();
+  const text = btoa(Array.from(new Uint8Array(packed), (byte) => String.fromCharCode(byte)).join(""));
+  return `v=${version}&t=${Math.floor(atUs)}&h=${hash}&run=${text.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}`;
+}
+
+/** @throws Error that says what is wrong with it */
+export async function readLink(fields: URLSearchParams): Promise<Shared> {
+  const text = await unpack(fields.get("run") ?? "").catch((cause: unknown) => {
+    throw new Error("This link is cut off or damaged. Ask for it again, and copy all of it.", { cause });
+  });
+  return {
+    plan: firstScenario(text).plan,
+    version: fields.get("v") ?? "",
+    atUs: Math.max(0, Number(fields.get("t")) || 0),
+    hash: fields.get("h") ?? "",
+  };
+}
+
+/** @throws Error */
+export function firstScenario(text: string): Scenario {
+  const [first] = parseScenarios(text);
+  if (first === undefined || first.plan.workload.kind === "machine")
+    throw new Error("This scenario is not about Quorate's store. Run it with quorate sim.");
+  return first;
+}
+
+async function unpack(packed: string): Promise<string> {
+  const bytes = Uint8Array.from(atob(packed.replaceAll("-", "+").replaceAll("_", "/")), (letter) =>
+    letter.charCodeAt(0),
+  );
+  const reader = new Blob([bytes])
+    .stream()
+    .pipeThrough(new DecompressionStream("deflate"))
+    .pipeThrough(new TextDecoderStream())
+    .getReader();
+  let text = "";
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    text += part.value;
+    if (text.length > scenarioBytesMax) throw new RangeError("it is too long");
+  }
+  return text;
+}

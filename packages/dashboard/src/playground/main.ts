@@ -1,0 +1,242 @@
+/**
+ * The playground: the production core, member and store in the simulator, in a page that needs no server.
+ */
+
+import { checkerTitles, describeVerdict, swarmPlan } from "@quorate/sim";
+import { type Child, draw, h, type View } from "../page/dom.ts";
+import { button, memberControls, timeControls } from "./controls.ts";
+import { countUntil, lastUntil } from "./film.ts";
+import { firstScenario, readLink, scenarioBytesMax, writeLink } from "./link.ts";
+import { legend, logs, stage } from "./pictures.ts";
+import { Player } from "./player.ts";
+import { freePlan, type Tour, tours } from "./tours.ts";
+
+/** docs/what-happens-when.md; the build puts it here. */
+declare const guideText: string;
+
+/** While it runs, all but the members and their messages is drawn only so often. */
+const calmMs = 100;
+const frameMsMax = 100;
+const storyLines = 40;
+
+const meta = (name: string): string | undefined =>
+  document.querySelector<HTMLMetaElement>(`meta[name=${name}]`)?.content;
+const version = meta("version") ?? "";
+const mayMove = !matchMedia("(prefers-reduced-motion: reduce)").matches;
+const player = new Player(redraw);
+let isFrameAsked = false;
+let lastFrameMs = 0;
+let calm: { readonly atMs: number; readonly top: Child; readonly side: View; readonly time: View } | null =
+  null;
+
+// --- what is opened
+
+async function openAddress(): Promise<void> {
+  const fields = new URLSearchParams(location.hash.slice(1));
+  const [seed, own] = [fields.get("seed"), meta("run")];
+  if (fields.has("run")) return openLink(fields);
+  if (location.hash === "" && own !== undefined) return openScenario(decodeURIComponent(own));
+  if (seed !== null && !/^\d{1,15}$/.test(seed))
+    throw new Error(`${seed.slice(0, 40)} is no seed. Write a whole number.`);
+  const tour = tours.find(({ name }) => name === fields.get("tour")) ?? null;
+  const plan = seed === null ? (tour?.plan ?? freePlan) : swarmPlan(Number(seed));
+  await player.open(plan, tour?.captions[0]?.atUs ?? 200_000, tour);
+  player.set({ isPlaying: mayMove });
+}
+
+async function openLink(fields: URLSearchParams): Promise<void> {
+  const shared = await readLink(fields);
+  await player.open(shared.plan, shared.atUs);
+  if (player.run.film.hashAt(shared.atUs) === shared.hash) return;
+  player.set({
+    notice: `The run goes differently here than for whoever sent this link. Theirs is version ${shared.version.slice(0, 8)} of the page, and this is ${version}.`,
+  });
+}
+
+/** One that was written of a failure is opened where it fails. */
+async function openScenario(text: string): Promise<void> {
+  const { plan, description, expect } = firstScenario(text);
+  const isFailure = expect.verdict !== "pass" || /^(?:violation of|no progress|crash at) /.test(description);
+  await player.open(plan, isFailure ? Number.POSITIVE_INFINITY : 1000);
+  if (!isFailure) player.set({ notice: description, isPlaying: mayMove });
+  else if (player.run.verdict?.kind === "pass")
+    player.set({
+      notice:
+        "This run does not fail with the code in this page. Open it with quorate sim --open where it failed.",
+    });
+}
+
+async function openFile(input: HTMLInputElement): Promise<void> {
+  const file = input.files?.[0];
+  if (file === undefined) return;
+  try {
+    if (file.size > scenarioBytesMax) throw new Error("it is longer than a megabyte, and no scenario is");
+    if (/\.ya?ml$/i.test(file.name))
+      throw new Error("this page reads JSON; quorate sim --open reads YAML too");
+    await openScenario(await file.text());
+  } catch (cause) {
+    throw new Error(`${file.name}: ${(cause as Error).message}`, { cause });
+  } finally {
+    input.value = "";
+  }
+}
+
+async function share(): Promise<void> {
+  player.set({ isPlaying: false });
+  const { run, atUs } = player;
+  history.replaceState(
+    null,
+    "",
+    `#${await writeLink({ version, plan: run.plan, atUs, hash: run.film.hashAt(atUs) })}`,
+  );
+  player.set({ notice: "The address of this page now leads to this very moment." });
+  try {
+    await navigator.clipboard.writeText(location.href);
+    player.set({ notice: "A link to this very moment is copied." });
+  } catch {
+    // Not allowed here: there is the address.
+  }
+}
+
+function attempt(work: Promise<void>): void {
+  work.catch((error: unknown) =>
+    player.set({ notice: error instanceof Error ? error.message : String(error) }),
+  );
+}
+
+// --- what is shown
+
+function top(): Child {
+  const { tour } = player.branch;
+  const link = (name: string, title: string, isCurrent: boolean): View => {
+    const href = `#tour=${name}`;
+    const again = (): void => {
+      if (location.hash === href) attempt(openAddress());
+    };
+    return h("a", { href, "aria-current": isCurrent && "page", onclick: again }, title);
+  };
+  return [
+    h(
+      "header",
+      {},
+      h("h1", {}, "Quorate ", h("span", {}, "playground")),
+      h("p", {}, "A real Raft cluster runs in this page. Try to break it."),
+      h(
+        "label",
+        { class: "file" },
+        "Open a scenario",
+        h("input", {
+          type: "file",
+          onchange: (event) => attempt(openFile(event.currentTarget as HTMLInputElement)),
+        }),
+      ),
+      button("Share", () => attempt(share())),
+    ),
+    h(
+      "nav",
+      { "aria-label": "Tours" },
+      link("none", "Free play", player.run.plan.name === freePlan.name),
+      tours.map((one) => link(one.name, one.title, one === tour)),
+    ),
+    h("div", { class: "caption" }, h("div", { role: "status" }, caption()), tour !== null && guide(tour)),
+  ];
+}
+
+function caption(): Child {
+  const { run, atUs, notice, branch } = player;
+  const verdict = atUs === run.reachedUs ? run.verdict : null;
+  const told = lastUntil(branch.tour?.captions ?? [], atUs)?.text;
+  const usual =
+    run.plan.name === freePlan.name
+      ? "Send a write, kill the leader, cut a link. Drag the time line back, and try something else."
+      : run.plan.name;
+  const title = verdict !== null && "invariant" in verdict ? checkerTitles.get(verdict.invariant) : undefined;
+  return [
+    h("p", {}, told ?? (notice || usual)),
+    told !== undefined && notice !== "" && h("p", {}, notice),
+    verdict?.kind === "pass" && h("p", {}, "The run is over, and every invariant held."),
+    verdict !== null &&
+      verdict.kind !== "pass" &&
+      h(
+        "p",
+        { class: "violation" },
+        h("b", {}, `Broken: ${title ?? verdict.kind}. `),
+        describeVerdict(verdict).slice(0, 600),
+      ),
+  ];
+}
+
+/** The tour's section of the manual: paragraphs, and commands between fences. */
+function guide({ title, name }: Tour): View {
+  const section = guideText.split("\n## ").find((text) => text.startsWith(`${title}\n`)) ?? "";
+  const blocks = section
+    .trim()
+    .split("\n\n")
+    .slice(1)
+    .map((block) =>
+      block.startsWith("```")
+        ? h("pre", {}, block.replaceAll("```", "").trim())
+        : h(
+            "p",
+            {},
+            block.split("`").map((part, place) => (place % 2 === 0 ? part : h("code", {}, part))),
+          ),
+    );
+  return h("details", { key: name }, h("summary", {}, "What the manual says"), blocks);
+}
+
+function side(): View {
+  const { lines } = player.run.film;
+  const count = countUntil(lines, player.atUs);
+  const story = lines.slice(Math.max(0, count - storyLines), count).toReversed();
+  return h(
+    "div",
+    { class: "side" },
+    h("section", {}, memberControls(player)),
+    h(
+      "section",
+      {},
+      h("h2", {}, "Logs", h("small", {}, "by term · filled: committed · dashed: not on disk yet")),
+      logs(player),
+    ),
+    h(
+      "section",
+      { class: "story" },
+      h(
+        "ol",
+        { tabindex: 0, "aria-label": "What happened, the latest first" },
+        story.map(({ atUs, text }) => h("li", {}, h("code", {}, (atUs / 1e6).toFixed(3)), " ", text)),
+      ),
+    ),
+  );
+}
+
+function redraw(): void {
+  if (!isFrameAsked) requestAnimationFrame(frame);
+  isFrameAsked = true;
+}
+
+function frame(nowMs: number): void {
+  isFrameAsked = false;
+  if (calm === null || !player.isPlaying || nowMs - calm.atMs >= calmMs)
+    calm = { atMs: nowMs, top: top(), side: side(), time: timeControls(player) };
+  draw(document.body, [
+    calm.top,
+    h("main", {}, h("section", { class: "scene" }, stage(player), legend), calm.time, calm.side),
+  ]);
+  player.pass(Math.min(frameMsMax, nowMs - lastFrameMs));
+  lastFrameMs = nowMs;
+  if (player.isPlaying) redraw();
+}
+
+addEventListener("keydown", (event) => {
+  const { key, target, altKey, ctrlKey, metaKey } = event;
+  const isIn = (selector: string): boolean => target instanceof Element && target.matches(selector);
+  if (altKey || ctrlKey || metaKey || isIn("input, select")) return;
+  if (key === " " && !isIn("button, summary")) player.set({ isPlaying: !player.isPlaying });
+  else if (key === "ArrowLeft" || key === "ArrowRight") player.step(key === "ArrowLeft" ? -1 : 1);
+  else return;
+  event.preventDefault();
+});
+addEventListener("hashchange", () => attempt(openAddress()));
+attempt(openAddress());

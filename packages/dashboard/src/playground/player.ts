@@ -1,0 +1,139 @@
+/**
+ * Where the spectator is: in which run, at which moment, and how fast it goes. Whatever needs the simulation takes its turn in one
+ * queue.
+ */
+
+import type { Plan } from "@quorate/sim";
+import { countUntil } from "./film.ts";
+import { type Deed, Run } from "./run.ts";
+import { freePlan, type Tour } from "./tours.ts";
+
+/** One way that things went. */
+export type Branch = { readonly title: string; readonly run: Run; readonly tour: Tour | null; atUs: number };
+
+const branchesMax = 8;
+/** Between two looks at whether somebody wants something else. */
+const strideUs = 250_000;
+
+export class Player {
+  branch: Branch = { title: "", run: new Run(freePlan), tour: null, atUs: 0 };
+  branches: readonly Branch[] = [];
+  isPlaying = false;
+  /** Virtual time by real time. */
+  speed = 0.05;
+  /** The member that buttons mean. */
+  chosen = "a";
+  /** What the spectator is told about what he did last. */
+  notice = "";
+  private readonly onChange: () => void;
+  private queue: Promise<void> = Promise.resolve();
+  private waiting = 0;
+
+  constructor(onChange: () => void) {
+    this.onChange = onChange;
+  }
+
+  get run(): Run {
+    return this.branch.run;
+  }
+
+  get atUs(): number {
+    return this.branch.atUs;
+  }
+
+  /** Changes what needs no simulation. */
+  set(changes: Partial<Pick<Player, "branch" | "isPlaying" | "speed" | "chosen" | "notice">>): void {
+    Object.assign(this, changes);
+    this.onChange();
+  }
+
+  /** Begins anew with a plan, at a moment of it. */
+  open(plan: Plan, atUs: number, tour: Tour | null = null): Promise<void> {
+    const branch = { title: "original", run: new Run(plan), tour, atUs: 0 };
+    this.branches = [branch];
+    this.set({ branch, isPlaying: false, notice: "", chosen: "a" });
+    return this.seek(atUs);
+  }
+
+  seek(atUs: number): Promise<void> {
+    return this.inTurn(() => this.goTo(atUs));
+  }
+
+  /** Real time has passed. A simulation that cannot keep up is shown more slowly. */
+  pass(realMs: number): void {
+    if (!this.isPlaying || this.waiting > 0) return;
+    const stopUs = this.branch.tour?.captions.at(-1)?.atUs ?? 0;
+    const atUs = this.atUs + Math.ceil(realMs * 1000 * this.speed);
+    const stops = this.atUs < stopUs && atUs >= stopUs;
+    if (stops) this.isPlaying = false;
+    void this.seek(stops ? stopUs : atUs);
+  }
+
+  /** To the next moment at which something happens, or the one before. */
+  step(direction: 1 | -1): void {
+    this.isPlaying = false;
+    void this.inTurn(async () => {
+      const { run, atUs } = this;
+      const { moments } = run.film;
+      const place = direction === 1 ? countUntil(moments, atUs) : countUntil(moments, atUs - 1) - 1;
+      while (place >= moments.length && run.verdict === null && run.reachedUs < atUs + 4 * strideUs)
+        await run.reach(run.reachedUs + 1000);
+      await this.goTo(moments[place]?.atUs ?? (direction === 1 ? run.reachedUs : 0));
+    });
+  }
+
+  fork(): void {
+    void this.inTurn(() => this.forkHere());
+  }
+
+  act(deed: Deed): void {
+    this.meddle((run) => run.act(deed));
+  }
+
+  mend(id: string): void {
+    this.meddle((run) => run.mend(id));
+  }
+
+  /** What is done in the past, or to a tour, is done in a fork: what was stays. */
+  private meddle(change: (run: Run) => Promise<void>): void {
+    void this.inTurn(async () => {
+      if (!this.run.isOpenAt(this.atUs)) return;
+      if (this.atUs < this.run.reachedUs - 1000 || this.run.verdict !== null || this.branch.tour !== null)
+        await this.forkHere();
+      const { branch } = this;
+      await change(branch.run);
+      branch.atUs = branch.run.reachedUs;
+    });
+  }
+
+  private async forkHere(): Promise<void> {
+    const { atUs, run, branches } = this;
+    const title = `fork at ${(atUs / 1e6).toFixed(3)} s`;
+    this.branch = { title, run: run.forkAt(atUs), tour: null, atUs: 0 };
+    this.branches = [...(branches.length < branchesMax ? branches : branches.toSpliced(1, 1)), this.branch];
+    await this.goTo(atUs);
+  }
+
+  private async goTo(atUs: number): Promise<void> {
+    const { branch } = this;
+    const { run } = branch;
+    do {
+      await run.reach(Math.min(atUs, run.reachedUs + strideUs));
+      branch.atUs = Math.min(atUs, run.reachedUs);
+      this.onChange();
+    } while (branch.atUs < atUs && run.verdict === null && branch === this.branch);
+    if (run.verdict !== null && branch.atUs === run.reachedUs) this.isPlaying = false;
+  }
+
+  private inTurn(work: () => Promise<void>): Promise<void> {
+    this.waiting++;
+    this.queue = this.queue
+      .then(work)
+      .catch((error: unknown) => this.set({ notice: String(error), isPlaying: false }))
+      .then(() => {
+        this.waiting--;
+        this.onChange();
+      });
+    return this.queue;
+  }
+}

@@ -1,0 +1,69 @@
+/** The playground without a browser: tours show what they say, and a plan is all that a run depends on. */
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { allCheckers, runPlan } from "@quorate/sim";
+import { pageOf } from "../src/index.ts";
+import { call, named, Run } from "../src/playground/run.ts";
+import { freePlan, tours } from "../src/playground/tours.ts";
+
+const stories: Record<string, RegExp> = {
+  election: /(\w) leads in term 2.*\1 is killed.*leads in term 3/,
+  "split-vote": /(?:asks for votes in term 3.*){2}leads in term 4/,
+  "log-repair": /is acknowledged.*drops entries.*had no effect/,
+  minority: /e steps down.*the write at [bcd] is acknowledged/,
+  "old-leader-returns": /e stands still.*e goes on.*the read at e gives \w1500/,
+  "membership-change": /learning: n3.*jointly with a b c; voters are \w \w n3$/,
+  "bad-clock": /is acknowledged.*the read at \w gives nothing/,
+};
+const guide = readFileSync(new URL("../../../docs/what-happens-when.md", import.meta.url), "utf8");
+
+for (const { name, title, plan, captions } of tours) {
+  test(`the tour ${name} shows what it says, and has its section of the manual`, async () => {
+    const run = new Run(plan);
+    await run.reach(captions.at(-1)?.atUs ?? 0);
+    assert.match(run.film.lines.map(({ text }) => text).join("; "), stories[name] ?? assert.fail(name));
+    assert.equal(run.verdict?.kind, name === "bad-clock" ? "violation" : undefined);
+    assert.ok(guide.includes(`\n## ${title}\n`));
+  });
+}
+
+async function meddledWith(): Promise<Run> {
+  const run = new Run({ ...freePlan, safetyMs: 2000 });
+  await run.reach(700_123);
+  await run.act({ kind: "pod-failure", selector: named("e"), durationMs: null });
+  await run.act({ kind: "x-link-cut", links: ["a>b"], selector: named("a"), durationMs: null });
+  await run.reach(1_200_456);
+  await run.act(call("write", named("c")));
+  for (const { id } of run.plan.faults.slice(0, 2)) await run.mend(id);
+  await run.reach(Number.POSITIVE_INFINITY);
+  return run;
+}
+
+test("what was done by hand is a plan that gives the same run, with nobody looking on", async () => {
+  const run = await meddledWith();
+  const { hash, verdict } = await runPlan(run.plan, { checkers: allCheckers });
+  assert.deepEqual([run.film.hashAt(run.reachedUs), run.verdict], [hash.toString(16), verdict]);
+  assert.deepEqual(
+    run.film.faultsAt(1_000_000).flatMap(({ cuts, victims }) => [...victims, ...cuts]),
+    ["e", "a>b"],
+  );
+});
+
+test("a fork has the same past, and nothing of what was done later", async () => {
+  const run = await meddledWith();
+  const fork = run.forkAt(1_000_000);
+  await fork.reach(1_800_000);
+  assert.equal(fork.film.hashAt(1_000_000), run.film.hashAt(1_000_000));
+  assert.deepEqual(
+    [run, fork].map(({ film }) => film.membersAt(1_800_000)[4]?.state),
+    ["follower", "down"],
+  );
+});
+
+test("the page is one file of less than a megabyte that names nothing of Node's", async () => {
+  const { html } = await pageOf("playground");
+  assert.ok(Buffer.byteLength(html) < 1_000_000);
+  assert.doesNotMatch(html, /"node:/);
+});

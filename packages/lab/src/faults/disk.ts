@@ -1,0 +1,71 @@
+/**
+ * Disks that are slow, hang, fail or are full: strace attaches to a member and holds up, or fails, the calls by which it writes at a
+ * place in a file and syncs. That works for any program, and for all its threads. A write that hangs when its process is killed never
+ * happened.
+ */
+
+import { spawn } from "node:child_process";
+import type { FaultKind } from "@quorate/sim";
+import { LabError } from "../lab-error.ts";
+import type { MemberProcess } from "../members/member-process.ts";
+
+type DiskFault = Extract<FaultKind, { readonly kind: "io-latency" | "io-fault" | "x-io-stall" }>;
+
+/** By the simulator's names. A write may sync itself. */
+const callsOf: Readonly<Record<string, readonly string[]>> = {
+  write: ["pwrite64", "pwritev"],
+  datasync: ["fdatasync", "pwrite64"],
+  "sync-directory": ["fsync"],
+};
+
+function injection(fault: DiskFault): string {
+  if (fault.kind === "io-fault") return `error=${fault.errno}`;
+  if (fault.kind === "x-io-stall") return "delay_enter=86400s";
+  if (fault.percent === 0) return "delay_enter=0";
+  return `delay_enter=${fault.delayMs}ms:when=1+${Math.round(100 / fault.percent)}`;
+}
+
+/** Resolves when the fault is in force, with what ends it. @throws LabError */
+export async function beginDiskFault(fault: DiskFault, member: MemberProcess): Promise<() => Promise<void>> {
+  const { pid } = member;
+  if (pid === null) return () => Promise.resolve();
+  if (member.diskFaults > 0)
+    throw new LabError("a real disk takes one fault at a time; let one end before the next begins");
+  const methods =
+    fault.kind === "io-fault" && fault.methods.length > 0 ? fault.methods : Object.keys(callsOf);
+  const calls = [...new Set(methods.flatMap((method) => callsOf[method] ?? []))].join(",");
+  const args = [
+    "-f",
+    "-o",
+    "/dev/null",
+    "-e",
+    `trace=${calls}`,
+    "-e",
+    `inject=${calls}:${injection(fault)}`,
+    "-p",
+    `${pid}`,
+  ];
+  member.diskFaults++;
+  const tracer = spawn("strace", args, { stdio: ["ignore", "ignore", "pipe"] });
+  const ended = new Promise<false>((resolve) => tracer.once("close", () => resolve(false)));
+  let said = "";
+  const attached = new Promise<true>((resolve) => {
+    tracer.once("error", ({ message }) => (said = message));
+    tracer.stderr.on("data", (text: Buffer) => {
+      said += text.toString();
+      if (/Process \d+ attached/.test(said)) resolve(true);
+    });
+  });
+  const end = async (): Promise<void> => {
+    // Killed, it lets go of calls that it holds up; but one that it is about to fail would get another error.
+    tracer.kill(fault.kind === "io-fault" ? "SIGTERM" : "SIGKILL");
+    await ended;
+    member.diskFaults--;
+    member.start();
+  };
+  if ((await Promise.race([attached, ended])) || member.pid !== pid) return end;
+  await end();
+  throw new LabError(
+    `${fault.kind} failed: ${said.trim()}; strace needs the right to attach to a member: run the lab as root, or where ptrace is allowed`,
+  );
+}

@@ -1,0 +1,81 @@
+/**
+ * What of a scenario can be had for real. A fault that cannot is refused before anything starts, and never left out.
+ */
+
+import { spawnSync } from "node:child_process";
+import { freemem } from "node:os";
+import type { Fault, Scenario } from "@quorate/sim";
+import { LabError } from "../lab-error.ts";
+import type { Target } from "../members/target.ts";
+import { findFaketime } from "./wall-clock.ts";
+
+/** What each takes. */
+const needs: Readonly<
+  Partial<Record<Fault["kind"], "client" | "machine" | "proxy" | "strace" | "faketime">>
+> = {
+  ...{
+    "x-transfer-leadership": "client",
+    "x-write-load": "client",
+    "x-client-cut": "client",
+    "x-client-delay": "client",
+  },
+  ...{
+    "pod-kill": "machine",
+    "pod-failure": "machine",
+    "x-restart-storm": "machine",
+    "x-event-loop-pause": "machine",
+  },
+  ...{
+    "network-partition": "machine",
+    "x-link-cut": "machine",
+    "x-clog": "machine",
+    "network-loss": "machine",
+  },
+  ...{ "stress-cpu": "machine", "stress-memory": "machine" },
+  ...{ "network-delay": "proxy", "network-reorder": "proxy", "network-bandwidth": "proxy" },
+  ...{ "io-latency": "strace", "io-fault": "strace", "x-io-stall": "strace" },
+  "time-offset": "faketime",
+};
+
+/** @throws LabError if something of the scenario cannot be done to this target */
+export function checkRunnable({ plan, expect }: Scenario, target: Target): void {
+  if (plan.workload.kind !== "kv" || plan.contract !== "safe" || expect.verdict !== "pass")
+    throw new LabError(
+      `${plan.name}: the lab runs scenarios about keys that are safe and expected to pass; run this one with quorate sim`,
+    );
+  for (const fault of plan.faults) {
+    const obstacle = obstacleTo(fault, target);
+    if (obstacle !== null) throw new LabError(`${plan.name}: fault ${fault.id} (${fault.kind}) ${obstacle}`);
+  }
+}
+
+function obstacleTo(fault: Fault, target: Target): string | null {
+  const need = needs[fault.kind];
+  if (need === undefined) return "can only be simulated; take it out, or use quorate sim";
+  if (fault.when !== undefined) return 'waits for a state that only the simulator sees; take out "when"';
+  if (need === "client") return null;
+  if (target.kind === "remote")
+    return "needs the members' machines; leave out --endpoints, or try --scenario handover";
+  if (need === "proxy" && target.network !== "proxy") return "is made by the proxy; leave out --network";
+  if (need === "strace" && spawnSync("strace", ["-V"]).status !== 0)
+    return "needs strace, on Linux; install it";
+  if (need === "faketime" && target.kind === "etcd") return "does not reach a program in Go; take it out";
+  if (need === "faketime" && findFaketime() === null) return "needs libfaketime; install it";
+  if (fault.kind === "stress-memory" && fault.mebibytes * 2 ** 20 > freemem())
+    return `wants ${fault.mebibytes} MiB, more than this machine has free; ask for less`;
+  return null;
+}
+
+/** What a live run of the scenario does otherwise than a simulated one, in a line each. */
+export function remarksOn({ plan, thresholds }: Scenario): readonly string[] {
+  const unused = [
+    ...Object.keys(plan.settings).filter((name) => name !== "timing"),
+    ...Object.keys(plan.workload.parameters).filter((name) => name !== "timeoutMs"),
+    ...(thresholds.candidaciesInTerm === undefined ? [] : ["candidaciesInTerm"]),
+  ];
+  const losesPower = plan.faults.some((fault) => fault.kind === "pod-kill" && fault.losesPower);
+  return [
+    ...(unused.length === 0 ? [] : [`only the simulator goes by ${unused.join(", ")}`]),
+    ...(losesPower ? ["the power stays on: members are killed, and the system keeps what they wrote"] : []),
+  ];
+}

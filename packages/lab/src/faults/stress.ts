@@ -1,0 +1,17 @@
+/**
+ * Others that want the machine's processors and memory: threads of the lab, so that they cannot outlive it.
+ */
+
+import { Worker } from "node:worker_threads";
+
+const busy = `const blocks = Array.from({ length: require("node:worker_threads").workerData }, () => new Uint8Array(2 ** 20));
+for (let round = 0; ; round++) for (const block of blocks) block.fill(round);`;
+
+/** Begins so many threads that never rest, each of which writes to so much memory again and again; returns what ends them. */
+export function beginStress(threads: number, mebibytes: number): () => Promise<unknown> {
+  const workers = Array.from(
+    { length: threads },
+    () => new Worker(busy, { eval: true, workerData: mebibytes, execArgv: [] }),
+  );
+  return () => Promise.all(workers.map((worker) => worker.terminate()));
+}

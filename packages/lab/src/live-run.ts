@@ -1,0 +1,254 @@
+/**
+ * One scenario on real members: they come up, clients call while faults come and go, all is healed, and then it is judged.
+ */
+
+import { randomBytes } from "node:crypto";
+import { setMaxListeners } from "node:events";
+import { ClientError } from "@quorate/client";
+import {
+  compareWithThresholds,
+  describeBroken,
+  describeVerdict,
+  type Fault,
+  memberName,
+  RandomStreams,
+  type RunMeasurement,
+  RunMeter,
+  type RunRecord,
+  type RunVerdict,
+  type Scenario,
+  type Seen,
+} from "@quorate/sim";
+import { awaitAnswers, digestsOf, findLost, judgeHistory } from "./clients/checks.ts";
+import { pause, Workload } from "./clients/workload.ts";
+import { beginFault } from "./faults/live-faults.ts";
+import { checkRunnable } from "./faults/reach.ts";
+import { LabError } from "./lab-error.ts";
+import { LiveCluster } from "./members/live-cluster.ts";
+import { type LiveMember, orNull } from "./members/live-member.ts";
+import type { Target } from "./members/target.ts";
+
+/** How a scenario is run. */
+export type LiveOptions = {
+  readonly target: Target;
+  /** An empty folder for the members' data and logs. It is the caller's to remove. */
+  readonly directory: string;
+  /** Ends the run early, without a verdict. */
+  readonly signal?: AbortSignal;
+};
+
+/** What came of it. */
+export type LiveRun = {
+  /** For the simulator's reports, in real time. */
+  readonly record: Omit<RunRecord, "replay">;
+  /** Of the lab's keys, if all members have the same. */
+  readonly sha256: string | null;
+  /** HTML, of a history that is not linearizable. */
+  readonly historyPage: string | null;
+};
+
+const startMsMax = 60_000;
+const findMsMax = 5000;
+/** A fault that is meant for a role waits for somebody who has it, and looks so often. */
+const lookEveryMs = 50;
+
+/**
+ * Runs a scenario; no process, port or key of it is left afterwards.
+ * @throws LabError if it cannot be run, or the cluster does not serve before any fault; the signal's reason
+ */
+export async function runLive(scenario: Scenario, options: LiveOptions): Promise<LiveRun> {
+  const { target, directory, signal = new AbortController().signal } = options;
+  checkRunnable(scenario, target);
+  const isRemote = target.kind === "remote";
+  const prefix = `quorate-lab/${randomBytes(6).toString("hex")}/`;
+  const cluster = new LiveCluster();
+  try {
+    await cluster.open(target, scenario.plan, directory);
+    const silence = await awaitAnswers(cluster.members, prefix, isRemote ? findMsMax : startMsMax, signal);
+    signal.throwIfAborted();
+    if (silence !== null) throw new LabError(`the cluster does not serve, before any fault: ${silence}`);
+    return await new Trial(scenario, cluster, prefix, signal).run();
+  } finally {
+    if (isRemote)
+      await Promise.all(
+        cluster.members.map(({ client }) => orNull(client.delete({ prefix }, { timeoutMs: 2000 }))),
+      );
+    await cluster.close();
+  }
+}
+
+/** From the moment at which the cluster serves. */
+class Trial {
+  private readonly scenario: Scenario;
+  private readonly cluster: LiveCluster;
+  private readonly prefix: string;
+  private readonly signal: AbortSignal;
+  private readonly streams: RandomStreams;
+  private readonly meter: RunMeter;
+  private readonly workload: Workload;
+  private readonly beganMs = performance.now();
+  private readonly begun = new Set<Fault>();
+  private sha256: string | null = null;
+
+  constructor(scenario: Scenario, cluster: LiveCluster, prefix: string, signal: AbortSignal) {
+    const { plan } = scenario;
+    this.scenario = scenario;
+    this.cluster = cluster;
+    this.prefix = prefix;
+    this.signal = signal;
+    this.streams = new RandomStreams(plan.seed);
+    this.meter = new RunMeter(plan, (node) => memberName(node - 1));
+    this.workload = new Workload({
+      plan: plan.workload,
+      members: cluster.members,
+      prefix,
+      nowMs: () => this.nowMs,
+      see: (seen) => this.see(0, seen),
+    });
+  }
+
+  async run(): Promise<LiveRun> {
+    const { members } = this.cluster;
+    await Promise.all(members.map((member) => member.observe((seen) => this.see(member.id, seen))));
+    await this.endure();
+    this.see(0, { kind: "liveness-begun", core: members.map(({ id }) => id), electWithinMs: 0 });
+    const ofMembers = await this.judgeMembers();
+    this.signal.throwIfAborted();
+    const measurement = this.measure();
+    const ofHistory = judgeHistory(this.scenario.plan.name, this.workload.history);
+    const verdict =
+      ofMembers === null || (ofHistory.verdict.kind === "violation" && ofMembers.kind !== "violation")
+        ? ofHistory.verdict
+        : ofMembers;
+    const search = ofHistory.verdict.kind === "unknown" ? "not finished" : "ok";
+    return {
+      record: this.record(verdict, measurement, search),
+      sha256: this.sha256,
+      historyPage: ofHistory.page,
+    };
+  }
+
+  private get nowMs(): number {
+    return performance.now() - this.beganMs;
+  }
+
+  private see(node: number, seen: Seen): void {
+    this.meter.take({ ...seen, node, atUs: Math.round(this.nowMs * 1000) });
+  }
+
+  /** The time of faults. Whatever goes wrong in it, each one that began is ended. */
+  private async endure(): Promise<void> {
+    const { plan } = this.scenario;
+    const ending = new AbortController();
+    const over = AbortSignal.any([this.signal, ending.signal]);
+    setMaxListeners(0, over);
+    const parts = [
+      this.workload.run(this.streams.stream("clients"), over),
+      ...plan.faults.map((fault) => this.inflict(fault, over)),
+    ];
+    await Promise.all([
+      pause(plan.safetyMs - this.nowMs, over).then(() => ending.abort()),
+      ...parts.map((part) => part.catch(() => ending.abort())),
+    ]);
+    await Promise.all(parts);
+  }
+
+  private async inflict(fault: Fault, over: AbortSignal): Promise<void> {
+    const { id, kind, atMs, durationMs } = fault;
+    const stage = {
+      cluster: this.cluster,
+      workload: this.workload,
+      random: this.streams.stream(`fault ${id}`),
+    };
+    for (await pause(atMs - this.nowMs, over); !over.aborted; await pause(lookEveryMs, over)) {
+      const ends = await beginFault(fault, stage);
+      if (ends.length === 0) continue;
+      this.begun.add(fault);
+      this.see(0, { kind: "fault", id, what: kind, on: true });
+      await pause(durationMs ?? this.scenario.plan.safetyMs, over);
+      await Promise.all(ends.map(async (end) => end()));
+      this.see(0, { kind: "fault", id, what: "", on: false });
+      return;
+    }
+  }
+
+  /** Null: nothing is wrong with them. */
+  private async judgeMembers(): Promise<RunVerdict | null> {
+    const { prefix, workload } = this;
+    const { members } = this.cluster;
+    const silence = await awaitAnswers(members, prefix, this.scenario.plan.livenessMs, this.signal);
+    const atUs = this.nowMs * 1000;
+    for (const { name, crash } of members)
+      if (crash !== null)
+        return { kind: "crash", node: name, atUs, text: `the member ended by itself, with ${crash}` };
+    if (silence !== null) return { kind: "liveness", invariant: "V3", atUs, text: silence };
+    const violation = (invariant: string, text: string): RunVerdict => ({
+      kind: "violation",
+      invariant,
+      node: "",
+      atUs,
+      text,
+    });
+    try {
+      await workload.readAll();
+      const lost = await findLost((members[0] as LiveMember).client, workload.acknowledged);
+      if (lost !== null) return violation("S12", lost);
+      const digests = await digestsOf(members, prefix);
+      const [sha256 = null, other] = new Set(digests.values());
+      if (other !== undefined)
+        return violation(
+          "S5",
+          `members hold different keys: ${[...digests].map(([name, digest]) => `${name} ${digest.slice(0, 12)}`).join(", ")}`,
+        );
+      this.sha256 = sha256;
+      return null;
+    } catch (error) {
+      if (error instanceof ClientError)
+        return { kind: "unknown", text: `the members could not be compared: ${error.message}` };
+      throw error;
+    }
+  }
+
+  /** Nobody outside sees when a leader last heard its majority: one that was cut off counts as lost since the last write before. */
+  private measure(): RunMeasurement {
+    const measured = this.meter.finish(this.nowMs * 1000);
+    const outages = measured.outages.map((outage) => {
+      if (outage.cause !== "stepped down" && outage.cause !== "replaced") return outage;
+      // Its successor may have answered before it was asked for its role.
+      const before = this.workload.acknowledged.findLast(({ atMs }) => atMs <= outage.lostAtMs - lookEveryMs);
+      return { ...outage, lostAtMs: before?.atMs ?? outage.lostAtMs };
+    });
+    return { ...measured, outages };
+  }
+
+  private record(
+    verdict: RunVerdict,
+    measurement: RunMeasurement,
+    search: RunRecord["figures"]["search"],
+  ): LiveRun["record"] {
+    const { name, seed, contract, faults, safetyMs } = this.scenario.plan;
+    const { candidaciesInTerm: _, ...limits } = this.scenario.thresholds;
+    const thresholds = compareWithThresholds(limits, measurement);
+    const missed = faults.filter((fault) => fault.atMs < safetyMs && !this.begun.has(fault));
+    const untried =
+      missed.length === 0
+        ? null
+        : `never happened, for it met nobody: ${missed.map(({ id, kind }) => `${id} (${kind})`).join(", ")}`;
+    const moments = [...this.workload.acknowledged.map(({ atMs }) => atMs), safetyMs];
+    const unansweredMs = moments.reduce(
+      (most, atMs, place) => Math.max(most, atMs - (moments[place - 1] ?? 0)),
+      0,
+    );
+    const { writes, reads, answered, unknown } = measurement.requests;
+    return {
+      ...{ name, seed, contract, members: this.cluster.machines.size, flavour: "", hash: 0 },
+      ...{ verdict, thresholds, measurement, virtualMs: this.nowMs },
+      problem: verdict.kind === "pass" ? (untried ?? describeBroken(thresholds)) : describeVerdict(verdict),
+      figures: {
+        ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: this.begun.size },
+        ...{ committed: measurement.timeline?.committed ?? 0, entries: 0, observations: 0, envelopes: 0 },
+        liveness: "asked",
+      },
+    };
+  }
+}

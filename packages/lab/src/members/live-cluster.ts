@@ -1,0 +1,86 @@
+/**
+ * The members of one run: started here with the network between them, or found at their endpoints.
+ */
+
+import { join } from "node:path";
+import { memberName, type Plan, RandomStreams } from "@quorate/sim";
+import { WallClock } from "../faults/wall-clock.ts";
+import { Namespaces } from "../network/namespaces.ts";
+import type { PeerNetwork } from "../network/peer-network.ts";
+import { Proxies } from "../network/proxies.ts";
+import { LiveMember } from "./live-member.ts";
+import type { LocalTarget, Target } from "./target.ts";
+
+export class LiveCluster {
+  /** By name. */
+  readonly machines = new Map<string, LiveMember>();
+  /** Of those members whose clocks the plan may set. */
+  readonly clocks = new Map<LiveMember, WallClock>();
+  /** Null: the members are elsewhere. */
+  network: PeerNetwork | null = null;
+
+  get members(): readonly LiveMember[] {
+    return [...this.machines.values()];
+  }
+
+  /** Starts or finds the members; data and logs go into `directory`. To be closed even if this fails. @throws LabError */
+  async open(target: Target, plan: Plan, directory: string): Promise<void> {
+    if (target.kind === "remote") {
+      const { kind: _, endpoints, ...access } = target;
+      for (const [place, endpoint] of endpoints.entries())
+        this.add(new LiveMember(place + 1, memberName(place), { ...access, endpoints: [endpoint] }, null));
+      return;
+    }
+    const placeOf = (id: bigint): number => this.members.findIndex(({ memberId }) => memberId === id);
+    this.network =
+      target.network === "proxy"
+        ? new Proxies(placeOf, new RandomStreams(plan.seed).stream("network"))
+        : new Namespaces();
+    const seats = await this.network.open(plan.members);
+    const peers = seats.map(({ advertisedUrl }, place) => `${memberName(place)}=${advertisedUrl}`).join(",");
+    const setsClocks = plan.faults.some(({ kind }) => kind === "time-offset");
+    for (const [place, { prefix, clientUrl, peerUrl, advertisedUrl }] of seats.entries()) {
+      const name = memberName(place);
+      const clock = setsClocks ? new WallClock(join(directory, `${name}.clock`)) : null;
+      const command = [
+        ...[...prefix, ...target.command, "--name", name, "--data-dir", join(directory, name)],
+        ...["--listen-client-urls", clientUrl, "--advertise-client-urls", clientUrl],
+        ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", advertisedUrl],
+        ...["--initial-cluster", peers, ...timingFlags(target, plan), ...target.flags],
+      ];
+      const launch = {
+        command,
+        environment: clock?.environment ?? {},
+        logPath: join(directory, `${name}.log`),
+      };
+      const member = this.add(new LiveMember(place + 1, name, { endpoints: [clientUrl] }, launch));
+      if (clock !== null) this.clocks.set(member, clock);
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.members.map((member) => member.close()));
+    await this.network?.close();
+  }
+
+  private add(member: LiveMember): LiveMember {
+    this.machines.set(member.name, member);
+    return member;
+  }
+}
+
+/** Both get the same election timeout, and ask before they campaign: what is compared is not a default. */
+function timingFlags({ kind }: LocalTarget, { settings }: Plan): readonly string[] {
+  const timing = (settings["timing"] ?? {}) as {
+    readonly heartbeatMs?: number;
+    readonly electionMinMs?: number;
+  };
+  const { heartbeatMs = 50, electionMinMs = 150 } = timing;
+  // The flags want five heartbeats in an election timeout.
+  const flags = [
+    `--election-timeout=${electionMinMs}`,
+    `--heartbeat-interval=${Math.min(heartbeatMs, Math.floor(electionMinMs / 5))}`,
+  ];
+  if (kind === "etcd") return [...flags, "--pre-vote"];
+  return settings["timing"] === undefined ? [] : flags;
+}
