@@ -11,13 +11,13 @@ import { after, test } from "node:test";
 import { connect } from "@quorate/client";
 import type { RunRecord } from "@quorate/sim";
 import { isInstalled, ProcessCluster } from "./acceptance/process-cluster.ts";
+import { isDrill, onlyInDrills } from "./drill.ts";
 import { program } from "./program.ts";
 import { refuse } from "./refused-command.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-lab-test-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
-const isDrill = process.env["QUORATE_LONG_TESTS"] !== undefined;
-const onlyDrills = !isDrill && "left to npm run test:drills";
+const onlyDrills = onlyInDrills("the guide's commands run the lab");
 const needs = (tool: string) =>
   !(process.getuid?.() === 0 && isInstalled(tool)) && `it takes root and ${tool}`;
 const document = (name: string) => readFileSync(new URL(`../../../docs/${name}.md`, import.meta.url), "utf8");
@@ -55,6 +55,8 @@ for (const line of commandsOf("guide-failure-handling")) {
     if (line.startsWith("sim")) return assert.equal((await quorate(line)).code, 0);
     if (!line.includes("--endpoints")) {
       const [run] = await passing(line);
+      const ends = run?.measurement?.timeline?.lanes.flatMap((lane) => lane.ends);
+      assert.equal(ends?.length, line.includes("leader-lost") ? 1 : 0, "only faults show as kills");
       return assert.notDeepEqual(run?.measurement?.outages ?? [], [], "a leader was lost");
     }
     const cluster = await ProcessCluster.start("quorate");

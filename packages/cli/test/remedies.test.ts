@@ -12,6 +12,7 @@ import { registerClientCommands } from "../src/client-commands/register-client-c
 import { freePorts } from "../src/cluster/cluster-plan.ts";
 import { registerCluster } from "../src/cluster/register-cluster.ts";
 import { registerCompletion } from "../src/completion/register-completion.ts";
+import { registerLab } from "../src/lab/register-lab.ts";
 import { makeProgram, registerVersion } from "../src/program.ts";
 import { findFlag } from "../src/serve/flags/flag-table.ts";
 import { registerServe } from "../src/serve/register-serve.ts";
@@ -25,7 +26,7 @@ const ready = /ready to serve client requests/;
 
 function wholeProgram(): Command {
   const program = makeProgram();
-  for (const register of [registerServe, registerCluster, registerClientCommands, registerSim])
+  for (const register of [registerServe, registerCluster, registerClientCommands, registerSim, registerLab])
     register(program);
   registerCompletion(program);
   registerVersion(program);
@@ -49,7 +50,10 @@ test("every command and flag that a text of the program names exists", () => {
     cwd: packages,
   })) {
     // Their flags are those of git and of Node.
-    if (["cli/src/sim/commit.ts", "cli/src/serve/node-settings.ts"].includes(file)) continue;
+    if (
+      ["cli/src/sim/commit.ts", "cli/src/sim/worker-pool.ts", "cli/src/serve/node-settings.ts"].includes(file)
+    )
+      continue;
     for (const [at, line] of readFileSync(join(packages, file), "utf8").split("\n").entries()) {
       if (/^\s*(?:\*|\/\/|\/\*)/.test(line) || !/["'`]|^\S|^ {2}/.test(line)) continue;
       const place = `${file}:${at + 1}`;

@@ -89,6 +89,8 @@ class Trial {
   private readonly beganMs = performance.now();
   private readonly begun = new Set<Fault>();
   private sha256: string | null = null;
+  /** What follows, the end of the members, is no part of the run. */
+  private isMeasured = false;
 
   constructor(scenario: Scenario, cluster: LiveCluster, prefix: string, signal: AbortSignal) {
     const { plan } = scenario;
@@ -133,7 +135,7 @@ class Trial {
   }
 
   private see(node: number, seen: Seen): void {
-    this.meter.take({ ...seen, node, atUs: Math.round(this.nowMs * 1000) });
+    if (!this.isMeasured) this.meter.take({ ...seen, node, atUs: Math.round(this.nowMs * 1000) });
   }
 
   /** The time of faults. Whatever goes wrong in it, each one that began is ended. */
@@ -211,6 +213,7 @@ class Trial {
 
   /** Nobody outside sees when a leader last heard its majority: one that was cut off counts as lost since the last write before. */
   private measure(): RunMeasurement {
+    this.isMeasured = true;
     const measured = this.meter.finish(this.nowMs * 1000);
     const outages = measured.outages.map((outage) => {
       if (outage.cause !== "stepped down" && outage.cause !== "replaced") return outage;

@@ -125,11 +125,13 @@ test("a member that was removed while it was away learns it when it comes back",
   const members = new Members(context);
   const [a, b, c] = await freeAddresses();
   const peers = { a, b, c };
-  const [first, , third] = await Promise.all(["a", "b", "c"].map((name) => members.start(name, peers)));
-  assert.ok(first && third);
+  const [first, second, third] = await Promise.all(["a", "b", "c"].map((name) => members.start(name, peers)));
+  assert.ok(first && second && third);
   await written(first);
   await members.stop(third);
   await removed(first, third.id);
+  // Behind a write of its own it has applied the removal too.
+  await written(second);
   const again = await members.start("c", peers);
   await members.until("c", /^removed: this member, c .*remove the data directory and add it as a new member/);
   assert.equal(again.health().isRemoved, true);
