@@ -35,6 +35,8 @@ export type ServiceFigures = {
 
 const { methods } = registryService;
 const reportEveryMs = 10_000;
+/** Reports begin when all are registered, and none may expire before. */
+const ttlMs = 600_000;
 const changesPerSecond = 10;
 const inFlight = 32;
 const Client = makeGenericClientConstructor({}, "bench");
@@ -188,7 +190,7 @@ async function change(
 }
 
 function registrationOf(at: number, perService: number, mark: string): RegisterRequest {
-  const check = RegistryCheck.create({ id: "ttl", kind: "ttl", ttlMs: 3 * reportEveryMs, removes: true });
+  const check = RegistryCheck.create({ id: "ttl", kind: "ttl", ttlMs, removes: true });
   const registration = Registration.create({
     service: `service-${Math.floor(at / perService)}`,
     id: `instance-${at}`,
