@@ -85,6 +85,7 @@ test("a failed fsync ends the member with one line and 70; on a good disk it goe
   cluster.start();
   await cluster.leader();
   await cluster.add1("default");
+  await cluster.agreement();
   writeFileSync(trigger, "");
   const others = [cluster.member("a"), cluster.member("b")];
   await cluster.add1("default", others);
