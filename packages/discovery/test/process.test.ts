@@ -89,6 +89,9 @@ describe("a service in a process of its own", () => {
       const call = web.fetch("/", { method: "POST", triesMax: 1, timeoutMs: 10_000 });
       calls.push(call.then(async (response) => void answers.add(await response.text())));
     }, 5);
+    context.after(() => clearInterval(timer));
+    // Each first life has answered before any is told to end.
+    await until(() => answers.size === 3);
     for (const id of ids) {
       const former = running.get(id);
       assert.equal(await former?.end("SIGTERM"), 0);
