@@ -98,6 +98,41 @@ test("a step-down is quicker than an election", async () => {
   assert.ok(cluster.clock.nowMs - beforeMs < electionTimeoutMs / 2);
 });
 
+test("a step-down waits for a successor whose disk is only a moment behind the majority", async () => {
+  const cluster = await VirtualCluster.started();
+  const lead = await cluster.leader();
+  const [target] = cluster.followers();
+  assert.ok(target);
+  await cluster.advance(500);
+  target.stallDisk();
+  await cluster.propose(lead.name, "committed by the others");
+  const plan = lead.running.planStepDown(target.id);
+  await cluster.advance(30);
+  target.unstallDisk();
+  assert.deepEqual((await cluster.run(plan)).objections, []);
+
+  target.stallDisk();
+  await cluster.propose(lead.name, "and another");
+  const done = lead.running.stepDown({ to: target.id }).catch(String);
+  await cluster.advance(30);
+  target.unstallDisk();
+  assert.equal(await cluster.run(done), target.id);
+});
+
+test("a leader that has just taken over may step down, before its successor has written its entry", async () => {
+  const cluster = await VirtualCluster.started();
+  const lead = await cluster.leader();
+  const [target, other] = cluster.followers();
+  assert.ok(target && other);
+  await cluster.advance(500);
+  other.stallDisk();
+  await cluster.run(lead.running.stepDown({ to: target.id }));
+  const done = target.running.stepDown({ to: other.id }).catch(String);
+  await cluster.advance(30);
+  other.unstallDisk();
+  assert.equal(await cluster.run(done), other.id);
+});
+
 test("a step-down is refused while a follower is silent, and done by force", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();

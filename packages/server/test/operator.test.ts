@@ -146,7 +146,8 @@ describe("a cluster of three", async () => {
     const nobody = await ask(before, "/raft/stepdown", { body: { to: "nobody" } });
     assert.equal(nobody.status, 404);
     assert.match(String(nobody.json["error"]), /there is no member nobody; members are a \(/);
-    assert.equal((await ask(before, "/raft/stepdown", { body: "" })).status, 200);
+    const onwards = await ask(before, "/raft/stepdown", { body: "" });
+    assert.equal(onwards.status, 200, onwards.text);
   });
 
   test("refuses what makes no sense, with the reason", async () => {

@@ -28,9 +28,9 @@ export type StepDownPlan = {
   readonly canForce: boolean;
 };
 
-/** Everything that speaks against handing over; empty if nothing does. */
-export function objections(engine: Engine, to: NodeId): readonly string[] {
-  const { config, progress, lastIndex, commit } = engine.status();
+/** Everything that speaks against handing over to one that must have the log up to `commit`; empty if nothing does. */
+function objections(engine: Engine, to: NodeId, commit: number): readonly string[] {
+  const { config, progress, lastIndex } = engine.status();
   const { stepDownLagMax } = engine.limits;
   const found: string[] = [];
   if (to === none) return ["no live voter could take over"];
@@ -47,13 +47,28 @@ export function objections(engine: Engine, to: NodeId): readonly string[] {
   return found;
 }
 
-/** What {@link stepDown} would do, which changes nothing. @throws MemberError `no-leader` */
-export function planStepDown(engine: Engine, wanted: NodeId | undefined): StepDownPlan {
+/**
+ * What {@link stepDown} would do, which changes nothing. An objection counts if it lasts for an election timeout: a new leader has
+ * not heard of any log yet, and under load a healthy follower is nearly always a moment behind the majority.
+ * @throws MemberError `no-leader`
+ */
+export async function planStepDown(engine: Engine, wanted: NodeId | undefined): Promise<StepDownPlan> {
+  const { commit } = engine.status();
+  const { electionTicks, electionSpreadTicks } = engine.timing;
+  const unopposed = (): StepDownPlan | null => {
+    const plan = planNow(engine, wanted, commit);
+    return plan.objections.length === 0 ? plan : null;
+  };
+  const patienceMs = (electionTicks + electionSpreadTicks) * tickMs;
+  return (await waitFor(engine, unopposed, patienceMs)) ?? planNow(engine, wanted, commit);
+}
+
+function planNow(engine: Engine, wanted: NodeId | undefined, commit: number): StepDownPlan {
   const { node, conditions, id } = engine;
   if (node.role !== Role.leader) throw definitely("no-leader", "this member does not lead");
   const to = wanted === undefined || wanted === none ? conditions.bestSuccessor() : wanted;
   if (to === id) return { lead: id, to, objections: [], canForce: true };
-  return { lead: id, to, objections: objections(engine, to), canForce: isAble(engine, to) };
+  return { lead: id, to, objections: objections(engine, to, commit), canForce: isAble(engine, to) };
 }
 
 function isAble({ node }: Engine, to: NodeId): boolean {
@@ -65,7 +80,11 @@ function isAble({ node }: Engine, to: NodeId): boolean {
  * @throws MemberError `refused` with every objection; `timeout` if the successor did not take over in time.
  */
 export async function stepDown(engine: Engine, options: StepDownOptions): Promise<NodeId> {
-  const { to, objections: reasons, canForce } = planStepDown(engine, options.to);
+  const plan =
+    options.force === true
+      ? planNow(engine, options.to, engine.status().commit)
+      : await planStepDown(engine, options.to);
+  const { to, objections: reasons, canForce } = plan;
   if (to === engine.id) return to;
   if (reasons.length > 0 && (!canForce || options.force !== true)) {
     throw definitely("refused", `leadership is not handed over: ${reasons.join("; ")}`, { reasons });
