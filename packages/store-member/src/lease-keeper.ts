@@ -5,7 +5,7 @@
  * renewal costs none. The rules, and why they are enough:
  *
  * - A leader takes up office with a read round of its term: the state then holds everything that earlier leaders did. Every
- *   lease gets its full TTL (or what a checkpoint says), and an election timeout on top.
+ *   lease gets its full TTL (or less, if a checkpoint says so), and an election timeout on top.
  * - A lease is renewed only after a round that was *asked* after the keep-alive came. So no later leader was in office
  *   before the keep-alive was sent, and whatever that one gives the lease is later than what the holder can expect.
  * - A lease is revoked by a committed entry, which is proposed in the term of a round that was confirmed just before, and
@@ -200,7 +200,8 @@ export class LeaseKeeper {
     const nowMs = clock.now();
     this.term = term;
     for (const { id, ttlSeconds, remainingTtlSeconds } of store.leases.leases()) {
-      const seconds = remainingTtlSeconds === 0 ? ttlSeconds : remainingTtlSeconds;
+      // A checkpoint is rounded up, and includes what its leader gave on top: unbounded, it would grow with every election.
+      const seconds = remainingTtlSeconds === 0 ? ttlSeconds : Math.min(remainingTtlSeconds, ttlSeconds);
       if (remainingTtlSeconds !== 0) this.checkpointed.add(id);
       this.deadlines.set(id, nowMs + seconds * 1000 + electionTimeoutMs);
     }

@@ -335,3 +335,14 @@ test("a lease ends although checkpoints take all the room for entries whenever i
   await all.cluster.advance(8000);
   assert.notEqual(all.removedAtMs(id), null);
 });
+
+test("checkpoints of one leader after the other do not add up to more than a lease's TTL", async () => {
+  const all = await StoreCluster.started({ store: { leaseCheckpointMs: 100 } });
+  const id = await all.grant(await all.leader(), 2);
+  for (let round = 0; round < 15; round++) {
+    await all.cluster.advance(150);
+    await all.run((await all.leader()).member.stepDown({ force: true }));
+  }
+  await all.cluster.advance(2000 + electionTimeoutMs + slackMs);
+  assert.notEqual(all.removedAtMs(id), null);
+});
