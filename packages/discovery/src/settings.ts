@@ -87,8 +87,11 @@ export const timerMsMax = 2 ** 31 - 1;
 /** A connection to a member takes no longer where members can be reached. */
 const dialTimeoutMs = 1_000;
 const requestTimeoutMs = 5_000;
-/** A member that is gone without a word is noticed within these together. etcd tolerates no more pings. */
-const keepaliveTimeMs = 5_000;
+/**
+ * A member that is gone without a word is noticed within these together. Servers send away who pings sooner than after 5 s, and a
+ * timer may ring a millisecond early.
+ */
+const keepaliveTimeMs = 5_500;
 const keepaliveTimeoutMs = 2_000;
 
 /** Makes the client, and fills in the defaults. Throws ClientError `invalid`. */

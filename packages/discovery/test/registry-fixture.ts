@@ -58,8 +58,11 @@ export class TestMember {
 }
 
 /** Members of a new cluster, started. */
-export async function startMembers(count: 1 | 3): Promise<readonly TestMember[]> {
-  const settings = await clusterSettings(["a", "b", "c"].slice(0, count));
+export async function startMembers(
+  count: 1 | 3,
+  changes: Partial<ServerSettings> = {},
+): Promise<readonly TestMember[]> {
+  const settings = await clusterSettings(["a", "b", "c"].slice(0, count), changes);
   const members = settings.map((each) => new TestMember(each));
   await Promise.all(members.map((member) => member.start()));
   return members;
@@ -116,9 +119,13 @@ export function scratch(context: TestContext): string {
   return path;
 }
 
-/** Waits for what an event will bring about. The test's own time limit is the only one. */
+/** Waits for what an event will bring about. A hang is ended after a long while, so that it is seen as one. */
 export async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 5));
+  const hang = AbortSignal.timeout(120_000);
+  while (!(await isSo())) {
+    if (hang.aborted) throw new Error(`hangs: ${isSo.toString()}`);
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
 }
 
 /** Ids of the instances that get calls. */

@@ -1,0 +1,24 @@
+/** Who follows a service in which nothing happens keeps its connection. A drill: pings come by the real clock. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Proxy } from "@quorate/client/test/proxy";
+import { closeLater } from "@quorate/server/test/front-fixture";
+import { offered, open, ownPort, startMembers, until, urlsOf } from "./registry-fixture.ts";
+
+const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes most of a minute: npm run test:drills";
+
+test("a follower of a quiet service is not sent away for its pings", { skip }, async (context) => {
+  // To this member every timer seems to ring a little early, as to others some do.
+  const [url = ""] = urlsOf(await startMembers(1, { keepaliveMinMs: 5100 }));
+  const instance = { service: "web", id: "one", address: "127.0.0.1", port: await ownPort(), ttlMs: 60_000 };
+  await open(context, [url]).registry.register(instance);
+  const way = new Proxy(url);
+  await way.start();
+  closeLater(() => way.stop());
+  const { registry } = open(context, [way.url]);
+  await until(() => offered(registry) === "one");
+  const { connections, words } = way;
+  await until(() => way.words >= words + 8);
+  assert.equal(way.connections, connections);
+});
