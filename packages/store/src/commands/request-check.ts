@@ -152,6 +152,11 @@ function isConflictFree(operations: readonly Operation[]): boolean {
 function collectWrites(operations: readonly Operation[]): Writes | null {
   const writes = noWrites();
   for (const operation of operations) {
+    if (operation.kind === "range") continue;
+    if (operation.kind === "put") {
+      if (writes.deletes.holds(operation.key) || writes.puts.set(operation.key, true) === true) return null;
+      continue;
+    }
     const more = writesOf(operation);
     if (more === null || !addWrites(writes, more)) return null;
   }
@@ -160,7 +165,6 @@ function collectWrites(operations: readonly Operation[]): Writes | null {
 
 function writesOf(operation: Operation): Writes | null {
   const writes = noWrites();
-  if (operation.kind === "put") writes.puts.set(operation.key, true);
   if (operation.kind === "delete-range") writes.deletes.add(keyRange(operation.key, operation.rangeEnd));
   if (operation.kind !== "txn") return writes;
   for (const branch of [operation.success, operation.failure]) {
@@ -225,7 +229,7 @@ class IntervalSet {
   }
 
   holds(key: Uint8Array): boolean {
-    return this.at(key) !== null;
+    return this.ends.size > 0 && this.at(key) !== null;
   }
 
   /** The disjoint intervals in order. */
