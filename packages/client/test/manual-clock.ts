@@ -6,7 +6,7 @@ import type { Clock } from "../src/index.ts";
 
 type Timer = { readonly atMs: number; readonly callback: () => void };
 
-/** See the module. */
+/** Timers ring only while it is moved. */
 export class ManualClock implements Clock {
   private time = 0;
   private readonly waiting = new Set<Timer>();

@@ -5,7 +5,6 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-/** See the module. */
 export class Proxy {
   private readonly server: Server;
   private readonly sockets = new Set<Socket>();

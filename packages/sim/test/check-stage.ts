@@ -73,7 +73,7 @@ export function durableSnapshot(metadata: SnapshotMetadata, isOnPlatter = true):
   return { kind: "snapshot-durable", metadata, isOnPlatter };
 }
 
-/** See the module. Every method returns what the checker found wrong, or null. */
+/** One checker and its ghost. Every method returns what the checker found wrong, or null. */
 export class Stage {
   readonly views = new Map<NodeId, View>();
   readonly ghost = new Ghost((node) => this.views.get(node) ?? null);

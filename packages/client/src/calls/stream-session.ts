@@ -42,7 +42,7 @@ const steadyMs = 1_000;
 /** While a session goes by a member without a leader, it looks so often for one that has one. */
 const lookAgainMs = 5_000;
 
-/** See the module. */
+/** One stream at a time, for an owner that outlives them. */
 export class StreamSession<Request extends object, Response extends object> {
   private readonly caller: Caller;
   private readonly method: Method<Request, Response>;

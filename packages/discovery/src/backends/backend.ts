@@ -55,7 +55,7 @@ export type ListListener = {
   onInterrupted(error: Error): void;
 };
 
-/** See the module. All that it throws is ClientError. */
+/** What registering and discovering need of a server. All that it throws is ClientError. */
 export type Backend = {
   /** Begins a life. The server may have done so even if this fails. */
   register(application: Application): Promise<Life>;

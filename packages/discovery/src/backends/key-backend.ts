@@ -25,7 +25,7 @@ import type { Application, Backend, Life, ListListener, Standing } from "./backe
 const spreadMs = 1_000;
 const retryMs = 500;
 
-/** See the module. */
+/** Keeps instances as keys with leases. */
 export class KeyBackend implements Backend {
   private readonly context: Context;
   /** By instance. */

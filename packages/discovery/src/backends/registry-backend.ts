@@ -24,7 +24,7 @@ const { methods } = registryService;
 /** For a member to be found, and to answer. */
 const placeMs = 5_000;
 
-/** See the module. */
+/** Keeps instances by calls of the registry's service. */
 export class RegistryBackend implements Backend {
   private readonly context: Context;
   private readonly mode: NamespaceMode;

@@ -39,7 +39,7 @@ type Pool = { readonly near: readonly Target[]; readonly far: readonly Target[];
 
 const nobody: Pool = { near: [], far: [], nearShare: 0 };
 
-/** See the module. */
+/** Spreads the calls of one service over its instances. */
 export class Chooser {
   private readonly parts: ChooserParts;
   private targets = new Map<string, Target>();

@@ -25,7 +25,7 @@ export type TargetOwner = {
   onRestore(target: Target): void;
 };
 
-/** See the module. It is thrown away with the life of the instance. */
+/** Where calls can go. It is thrown away with the life of the instance. */
 export class Target {
   instance: ServiceInstance;
   /** Calls under way. */

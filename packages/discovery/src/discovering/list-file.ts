@@ -19,7 +19,7 @@ export type KeptList = {
 
 const version = 1;
 
-/** See the module. Several processes may share one file. */
+/** Writes and reads back such a list. Several processes may share one file. */
 export class ListFile {
   readonly path: string;
   private readonly directory: string;

@@ -33,7 +33,7 @@ export type ListConsumer = (instances: readonly ServiceInstance[]) => void | Pro
 const diskAfterMs = 500;
 const touchEveryMs = 10_000;
 
-/** See the module. */
+/** Follows one service, and keeps its latest list. */
 export class ServiceList {
   readonly service: string;
   private readonly context: Context;

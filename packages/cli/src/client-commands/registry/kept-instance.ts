@@ -19,7 +19,7 @@ const startLookMs = 250;
 /** News of a registration may take so many reports to reach the member that hears them. */
 const strangersMax = 3;
 
-/** See the module. */
+/** The registration of `quorate registry register --keep`. */
 export class KeptInstance {
   private readonly io: CommandIo;
   private readonly registry: RegistryCalls;
