@@ -70,7 +70,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["consul", layer(["bytes", "store", "member", "store-member", "registry", "server"])],
   ["client", layer(["bytes", "etcd-api"])],
   ["sim", layer(["bytes", "raft", "store", "storage", "transport", "member", "store-member", "registry"])],
-  ["discovery", layer(["etcd-api", "registry", "client"], { testImports: ["server"] })],
+  ["discovery", layer(["etcd-api", "registry", "client"], { testImports: ["member", "server"] })],
   ["doctor", layer([], { isPure: true })],
   ["dashboard", layer(["raft", "transport", "sim"])],
   ["lab", layer(["raft", "transport", "client", "sim"])],

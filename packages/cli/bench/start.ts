@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { freePorts } from "../test/acceptance/process-cluster.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 
 /** `/proc` counts in hundredths of a second. */
 const procTickSeconds = 0.01;

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePorts } from "../src/cluster/cluster-plan.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { onlyInDrills } from "./drill.ts";
 import { runCommand } from "./run-client-command.ts";
 import { type QuorateProcess, quorate, run, scratch } from "./serve-process.ts";

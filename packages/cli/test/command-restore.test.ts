@@ -15,8 +15,8 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
+import { freePorts } from "@quorate/member/test/free-ports";
 import type { Server } from "@quorate/server";
-import { freePorts } from "../src/cluster/cluster-plan.ts";
 import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "./debian-etcd.ts";
 import { runCommand } from "./run-client-command.ts";
 import { serveHere } from "./serve-here.ts";

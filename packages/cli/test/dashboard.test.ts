@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { freePorts } from "../src/cluster/cluster-plan.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { ProcessCluster } from "./acceptance/process-cluster.ts";
 import { Browser, noChromium } from "./browser.ts";
 import { cheapPasswords } from "./program.ts";

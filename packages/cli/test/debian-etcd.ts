@@ -5,9 +5,9 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { freePort } from "@quorate/member/test/free-ports";
 import { cheapPasswords } from "./program.ts";
 import type { CommandResult } from "./run-client-command.ts";
 
@@ -95,17 +95,6 @@ async function end(child: ChildProcess): Promise<void> {
   child.removeAllListeners("exit");
   child.kill("SIGKILL");
   await once(child, "exit");
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const address = server.address();
-  server.close();
-  await once(server, "close");
-  if (address === null || typeof address === "string") throw new Error("no port");
-  return address.port;
 }
 
 /** Runs etcdctl. `onOutput` hears what it prints, and may end it by a signal. */

@@ -10,7 +10,7 @@ import { globSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after, test } from "node:test";
-import { freePorts } from "../src/cluster/cluster-plan.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { rows, skip } from "./released.ts";
 import { runCommand } from "./run-client-command.ts";
 import { serveHere } from "./serve-here.ts";

@@ -6,7 +6,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { freePorts } from "../src/cluster/cluster-plan.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { runCommand } from "./run-client-command.ts";
 import { breakSyncVariable } from "./serve-broken-disk.ts";
 import { onlyMember, type QuorateProcess, quorate, run, scratch } from "./serve-process.ts";

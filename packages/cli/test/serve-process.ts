@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { TestContext } from "node:test";
-import { freePorts } from "../src/cluster/cluster-plan.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { cheapPasswords, memberStart, program } from "./program.ts";
 
 /** How a process ended. */

@@ -9,7 +9,7 @@ import { createServer, type RequestListener, type Server } from "node:http";
 import { connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { ClientError } from "@quorate/client";
-import { freePort } from "@quorate/server/test/front-server-fixture";
+import { freePort } from "@quorate/member/test/free-ports";
 import type { Registry, Service } from "../src/index.ts";
 import { offered, open, ownPort, startMembers, until, urlsOf } from "./registry-fixture.ts";
 

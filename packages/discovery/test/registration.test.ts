@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { ClientError } from "@quorate/client";
 import { DeregisterRequest, registryService } from "@quorate/etcd-api";
-import { freePort } from "@quorate/server/test/front-server-fixture";
+import { freePort } from "@quorate/member/test/free-ports";
 import type { Registry } from "../src/index.ts";
 import { makeConsistent, offered, open, ownPort, startMembers, until, urlsOf } from "./registry-fixture.ts";
 

@@ -3,8 +3,8 @@
  */
 
 import { type ChildProcess, fork } from "node:child_process";
-import { createServer } from "node:net";
 import { join } from "node:path";
+import { freePorts } from "../test/free-ports.ts";
 import type { Answer, AnswerOf, ArgumentOf, Placing, Procedure, View } from "./protocol.ts";
 
 const names = ["a", "b", "c"] as const;
@@ -151,25 +151,4 @@ function rolesIn(views: readonly (readonly [string, View])[]): Roles | null {
   const isSettled = views.every(([, view]) => view.term === term && view.applied >= commit);
   if (!isSettled) return null;
   return { leader, followers: views.map(([name]) => name).filter((name) => name !== leader), term };
-}
-
-/** Ports of the loopback interface that nobody listens on now. */
-async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = await Promise.all(
-    Array.from(
-      { length: count },
-      () =>
-        new Promise<ReturnType<typeof createServer>>((resolve, reject) => {
-          const server = createServer();
-          server.once("error", reject);
-          server.listen(0, "127.0.0.1", () => resolve(server));
-        }),
-    ),
-  );
-  const ports = servers.map((server) => {
-    const address = server.address();
-    return address !== null && typeof address === "object" ? address.port : 0;
-  });
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
 }

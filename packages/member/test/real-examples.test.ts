@@ -9,7 +9,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { FreePorts, type RealStatus, until } from "./real-process.ts";
+import { freePort } from "./free-ports.ts";
+import { type RealStatus, until } from "./real-process.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
 /** Programs that run until they are stopped. */
@@ -31,7 +32,6 @@ function stepsOf(readme: string): readonly Step[] {
 /** Runs steps; see the module. */
 class Reader {
   private readonly directory = mkdtempSync(join(tmpdir(), "quorate-readme-"));
-  private readonly ports = new FreePorts();
   private readonly portOf = new Map<string, number>();
   private running: { readonly child: ChildProcess; readonly command: string }[] = [];
   private readonly printed: string[] = [];
@@ -130,7 +130,7 @@ class Reader {
 
   private async run({ command, output }: Step): Promise<void> {
     const suffix = command.includes("single.ts")
-      ? ` ${this.directory}/single 127.0.0.1:${await this.ports.next()}`
+      ? ` ${this.directory}/single 127.0.0.1:${await freePort()}`
       : "";
     const translated = `${await this.translate(command)}${suffix}`;
     const { status, stdout, stderr } = spawnSync("bash", ["-c", translated], {
@@ -156,7 +156,7 @@ class Reader {
   private async port(written: string): Promise<number> {
     const known = this.portOf.get(written);
     if (known !== undefined) return known;
-    const port = await this.ports.next();
+    const port = await freePort();
     this.portOf.set(written, port);
     return port;
   }

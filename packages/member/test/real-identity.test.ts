@@ -12,8 +12,9 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { clusterIdOf, type Member, newMemberId } from "../src/index.ts";
 import { readMemberIdentity, startMember, type TlsFiles } from "../src/node.ts";
+import { freePort } from "./free-ports.ts";
 import type { JoinerOrder, JoinerReport } from "./real-joiner.ts";
-import { FreePorts, until } from "./real-process.ts";
+import { until } from "./real-process.ts";
 import { Tally } from "./tally.ts";
 
 const joinerMain = resolve(import.meta.dirname, "real-joiner.ts");
@@ -81,8 +82,7 @@ async function vote(first: Member<number>, id: number): Promise<void> {
 for (const withTls of [false, true]) {
   test(`a process joins by look-up and comes back by itself${withTls ? ", with TLS" : ""}`, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-identity-"));
-    const ports = new FreePorts();
-    const [addressA, addressB] = [`127.0.0.1:${await ports.next()}`, `127.0.0.1:${await ports.next()}`];
+    const [addressA, addressB] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
     const files = withTls ? certificates(directory) : null;
     const joiners: Joiner[] = [];
     const first = await startMember<number>({
@@ -151,8 +151,7 @@ for (const withTls of [false, true]) {
 test("a directory is read for its ID, and another member's is refused", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-identity-"));
   t.after(() => rmSync(directory, { recursive: true, force: true }));
-  const ports = new FreePorts();
-  const [addressA, addressB] = [`127.0.0.1:${await ports.next()}`, `127.0.0.1:${await ports.next()}`];
+  const [addressA, addressB] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const dataDir = join(directory, "a");
   const common = { token, dataDir, segmentBytes: 1024 * 1024, exitOnFailure: false } as const;
   assert.equal(await readMemberIdentity(dataDir), null);

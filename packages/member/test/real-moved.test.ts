@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Member, MemberError, type SourcedEvent } from "../src/index.ts";
 import { startMember } from "../src/node.ts";
-import { FreePorts } from "./real-process.ts";
+import { freePort } from "./free-ports.ts";
 import { Tally, text } from "./tally.ts";
 
 /** Starts members in this process, under a folder that goes with the test. */
@@ -59,8 +59,7 @@ class Members {
 }
 
 async function freeAddresses(): Promise<readonly [string, string, string]> {
-  const ports = new FreePorts();
-  const next = async (): Promise<string> => `127.0.0.1:${await ports.next()}`;
+  const next = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
   return [await next(), await next(), await next()];
 }
 

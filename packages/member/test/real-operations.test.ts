@@ -6,14 +6,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { rescueMember, startMember } from "../src/node.ts";
-import { FreePorts } from "./real-process.ts";
+import { freePort } from "./free-ports.ts";
 import { Tally, text } from "./tally.ts";
 
 test("a member starts from the rescued directory with all that the survivor had", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-rescue-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const [dataDir, newDataDir] = [join(folder, "old"), join(folder, "new")];
-  const address = `127.0.0.1:${await new FreePorts().next()}`;
+  const address = `127.0.0.1:${await freePort()}`;
   const common = { name: "a", peers: { a: address } };
   const survivor = await startMember({ ...common, dataDir, stateMachine: new Tally() });
   await survivor.propose(text("before"));
@@ -35,9 +35,8 @@ test("a member starts from the rescued directory with all that the survivor had"
 
 test("a member that is isolated already may be isolated once more, through another", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-isolation-"));
-  const ports = new FreePorts();
   const peers: Record<string, string> = {};
-  for (const name of ["a", "b", "c"]) peers[name] = `127.0.0.1:${await ports.next()}`;
+  for (const name of ["a", "b", "c"]) peers[name] = `127.0.0.1:${await freePort()}`;
   const members = await Promise.all(
     Object.keys(peers).map((name) =>
       startMember({ name, peers, dataDir: join(folder, name), stateMachine: new Tally() }),

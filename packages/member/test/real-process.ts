@@ -6,11 +6,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { Agent, request } from "node:http";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { MemberStatus } from "../src/index.ts";
+import { freePort } from "./free-ports.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
 const counterMain = "examples/counter/main.ts";
@@ -164,7 +164,6 @@ export class RealMember {
 export class RealCluster {
   readonly directory: string;
   private readonly args: readonly string[];
-  private readonly ports = new FreePorts();
   private readonly known = new Map<string, RealMember>();
   private readonly peerPorts = new Map<string, number>();
   private readonly endings: (() => void)[] = [];
@@ -190,8 +189,7 @@ export class RealCluster {
 
   /** Finds ports for members, so that others can be told of them before they are there. */
   async reserve(names: readonly string[]): Promise<void> {
-    for (const name of names)
-      if (!this.peerPorts.has(name)) this.peerPorts.set(name, await this.ports.next());
+    for (const name of names) if (!this.peerPorts.has(name)) this.peerPorts.set(name, await freePort());
   }
 
   /** Prepares a member, which knows of those named and of itself; one of that name that has ended makes room. */
@@ -208,7 +206,7 @@ export class RealCluster {
     const all = [...new Set([...peerNames, name])];
     const member = new RealMember({
       name,
-      httpPort: await this.ports.next(),
+      httpPort: await freePort(),
       dataDir: extra.dataDir ?? join(this.directory, name),
       peers: all.map((one) => `${one}=${this.address(one)}`).join(","),
       args: [...this.args, ...(extra.args ?? [])],
@@ -322,27 +320,4 @@ async function within<Value>(promise: Promise<Value>, what: string, explain: () 
   } finally {
     if (timer !== null) clearTimeout(timer);
   }
-}
-
-/**
- * Free ports below those that the system gives to outgoing connections: while a member is dead, nobody else's connection
- * may happen to sit on its port. Where the search begins depends on the process, so that two tests do not meet.
- */
-export class FreePorts {
-  private candidate = 20_000 + ((process.pid * 61) % 12_000);
-
-  async next(): Promise<number> {
-    for (;;) {
-      const port = this.candidate++;
-      if (await isFree(port)) return port;
-    }
-  }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((settle) => {
-    const server = createServer();
-    server.once("error", () => settle(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => settle(true)));
-  });
 }

@@ -3,25 +3,13 @@
  */
 
 import { mkdtemp, rm } from "node:fs/promises";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { freePort } from "@quorate/member/test/free-ports";
 import { authSettingsDefault } from "../src/auth/auth-settings.ts";
 import type { ServerSettings } from "../src/settings.ts";
 import { type Server, type ServerOptions, startServer } from "../src/start-server.ts";
 import { closeLater } from "./front-fixture.ts";
-
-/** A port that is free now. */
-export function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.on("error", reject);
-    server.listen(0, "127.0.0.1", () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === "object" && address !== null ? address.port : 0));
-    });
-  });
-}
 
 /** A directory that goes with the test file. */
 export async function temporaryDirectory(): Promise<string> {

@@ -3,10 +3,11 @@ import { readdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { describe, test } from "node:test";
 import { kvService, leaseService, watchService } from "@quorate/etcd-api";
+import { freePort } from "@quorate/member/test/free-ports";
 import type { Server } from "../src/start-server.ts";
 import { answerOf, TestClient } from "./front-client.ts";
 import { closeLater } from "./front-fixture.ts";
-import { freePort, singleSettings, startTestServer } from "./front-server-fixture.ts";
+import { singleSettings, startTestServer } from "./front-server-fixture.ts";
 
 const { put, range } = kvService.methods;
 const bytes = (text: string): Buffer => Buffer.from(text);

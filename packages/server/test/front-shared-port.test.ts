@@ -10,12 +10,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
+import { freePort } from "@quorate/member/test/free-ports";
 import { TestAuthority } from "@quorate/transport/test-certificates";
 import type { TlsSettings } from "../src/settings.ts";
 import { TestClient } from "./front-client.ts";
 import { closeLater, until } from "./front-fixture.ts";
 import { ask, serveHttp } from "./front-http-fixture.ts";
-import { freePort } from "./front-server-fixture.ts";
 
 const { range } = kvService.methods;
 const authority = new TestAuthority("shared");

@@ -7,10 +7,11 @@ import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
+import { freePort } from "@quorate/member/test/free-ports";
 import type { TlsSettings } from "../src/settings.ts";
 import { TestClient } from "./front-client.ts";
 import { closeLater } from "./front-fixture.ts";
-import { freePort, singleSettings, startTestServer, temporaryDirectory } from "./front-server-fixture.ts";
+import { singleSettings, startTestServer, temporaryDirectory } from "./front-server-fixture.ts";
 
 const { put, range } = kvService.methods;
 const key = Buffer.from("a");

@@ -7,10 +7,10 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { freePort } from "@quorate/member/test/free-ports";
 import { SeededRandom } from "@quorate/member/test/seeded-random";
 import type { StoreAnswer, StoreQuestion } from "./real-member.ts";
 
@@ -134,15 +134,6 @@ async function until<Value>(what: string, look: () => Promise<Value | null> | Va
     if (performance.now() > endMs) throw new Error(`${what} did not come within ${patienceMs} ms`);
     await new Promise((settle) => setTimeout(settle, 20));
   }
-}
-
-function freePort(): Promise<number> {
-  return new Promise((settle) => {
-    const server = createServer().listen(0, "127.0.0.1", () => {
-      const address = server.address();
-      server.close(() => settle(typeof address === "object" && address !== null ? address.port : 0));
-    });
-  });
 }
 
 test(`${rounds} rounds of kill -9 lose and double nothing, and restarts go on from LMDB`, async (t) => {

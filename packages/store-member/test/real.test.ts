@@ -2,23 +2,14 @@
 
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { freePort } from "@quorate/member/test/free-ports";
 import { putRequest, rangeRequest } from "@quorate/store";
 import type { StoreMember } from "../src/index.ts";
 import { startStoreMember } from "../src/node.ts";
 import { bytesOf, responseOf, textOf } from "./virtual-store.ts";
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const address = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  assert.ok(address !== null && typeof address === "object");
-  return address.port;
-}
 
 test("a store member comes back with its keys, leases and revision", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));

@@ -176,7 +176,7 @@ async function amount(
 function duration(
   sides: readonly Side[],
   name: string,
-  work: (client: Client) => Promise<unknown>,
+  work: (client: Client, cluster: ProcessCluster) => Promise<unknown>,
 ): Promise<void> {
   return amount(sides, `${name}, s`, async ({ cluster }) => {
     await using client = await connect({
@@ -184,7 +184,7 @@ function duration(
       requestTimeoutMs: 600_000,
     });
     const beganMs = performance.now();
-    await work(client);
+    await work(client, cluster);
     return (performance.now() - beganMs) / 1000;
   });
 }
@@ -241,6 +241,13 @@ async function withManyKeys(sides: readonly Side[]): Promise<void> {
   await duration(sides, "physical compaction", async (client) =>
     client.compact((await client.range({ key: "any" })).revision, { physical: true }),
   );
+  await duration(sides, "a fourth member added, started and read from", async (client, cluster) => {
+    const member = await cluster.addPlace();
+    await client.cluster.add([member.peerUrl]);
+    await cluster.startMember(member, undefined, 600_000);
+    await using reader = await connect({ endpoints: [member.clientUrl], requestTimeoutMs: 600_000 });
+    await reader.get(keyOf(0));
+  });
 }
 
 async function onClusters(

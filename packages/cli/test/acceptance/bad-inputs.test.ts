@@ -11,13 +11,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect, type TlsOptions } from "@quorate/client";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { TestAuthority } from "@quorate/transport/test-certificates";
 import { findLeader } from "../../bench/leader.ts";
 import { etcdIsAbsent } from "../debian-etcd.ts";
 import { onlyInDrills } from "../drill.ts";
 import { program } from "../program.ts";
 import { badInputs } from "./bad-inputs.ts";
-import { freePorts, ProcessCluster } from "./process-cluster.ts";
+import { ProcessCluster } from "./process-cluster.ts";
 
 /** The answers of both, but for the differences below. */
 const answers: Readonly<Record<string, string>> = {

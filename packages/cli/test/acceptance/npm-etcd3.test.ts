@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { TestAuthority } from "@quorate/transport/test-certificates";
 import {
   type Etcd3,
@@ -19,7 +20,6 @@ import {
   STMConflictError,
 } from "etcd3";
 import { Seen, type TlsNode, withNodes } from "./npm-etcd3-node.ts";
-import { freePorts } from "./process-cluster.ts";
 
 withNodes("keys, transactions, errors", {
   "a value is read as text, number, JSON or bytes": valuesOfAllKinds,

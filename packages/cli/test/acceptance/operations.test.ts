@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePorts } from "../../src/cluster/cluster-plan.ts";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { onlyInDrills } from "../drill.ts";
 import { program } from "../program.ts";
 import { runCommand } from "../run-client-command.ts";

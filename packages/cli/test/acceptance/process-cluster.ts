@@ -6,9 +6,9 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { freePorts } from "@quorate/member/test/free-ports";
 import { cheapPasswords, memberStart, program } from "../program.ts";
 
 export type ServerKind = "etcd" | "quorate";
@@ -21,32 +21,14 @@ export function isInstalled(command: string): boolean {
   return spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
 }
 
-/** Ports that were free a moment ago. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer().listen(0, "127.0.0.1");
-      await once(server, "listening");
-      return server;
-    }),
-  );
-  return Promise.all(
-    servers.map(async (server) => {
-      const address = server.address();
-      server.close();
-      await once(server, "close");
-      if (address === null || typeof address === "string") throw new Error("no port");
-      return address.port;
-    }),
-  );
-}
-
 /** One member's place, and its process while it runs. */
 export type ServerProcess = {
   readonly name: string;
   readonly clientUrl: string;
   readonly peerUrl: string;
   readonly dataDir: string;
+  /** Whether it came after the cluster's birth. */
+  readonly isAdded?: boolean;
   child: ChildProcess | null;
   /** What it wrote in its present life; the last part of it. */
   output: string;
@@ -65,7 +47,7 @@ export type ClusterOptions = {
 /** A cluster of processes. Stop it in the end. */
 export class ProcessCluster {
   readonly kind: ServerKind;
-  readonly members: readonly ServerProcess[];
+  members: readonly ServerProcess[];
   private readonly root: string;
   private readonly flags: readonly string[];
   private readonly etcd: string;
@@ -87,18 +69,9 @@ export class ProcessCluster {
   static async start(kind: ServerKind, options: ClusterOptions = {}): Promise<ProcessCluster> {
     const { members: count = 3, clientScheme = "http" } = options;
     const root = mkdtempSync(join(tmpdir(), `quorate-${kind}-`));
-    const ports = await freePorts(count * 2);
-    const members = Array.from({ length: count }, (_, position): ServerProcess => {
-      const name = `m${position + 1}`;
-      return {
-        name,
-        clientUrl: `${clientScheme}://127.0.0.1:${ports[position * 2]}`,
-        peerUrl: `http://127.0.0.1:${ports[position * 2 + 1]}`,
-        dataDir: join(root, name),
-        child: null,
-        output: "",
-      };
-    });
+    const members = await Promise.all(
+      Array.from({ length: count }, (_, at) => placeOf(root, at, clientScheme)),
+    );
     const cluster = new ProcessCluster(kind, root, members, options);
     try {
       await Promise.all(members.map((member) => cluster.startMember(member)));
@@ -122,8 +95,15 @@ export class ProcessCluster {
     return this.root;
   }
 
+  /** A place for one more member, of which the cluster must be told before it is started. */
+  async addPlace(): Promise<ServerProcess> {
+    const member = { ...(await placeOf(this.root, this.members.length, "http")), isAdded: true };
+    this.members = [...this.members, member];
+    return member;
+  }
+
   /** Starts a member that is down; resolves when it says that it is ready, or another text. */
-  async startMember(member: ServerProcess, text = readyText): Promise<void> {
+  async startMember(member: ServerProcess, text = readyText, timeoutMs = startTimeoutMs): Promise<void> {
     if (member.child !== null) throw new Error(`${member.name} runs already`);
     const args = [
       ...["--name", member.name],
@@ -133,7 +113,7 @@ export class ProcessCluster {
       ...["--listen-peer-urls", member.peerUrl],
       ...["--initial-advertise-peer-urls", member.peerUrl],
       ...["--initial-cluster", this.initialCluster],
-      ...["--initial-cluster-state", "new"],
+      ...["--initial-cluster-state", member.isAdded === true ? "existing" : "new"],
       ...cheapPasswords,
       ...this.flags,
     ];
@@ -149,7 +129,7 @@ export class ProcessCluster {
     child.once("exit", () => {
       if (member.child === child) member.child = null;
     });
-    await waitForText(member, child, text);
+    await waitForText(member, child, text, timeoutMs);
   }
 
   /** Sends a signal; resolves when the process has ended, unless the signal only stops or continues it. */
@@ -177,13 +157,31 @@ export class ProcessCluster {
   }
 }
 
+async function placeOf(root: string, position: number, clientScheme: string): Promise<ServerProcess> {
+  const name = `m${position + 1}`;
+  const [clientPort, peerPort] = await freePorts(2);
+  return {
+    name,
+    clientUrl: `${clientScheme}://127.0.0.1:${clientPort}`,
+    peerUrl: `http://127.0.0.1:${peerPort}`,
+    dataDir: join(root, name),
+    child: null,
+    output: "",
+  };
+}
+
 const outputKeptMax = 64 * 1024;
 
-async function waitForText(member: ServerProcess, child: ChildProcess, text: string): Promise<void> {
+async function waitForText(
+  member: ServerProcess,
+  child: ChildProcess,
+  text: string,
+  timeoutMs = startTimeoutMs,
+): Promise<void> {
   await new Promise<void>((done, fail) => {
     const timer = setTimeout(
       () => fail(new Error(`${member.name} was not ready in time; its output:\n${member.output}`)),
-      startTimeoutMs,
+      timeoutMs,
     );
     const take = (chunk: Buffer): void => {
       member.output = (member.output + chunk.toString()).slice(-outputKeptMax);
