@@ -83,7 +83,9 @@ async function removed(at: Member<number>, id: Member<number>["id"]): Promise<vo
       await at.removeMember(id);
       return;
     } catch (error) {
-      if (!(error instanceof MemberError) || error.code !== "unhealthy") throw error;
+      const isEarly =
+        error instanceof MemberError && ["unhealthy", "not-enough-started"].includes(error.code);
+      if (!isEarly) throw error;
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   }
