@@ -138,15 +138,5 @@ test("a member that was removed while it was away learns it when it comes back",
   assert.equal(again.health().isRemoved, true);
   await assert.rejects(again.propose(text("two")), { code: "removed", definite: true });
   await members.stop(again);
-  // A member that still answers the removed one says only that it knows it.
-  const startEmpty = async (triesLeft: number): Promise<unknown> => {
-    try {
-      return await members.start("c", peers, `empty-${triesLeft}`);
-    } catch (error) {
-      if (triesLeft === 0 || !(error instanceof MemberError) || error.code !== "refused") throw error;
-      await new Promise((resolve) => setTimeout(resolve, 100));
-      return startEmpty(triesLeft - 1);
-    }
-  };
-  await assert.rejects(startEmpty(100), { code: "removed", definite: true });
+  await assert.rejects(members.start("c", peers, "empty"), { code: "removed", definite: true });
 });
