@@ -199,6 +199,20 @@ test("a member that lost its data is not let in again, though it finds its ID", 
   assert.match(joiner.failure?.message ?? "", /its disk is empty/);
 });
 
+test("a removed member with an empty disk hears of its removal while its links are still kept", async () => {
+  const cluster = await VirtualCluster.started();
+  const lead = await cluster.leader();
+  const [host] = cluster.followers();
+  assert.ok(host);
+  host.kill();
+  host.wipe();
+  await cluster.run(lead.running.removeMember(host.id));
+  await cluster.advance(100);
+  host.start();
+  assert.ok(await cluster.clock.until(() => host.failure !== null, 10_000));
+  assert.partialDeepStrictEqual({ ...host.failure }, { code: "removed", definite: true });
+});
+
 test("a restarted member publishes only what has changed", async () => {
   const cluster = await VirtualCluster.started({ settings: { clientUrls: ["http://one:1"] } });
   const published = (name: string): readonly string[] | undefined =>

@@ -22,7 +22,7 @@ import { majoritySize, type NodeId, none, type Random } from "@quorate/raft";
 import { type Transport, TransportError } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { ByteReader } from "../format.ts";
-import { definitely } from "../member-error.ts";
+import { definitely, type MemberError } from "../member-error.ts";
 import { voterListId } from "./identity.ts";
 import { requestKind } from "./peer-requests.ts";
 
@@ -65,6 +65,8 @@ export type BirthAnswer = {
   readonly follows: NodeId;
   /** The asker was given a list of voters that the other's cluster never had. */
   readonly isOtherList: boolean;
+  /** The asker is known as one that was taken out of the cluster. */
+  readonly isRemoved?: boolean;
 };
 
 const stages = ["unsaid", "unborn", "born"] as const;
@@ -86,13 +88,14 @@ export function decodeBirthQuestion(bytes: Uint8Array): BirthQuestion {
 
 /** Members of earlier versions read the first field only. */
 export function encodeBirthAnswer(answer: BirthAnswer): Uint8Array {
-  const { isKnown, stage, birth, follows, isOtherList } = answer;
+  const { isKnown, stage, birth, follows, isOtherList, isRemoved } = answer;
   return new ByteWriter()
     .varint(isKnown ? 1 : 0)
     .varint(stages.indexOf(stage))
     .varint(birth)
     .varint(follows)
     .varint(isOtherList ? 1 : 0)
+    .varint(isRemoved ? 1 : 0)
     .copy();
 }
 
@@ -104,7 +107,8 @@ export function decodeBirthAnswer(bytes: Uint8Array): BirthAnswer {
   if (stage === "unsaid") return { isKnown, stage, birth: unnumbered, follows: none, isOtherList: false };
   const birth = reader.varint();
   const follows = reader.varint();
-  return { isKnown, stage, birth, follows, isOtherList: reader.remaining > 0 && reader.varint() === 1 };
+  const flag = (): boolean => reader.remaining > 0 && reader.varint() === 1;
+  return { isKnown, stage, birth, follows, isOtherList: flag(), isRemoved: flag() };
 }
 
 /** Who asks whom. */
@@ -195,9 +199,7 @@ export class Birth {
 
   private checkRemoval(): void {
     const removal = this.parts.removal();
-    if (removal === null) return;
-    const text = `the others refuse this member: ${removal}. An ID is never used again: add it as a new member, under another name`;
-    throw definitely("removed", text);
+    if (removal !== null) throw removedError(removal);
   }
 
   /** The birth, null for one that nobody could say, undefined to go on asking. */
@@ -307,11 +309,17 @@ export class Birth {
         `${other}, which was restored from a backup and has not run yet: a cluster of the same names runs there. Stop its members if the backup is to take their place, or restore it under another cluster token`,
       );
     }
+    if (answer.isRemoved) throw removedError(`${other} as one that was removed`);
     throw definitely(
       "refused",
       `${other}, but its disk is empty: its data is lost, and with it votes and entries that others count on. Replace it: remove it from the cluster and add a member of another name`,
     );
   }
+}
+
+function removedError(reason: string): MemberError {
+  const text = `the others refuse this member: ${reason}. An ID is never used again: add it as a new member, under another name`;
+  return definitely("removed", text);
 }
 
 function mostFrequent(births: readonly number[]): number {

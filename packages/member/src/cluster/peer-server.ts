@@ -171,8 +171,10 @@ export class PeerServer {
     if (birth === null || (!isKnown && this.engine.replica.applied < this.loggedAtStart)) {
       throw new TransportError("refused", "this member has just started and does not know yet", false);
     }
-    const isOtherList = list !== 0 && !this.engine.replica.roster.hadVoters(list);
-    return encodeBirthAnswer({ isKnown, stage: "born", birth, follows: none, isOtherList });
+    const { roster } = this.engine.replica;
+    const isOtherList = list !== 0 && !roster.hadVoters(list);
+    const isRemoved = roster.isRemoved(peer);
+    return encodeBirthAnswer({ isKnown, stage: "born", birth, follows: none, isOtherList, isRemoved });
   }
 
   private knows(peer: NodeId): boolean {
