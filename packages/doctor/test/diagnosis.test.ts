@@ -12,6 +12,22 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
   ["a calm cluster", cluster({}), []],
   ["a killed leader", killedLeader, ["warning killed: a"]],
   [
+    "a killed leader, in logs that end with the election of its successor",
+    cluster({
+      a: [[10.6, 1, "c answers"]],
+      b: [
+        [11, 1, "a does not answer", { silentMs: 300 }],
+        [11.1, 2, "is candidate now"],
+        [11.2, 2, "is leader now"],
+      ],
+      c: [
+        [11, 1, "a does not answer", { silentMs: 300 }],
+        [11.15, 2, "votes for b", { candidateTerm: 2 }],
+      ],
+    }),
+    ["warning killed: a"],
+  ],
+  [
     "two leaders in one term: who voted twice is at fault",
     {
       "a.log": quorate("a", calm.a),
@@ -414,5 +430,19 @@ test("a member that has nothing to write runs on", () => {
   assert.deepEqual(
     ["a", "b", "c"].map((name) => stretches.get(name)?.at(-1)?.toMs),
     [toMs, toMs, toMs],
+  );
+});
+
+test("a member that hears of a leader late is not taken to have another time", () => {
+  const { members } = examineLogs({
+    ...cluster({ a: [[15, 2, "the leader is b"]] }),
+    "b.log": quorate("b", [
+      [1.025, 1, "the leader is a"],
+      [10, 2, "is leader now"],
+    ]),
+  });
+  assert.deepEqual(
+    members.map(({ clock }) => clock.offsetMs),
+    [0, 0, 0],
   );
 });

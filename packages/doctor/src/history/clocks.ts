@@ -66,7 +66,13 @@ function estimate(there: number | undefined, back: number | undefined, hasZones:
     const zoneMs = hasZones ? 0 : Math.round(offsetMs / quarterHourMs) * quarterHourMs;
     return { offsetMs, uncertaintyMs: uncertaintyMs + coarse, zoneMs };
   };
-  if (there !== undefined && back !== undefined) return make((there - back) / 2, Math.abs(there + back) / 2);
+  if (there !== undefined && back !== undefined) {
+    const middle = make((there - back) / 2, Math.abs(there + back) / 2);
+    // A message may have waited for a member that stood still: clocks that can be right are taken to be.
+    const offMs = Math.abs(middle.offsetMs - middle.zoneMs);
+    if (offMs > middle.uncertaintyMs) return middle;
+    return { ...middle, offsetMs: middle.zoneMs, uncertaintyMs: middle.uncertaintyMs + offMs };
+  }
   // A message may take any time, but none that is below zero: only that says something, and what must be a zone.
   const oneWayMs = there ?? -(back ?? 0);
   const isImpossible = there === undefined ? oneWayMs > 0 : oneWayMs < 0;

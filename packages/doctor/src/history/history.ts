@@ -44,7 +44,7 @@ export type Pause = Span & { readonly member: string; readonly event: LogEvent }
 const pauseMsMin = 500;
 /** A member of which nothing is heard and which writes nothing for so long stands still. */
 const quietMsMin = 1000;
-/** A member that is not heard, and whose log ends so long before the others', is down. */
+/** A member that is not heard, and whose log ends so long before the others', is down; sooner if it says nothing to an election. */
 const downMs = 1000;
 
 /** What a leader writes when its reign begins, and when it ends. */
@@ -122,7 +122,9 @@ export class History {
         silent === name && !isOver && fromMs > life.toMs - downMs && !this.stoodStill(hearer, begin.atMs),
     );
     const [first] = missing;
-    if (first === undefined || this.toMs - life.toMs <= downMs) return false;
+    if (first === undefined) return false;
+    const isReplaced = this.of("leader").some(({ member, atMs }) => member !== name && atMs > life.toMs);
+    if (this.toMs - life.toMs <= downMs && !(isReplaced && first.fromMs >= life.toMs)) return false;
     // If some of those who could still say so hear it, the others are cut off from it.
     const witnesses = this.members.filter(
       (member) =>
