@@ -2,10 +2,12 @@
  * The command: `node packages/sim/src/mutants/main.ts [--dir DIR] [--only ID,…] [--seeds N] [--seconds S]`.
  *
  * Puts one bug after another into a scratch copy of the code, and lets the simulator find it. A bug passes if an invariant
- * with a name finds it, within S seconds of processor time, at a seed at which the unchanged code is found innocent. Ends
- * with `N passed, N failed`; the exit code is 0 if none failed. With `--shrink DIR` the run that killed it is shrunk too, and
- * left in DIR as a scenario file, which must fail in the same way with the bug and pass without. With `--tests` the packages'
- * own tests look for the bugs instead of the simulator; with `--undirected` the whole swarm does, not the flavour that a bug names.
+ * with a name finds it within N seeds (300) and S seconds of processor time (600), at a seed at which the unchanged code is
+ * found innocent. Ends with `N passed, N failed`; the exit code is 0 if none failed.
+ *
+ * With `--shrink DIR` the run that killed it is shrunk too, and left in DIR as a scenario file, which must fail in the same way with
+ * the bug and pass without. With `--tests` the packages' own tests look for the bugs instead of the simulator; with
+ * `--undirected` the whole swarm does, not the flavour that a bug names.
  *
  * `--generate N --package P [--seed S] [--out FILE]` makes N small changes of a package, and lets both look for them; see
  * `generated.ts`. `main.ts hunt|shrink|replay …` is what runs in the scratch copy.
@@ -50,8 +52,8 @@ async function runAll(words: string[]): Promise<number> {
     options: {
       dir: { type: "string", default: join(root, "packages/sim/mutants") },
       only: { type: "string", multiple: true, default: [] },
-      seeds: { type: "string", default: "1000000" },
-      seconds: { type: "string", default: "60" },
+      seeds: { type: "string", default: "300" },
+      seconds: { type: "string" },
       shrink: { type: "string" },
       "shrink-runs": { type: "string", default: "400" },
       undirected: { type: "boolean", default: false },
@@ -62,7 +64,9 @@ async function runAll(words: string[]): Promise<number> {
       out: { type: "string", default: "survivors.json" },
     },
   });
-  const budget = { seeds: Number(values.seeds), seconds: Number(values.seconds) };
+  // Seeds decide about a known bug, alike on every machine. Most generated ones that come this far cannot be found.
+  const seconds = Number(values.seconds ?? (values.generate === undefined ? 600 : 60));
+  const budget = { seeds: Number(values.seeds), seconds };
   if (values.generate !== undefined) {
     const { generate, package: name, seed, out } = values;
     const survivors = await tryGenerated(root, {

@@ -15,6 +15,7 @@ import { deafFollowers, lateAnswers, reinstatedLeader, scatteredBirths } from ".
 import type { Flavour } from "./flavour.ts";
 import {
   doubledVotes,
+  outdatedCandidates,
   overruledTails,
   returningLeaders,
   unansweredProposals,
@@ -65,6 +66,7 @@ export const allFlavours: readonly Flavour[] = [
   tornBatches,
   gatheredWrites,
   doubledVotes,
+  outdatedCandidates,
 ];
 
 /** Those that are had by their names only: their runs are about something else than the store. */

@@ -119,6 +119,34 @@ export const overruledTails: Flavour = {
 };
 
 /**
+ * A leader is cut off and goes on appending. Its successor commits less than that, and dies before the two meet: the longest log
+ * in the next election is not the latest (Raft paper, section 5.4.1).
+ */
+export const outdatedCandidates: Flavour = {
+  name: "outdated-candidates",
+  lengthMs: [4000, 7000],
+  direct: (plan, random) => {
+    const faults: Timed[] = [];
+    for (let atMs = 1000; atMs + 2000 < plan.safetyMs; atMs += 3000) {
+      const cutMs = random.between(1000, 1400);
+      faults.push(
+        { atMs, durationMs: cutMs, selector: leader, kind: "network-partition", direction: "both" },
+        { atMs, durationMs: 120, selector: leader, kind: "x-write-load", perSecond: 1000 },
+        {
+          ...{ atMs: atMs + cutMs - 50, durationMs: 1000, selector: leader },
+          ...{ kind: "pod-kill", losesPower: false, keepsUnsyncedPercent: 0 },
+        },
+      );
+    }
+    return {
+      ...{ ...plan, ...nearby, members: 3 },
+      workload: withCalls(plan, 30, { shares: writing, bursts: 0 }),
+      faults: inOrder(faults),
+    };
+  },
+};
+
+/**
  * A member that is heard and hears nothing: what it proposes is committed, and it learns neither that nor where. When it hears again
  * there is another leader, and a snapshot in the place of those entries.
  */
