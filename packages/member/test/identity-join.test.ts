@@ -210,7 +210,7 @@ test("a removed member with an empty disk hears of its removal while its links a
   await cluster.advance(100);
   host.start();
   assert.ok(await cluster.clock.until(() => host.failure !== null, 10_000));
-  assert.partialDeepStrictEqual({ ...host.failure }, { code: "removed", definite: true });
+  await assert.rejects(Promise.reject(host.failure), { code: "removed", definite: true });
 });
 
 test("a restarted member publishes only what has changed", async () => {

@@ -7,6 +7,7 @@
 import { type MemberClock, ownTurn } from "@quorate/member";
 import {
   type KeyValue,
+  type RangeOptions,
   type RangeRequest,
   type RangeResponse,
   type ReadJob,
@@ -25,6 +26,9 @@ export type RangePage = {
   readonly bytesMax: number;
 };
 
+/** An answer, or the job that makes it. */
+export type BegunRead = Result<RangeResponse | ReadJob<RangeResponse>>;
+
 /** Bytes of keys and values that are read in one turn; one row always is. */
 const pageBytesMax = 4 * 1024 * 1024;
 
@@ -41,36 +45,43 @@ export class RangePages {
   }
 
   /** The first page of a range that is read in pages; of another one the whole, or the job that reads it. */
-  first(request: RangeRequest): Result<RangeResponse | ReadJob<RangeResponse>> {
-    if (!this.isInPages(request)) {
-      const job = this.store.startRange(request);
-      return job === null ? this.store.range(request) : { ok: true, response: job };
-    }
-    return this.store.range({ ...request, limit: this.pageRows }, { bytesMax: pageBytesMax });
+  first(request: RangeRequest): BegunRead {
+    if (!this.isInPages(request)) return this.begin(request);
+    return this.page(request, { after: null, bytesMax: pageBytesMax });
   }
 
-  /** See {@link RangePage}. */
-  page(request: RangeRequest, { after, bytesMax }: RangePage): Result<RangeResponse> {
+  /** See {@link RangePage}. One of the past is a job: any number of keys that did not live then may lie between its rows. */
+  page(request: RangeRequest, { after, bytesMax }: RangePage): BegunRead {
     const limit = request.limit > 0 ? Math.min(request.limit, this.pageRows) : this.pageRows;
-    const key = after === null ? request.key : successorOf(after);
-    return this.store.range({ ...request, key, limit }, { bytesMax });
+    const wanted = { ...request, key: after === null ? request.key : successorOf(after), limit };
+    const isPast = request.revision > 0 && request.revision < this.store.revision;
+    return isPast ? this.begin(wanted, { bytesMax }) : this.store.range(wanted, { bytesMax });
+  }
+
+  private begin(request: RangeRequest, options?: RangeOptions): BegunRead {
+    const job = this.store.startRange(request, options);
+    return job === null ? this.store.range(request, options) : { ok: true, response: job };
+  }
+
+  /** What a read that has begun comes to. */
+  finish(begun: BegunRead): Result<RangeResponse> | Promise<Result<RangeResponse>> {
+    if (!begun.ok) return begun;
+    const { response } = begun;
+    return "step" in response ? finishRead(this.clock, response) : { ok: true, response };
   }
 
   /** What a request is answered, after its first page: that is nearly always all. Otherwise see {@link readOn}. */
-  rest(
-    request: RangeRequest,
-    first: Result<RangeResponse | ReadJob<RangeResponse>>,
-  ): Result<RangeResponse> | Promise<Result<RangeResponse>> {
-    if (!first.ok) return first;
-    const { response } = first;
-    if ("step" in response) return finishRead(this.clock, response);
-    if (response.more && this.isInPages(request)) return this.readOn(request, response);
-    return { ok: true, response };
+  rest(request: RangeRequest, first: BegunRead): Result<RangeResponse> | Promise<Result<RangeResponse>> {
+    const page = this.finish(first);
+    if (page instanceof Promise) return page.then((read) => this.rest(request, read));
+    return page.ok && page.response.more && this.isInPages(request)
+      ? this.readOn(request, page.response)
+      : page;
   }
 
   /**
    * Reads the pages behind the first one, at its revision, and puts all together. If that revision is compacted meanwhile,
-   * everything is read once more in one go, unless the request asked for just that revision.
+   * everything is read once more, of a pinned state, unless the request asked for just that revision.
    */
   private async readOn(request: RangeRequest, first: RangeResponse): Promise<Result<RangeResponse>> {
     const { revision } = first;
@@ -80,23 +91,21 @@ export class RangePages {
     let more = true;
     while (more && kvs.length < wanted) {
       await ownTurn(this.clock);
-      const key = successorOf((kvs.at(-1) as KeyValue).key);
+      const after = (kvs.at(-1) as KeyValue).key;
       const limit = Math.min(this.pageRows, wanted - kvs.length);
-      const page = this.store.range({ ...at, key, limit }, { bytesMax: pageBytesMax });
+      const page = await this.finish(this.page({ ...at, limit }, { after, bytesMax: pageBytesMax }));
       if (!page.ok) return this.again(request, page);
       for (const kv of page.response.kvs) kvs.push(kv);
       more = page.response.more;
     }
     if (!more) return { ok: true, response: { kind: "range", revision, kvs, more, count: kvs.length } };
-    const all = { ...at, countOnly: true, limit: 0 };
-    const job = this.store.startRange(all);
-    const counted = job === null ? this.store.range(all) : await finishRead(this.clock, job);
+    const counted = await this.finish(this.begin({ ...at, countOnly: true, limit: 0 }));
     if (!counted.ok) return this.again(request, counted);
     return { ok: true, response: { kind: "range", revision, kvs, more, count: counted.response.count } };
   }
 
-  private again(request: RangeRequest, refusal: Result<RangeResponse>): Result<RangeResponse> {
-    return request.revision <= 0 ? this.store.range(request) : refusal;
+  private async again(request: RangeRequest, refusal: Result<RangeResponse>): Promise<Result<RangeResponse>> {
+    return request.revision <= 0 ? this.finish(this.begin(request)) : refusal;
   }
 
   /** Whether rows come in the order in which they are stored, so that one page ends where the next begins. */

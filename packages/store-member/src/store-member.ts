@@ -48,7 +48,7 @@ import { type KeptAlive, LeaseCalls, type LeaseTime } from "./lease-calls.ts";
 import { LeaseKeeper } from "./lease-keeper.ts";
 import { answerStoreRequest } from "./peer-answers.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
-import { finishRead, type RangePage, RangePages } from "./range-pages.ts";
+import { type BegunRead, finishRead, type RangePage, RangePages } from "./range-pages.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { Upkeep } from "./upkeep.ts";
 import { type OpenWatch, WatchPump } from "./watch-pump.ts";
@@ -236,7 +236,7 @@ export class StoreMember {
     if (malformed !== null) return { ok: false, code: malformed };
     const { clock, onWork } = this.parts;
     let beganMs = 0;
-    const look = (): Result<RangeResponse | ReadJob<RangeResponse>> => {
+    const look = (): BegunRead => {
       beganMs = clock.now();
       return this.auth.guard(request, options, () => this.pages.first(request));
     };
@@ -252,15 +252,14 @@ export class StoreMember {
    * of the rows, and `more` says that there are others behind them, to be read at the revision of the first piece.
    * @throws MemberError
    */
-  rangePage(
+  async rangePage(
     request: RangeRequest,
     page: RangePage,
     consistency: ReadConsistency,
     options: StoreCallOptions = {},
   ): Promise<Result<RangeResponse>> {
-    const look = (): Result<RangeResponse> =>
-      this.auth.guard(request, options, () => this.pages.page(request, page));
-    return this.read(look, consistency, options);
+    const look = (): BegunRead => this.auth.guard(request, options, () => this.pages.page(request, page));
+    return this.pages.finish(await this.read(look, consistency, options));
   }
 
   /** Runs a transaction that only reads, without the log. @throws MemberError */
@@ -385,7 +384,7 @@ export class StoreMember {
     let isWhole = false;
     try {
       for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) {
-        yield chunk;
+        if (chunk.length > 0) yield chunk;
         // A consumer that is always ready must not keep the loop to itself.
         await ownTurn(this.parts.clock);
         if (signal?.aborted === true) return;

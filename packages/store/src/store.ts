@@ -321,8 +321,8 @@ export class Store {
    * Begins to read a range that takes several turns, of the state as it is now, whatever is applied meanwhile. Null: it is
    * quick, {@link Store.range} reads it at once.
    */
-  startRange(request: RangeRequest): ReadJob<RangeResponse> | null {
-    return this.startRead(request, (operations, pace) => operations.rangeInSteps(request, pace));
+  startRange(request: RangeRequest, options?: RangeOptions): ReadJob<RangeResponse> | null {
+    return this.startRead(request, (operations, pace) => operations.rangeInSteps(request, pace, options));
   }
 
   /** As {@link Store.startRange}, for a transaction that only reads; the other way is {@link Store.readTxn}. */
@@ -570,7 +570,8 @@ export class Store {
   startSha256(revision: number): Result<DigestJob<Uint8Array>> {
     return this.startDigest(revision, (at) => {
       const readRevision = at === this.revision ? newest : at;
-      return liveShaJob(this.buffer.pin(), this.state.generation, at, readRevision, this.newHasher());
+      const view = this.buffer.pin();
+      return liveShaJob(view, this.state.keys.pinned(view).reader, at, readRevision, this.newHasher());
     });
   }
 

@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/bytes";
 import fc from "fast-check";
-import type { Backend } from "../src/backend/backend.ts";
 import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import {
   deleteRangeRequest,
@@ -15,6 +14,7 @@ import {
 } from "../src/index.ts";
 import { KeyCounts, type KeyPart } from "../src/keys/key-counts.ts";
 import { property } from "./property-options.ts";
+import { watched } from "./watched-backend.ts";
 
 const low = Uint8Array.of(2);
 const end = Uint8Array.of(3);
@@ -80,43 +80,6 @@ test("counts and parts with keys are those of a walk, whatever was written, comm
     property(500),
   );
 });
-
-/** A backend, and how many entries reads of it have passed. */
-function watched(inner: Backend): { readonly backend: Backend; passed: number } {
-  const watch = {
-    passed: 0,
-    backend: {
-      isPersistent: true,
-      get: (at) => inner.get(at),
-      count: (from, to) => {
-        const count = inner.count(from, to);
-        watch.passed += count;
-        return count;
-      },
-      cursor: (from, to, reverse) => {
-        const cursor = inner.cursor(from, to, reverse);
-        return {
-          next: () => {
-            watch.passed++;
-            return cursor.next();
-          },
-          close: () => cursor.close(),
-          get key() {
-            return cursor.key;
-          },
-          get value() {
-            return cursor.value;
-          },
-        };
-      },
-      commit: (changes, done) => inner.commit(changes, done),
-      commitNow: (changes) => inner.commitNow(changes),
-      pin: () => inner.pin(),
-      sizes: () => inner.sizes(),
-    } satisfies Backend,
-  };
-  return watch;
-}
 
 const text = new TextEncoder();
 const all = rangeRequest({ key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0), countOnly: true });

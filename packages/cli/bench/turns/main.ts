@@ -131,6 +131,10 @@ async function revisionOf(url: string): Promise<number> {
   }
 }
 
+function compareSums(): Promise<unknown> {
+  return Promise.all(endpoints.map((endpoint) => client.maintenance.hashKv(0, { endpoint })));
+}
+
 async function drain(stream: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of stream);
 }
@@ -171,6 +175,7 @@ const kinds: readonly Kind[] = [
     name: "last 10 by filter",
     run: () => client.range({ prefix: "" }, { limit: 10, minModRevision: 2, order: "descending" }),
   },
+  { name: "all read as they were before", run: () => client.range({ prefix: "" }, { revision: 2 }) },
   {
     name: `${keys / 5} keys read at once`,
     run: () => client.range({ prefix: "" }, { limit: keys / 5 }),
@@ -247,6 +252,7 @@ const kinds: readonly Kind[] = [
   },
   { name: "that lease revoked", run: () => client.revokeLease(lease) },
   { name: `${doomed} keys deleted by prefix`, run: () => client.delete({ prefix: "doomed/" }) },
+  { name: "check sums right behind that", run: compareSums },
   {
     name: "compaction",
     run: async () => {
@@ -254,10 +260,7 @@ const kinds: readonly Kind[] = [
       await client.compact(revision, { physical: true });
     },
   },
-  {
-    name: "check sums compared",
-    run: () => Promise.all(endpoints.map((endpoint) => client.maintenance.hashKv(0, { endpoint }))),
-  },
+  { name: "check sums compared", run: compareSums },
   {
     name: "a snapshot saved",
     run: () => drain(client.maintenance.snapshot({ endpoint: leader, timeoutMs: hour })),

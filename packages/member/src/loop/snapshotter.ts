@@ -261,7 +261,7 @@ export class Snapshotter {
     let turnLeft = turnBytes;
     return async (bytes) => {
       turnLeft -= bytes;
-      if (turnLeft > 0) return;
+      if (turnLeft > 0 && bytes > 0) return;
       turnLeft = turnBytes;
       await ownTurn(clock);
     };

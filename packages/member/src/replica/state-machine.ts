@@ -14,7 +14,7 @@ export type Command = {
 
 /** A state at one moment, read chunk by chunk while the machine goes on. */
 export type SnapshotReader = {
-  /** The next chunk (up to about 1 MiB), or null at the end. It must not change before the next call. */
+  /** The next chunk (up to about 1 MiB), or null at the end. It must not change before the next call. An empty one ends the turn. */
   next(): Uint8Array | null;
   /** Called once, after the last chunk or when the rest is not needed. */
   close(): void;

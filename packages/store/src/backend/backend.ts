@@ -11,6 +11,11 @@ export type Cursor = {
   readonly value: Uint8Array;
   /** Goes to the next entry; false at the end. */
   next(): boolean;
+  /**
+   * Passes over a portion of the entries right ahead that were deleted and are still in the backend; `key` and `value` stay. Returns
+   * the key of the next such entry, or null if there is none: then `next()` is quick. Left out where it always is.
+   */
+  skipDeleted?(): Uint8Array | null;
   /** Gives up a walk before its end. May be called more than once. */
   close(): void;
 };

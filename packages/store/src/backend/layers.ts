@@ -3,6 +3,7 @@
  */
 
 import { compareBytes, noBytes } from "@quorate/bytes";
+import { portionKeys } from "../steps.ts";
 import type { BackendView, Cursor } from "./backend.ts";
 import { ByteArena } from "./byte-arena.ts";
 import { type SplitCursor, SplitTree } from "./split-tree.ts";
@@ -205,6 +206,18 @@ class MergedCursor implements Cursor {
       return true;
     }
     return this.hasBase && this.takeBase();
+  }
+
+  skipDeleted(): Uint8Array | null {
+    const { changes, base } = this;
+    for (let skipped = 0; this.hasChange && changes.value === null; skipped++) {
+      const order = this.hasBase ? compareBytes(base.key, changes.key) * this.sign : 1;
+      if (order < 0) break;
+      if (skipped === portionKeys) return changes.key;
+      this.hasChange = changes.next();
+      if (order === 0) this.hasBase = base.next();
+    }
+    return null;
   }
 
   close(): void {

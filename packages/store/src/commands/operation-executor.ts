@@ -97,9 +97,9 @@ export class OperationExecutor {
   }
 
   /** Reads, in portions. */
-  *rangeInSteps(request: RangeRequest, pace: Pace): Steps<Result<RangeResponse>> {
+  *rangeInSteps(request: RangeRequest, pace: Pace, options?: RangeOptions): Steps<Result<RangeResponse>> {
     const code = this.revisionRefusal(request.revision);
-    return code === null ? done(yield* this.read(request, pace)) : refused(code);
+    return code === null ? done(yield* this.read(request, pace, options)) : refused(code);
   }
 
   /** What an operation costs at most, in keys; values count by the page. What is asked of the past may cost anything. */
@@ -208,9 +208,9 @@ export class OperationExecutor {
     };
   }
 
-  private *read(request: RangeRequest, pace: Pace): Steps<RangeResponse> {
+  private *read(request: RangeRequest, pace: Pace, options?: RangeOptions): Steps<RangeResponse> {
     const at = this.readRevision(request.revision);
-    return this.answer(yield* rangeInSteps(this.keys.reader, request, at, this.open, pace));
+    return this.answer(yield* rangeInSteps(this.keys.reader, request, at, this.open, pace, options));
   }
 
   private answer({ kvs, more, count }: RangeRows): RangeResponse {

@@ -113,7 +113,8 @@ function* manyRows(
   if (request.countOnly) {
     return { kvs: [], more: false, count: yield* reader.countInSteps(range, revision, pace) };
   }
-  if (options.bytesMax !== undefined) return pageRows(reader, request, range, revision, options.bytesMax);
+  if (options.bytesMax !== undefined)
+    return yield* pageRows(reader, request, range, revision, options.bytesMax, pace);
   const { limit, sortOrder, sortTarget } = request;
   const filtered = hasFilters(request);
   if (sortOrder !== SortOrder.none && sortTarget !== SortTarget.key) {
@@ -135,24 +136,23 @@ function* manyRows(
 }
 
 /** The first rows in key order, up to the limit and to so many bytes. */
-function pageRows(
+function* pageRows(
   reader: VersionReader,
   { limit, keysOnly }: RangeRequest,
   range: KeyRange,
   revision: number,
   bytesMax: number,
-): RangeRows {
+  pace: Pace,
+): Steps<RangeRows> {
   const kvs: KeyValue[] = [];
   let bytes = 0;
   let more = false;
-  const walk = reader.walk(range, revision);
-  while (!more && walk.next()) {
-    const { kv } = walk;
+  yield* reader.visit(range, revision, false, pace, (kv) => {
     bytes += kv.key.length + (keysOnly ? 0 : kv.value.length);
     more = kvs.length > 0 && (kvs.length === limit || bytes > bytesMax);
     if (!more) kvs.push(kv);
-  }
-  walk.close();
+    return !more;
+  });
   return { kvs, more, count: kvs.length };
 }
 

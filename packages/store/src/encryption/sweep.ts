@@ -46,18 +46,22 @@ export function findUnswept(
     tableEnd(generation, Table.history),
     false,
   );
-  for (let records = 0; cursor.next(); records++) {
+  const stopAt = (key: Uint8Array): SweepPortion => {
+    const next = key.slice();
+    cursor.close();
+    return { versions, next };
+  };
+  for (let records = 0; ; records++) {
+    const deleted = cursor.skipDeleted?.();
+    if (deleted) return stopAt(deleted);
+    if (!cursor.next()) return { versions, next: null };
     const { key: stored, value: record } = cursor;
     const found = unsweptVersion(agreed, id, stored, record);
     if (found !== null) bytes += versionBytes + found.key.length + found.value.length;
-    if (records === recordsMax || (found !== null && versions.length > 0 && bytes > bytesMax)) {
-      const next = stored.slice();
-      cursor.close();
-      return { versions, next };
-    }
+    if (records === recordsMax || (found !== null && versions.length > 0 && bytes > bytesMax))
+      return stopAt(stored);
     if (found !== null) versions.push({ ...open(found), key: found.key.slice() });
   }
-  return { versions, next: null };
 }
 
 /** The version in a record, still sealed, if it is to be sealed anew. */

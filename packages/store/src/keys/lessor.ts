@@ -6,7 +6,7 @@
 import { ByteWriter, noBytes } from "@quorate/bytes";
 import type { PinnedView } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
-import { type DigestJob, jobOf } from "../steps.ts";
+import { type DigestJob, jobOf, portionKeys } from "../steps.ts";
 import { ByteReader } from "../store-error.ts";
 import {
   leaseKey,
@@ -46,6 +46,7 @@ export function leaseKeysJob(
   const cursor = view.cursor(low, high, false);
   const keys: Uint8Array[] = [];
   const next = (): number => {
+    if (cursor.skipDeleted?.()) return portionKeys;
     if (!cursor.next()) return 0;
     keys.push(leaseKeyPart(cursor.key));
     return 1;

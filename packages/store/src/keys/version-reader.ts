@@ -35,12 +35,21 @@ import {
 /** A walk over key versions. `kv` holds after `next()` returned true. */
 export type VersionWalk = {
   readonly kv: KeyValue;
+  /** Goes to the next living key, however many others lie before it. */
   next(): boolean;
+  /** Goes to the next key of which anything is kept; returns what that cost, in keys, or 0 at the end. */
+  step(): number;
+  /** Where the last step went to, and whether that key lives: only then `kv` is its version. */
+  readonly key: Uint8Array;
+  readonly isLiving: boolean;
   close(): void;
 };
 
 /** Stands for the current revision: read what is newest. */
 export const newest: number = Number.MAX_SAFE_INTEGER;
+
+/** Versions of one key that a walk reads one after the other. Of more it looks up the one that it wants. */
+const scannedVersionsMax = 32;
 
 /** A stored change with its place. */
 export type PlacedChange = ChangeRecord & { readonly revision: number };
@@ -116,6 +125,12 @@ export class VersionReader {
     const current = this.current(key);
     if (revision === newest) return current;
     if (current !== null && current.modRevision <= revision) return current;
+    const found = this.superseded(key, revision);
+    return isTombstone(found) ? null : decodeRecord(key, found);
+  }
+
+  /** The last record of a key in the history up to a revision; a tombstone if there is none. */
+  superseded(key: Uint8Array, revision: number): Uint8Array {
     const cursor = this.view.cursor(
       historyStart(this.generation, key),
       historyKey(this.generation, key, revision + 1),
@@ -123,7 +138,7 @@ export class VersionReader {
     );
     const found = cursor.next() ? cursor.value : tombstone;
     cursor.close();
-    return isTombstone(found) ? null : decodeRecord(key, found);
+    return found;
   }
 
   /** Walks the living keys of a range at a revision. The state must not change meanwhile, unless the view is pinned. */
@@ -131,14 +146,18 @@ export class VersionReader {
     if (isEmptyRange(range)) return new CurrentWalk(emptyCursor);
     const current = this.living(range, reverse);
     if (revision === newest) return new CurrentWalk(current);
-    const history = this.view.cursor(
+    return new HistoricWalk(this, current, range, revision, reverse);
+  }
+
+  /** The records in the history of the keys of a range. */
+  history(range: KeyRange, reverse: boolean): Cursor {
+    return this.view.cursor(
       historyStart(this.generation, range.low),
       range.high === null
         ? tableEnd(this.generation, Table.history)
         : historyStart(this.generation, range.high),
       reverse,
     );
-    return new HistoricWalk(current, history, revision, reverse);
   }
 
   /**
@@ -154,19 +173,17 @@ export class VersionReader {
   ): Steps<void> {
     for (let rest = range; ; ) {
       let cost = 0;
-      let last: KeyValue | null = null;
       // A cursor does not outlive a turn: what it stands on may be committed meanwhile.
       const walk = this.walk(rest, revision, reverse);
-      while (cost < portionKeys && walk.next()) {
-        last = walk.kv;
-        cost += 1 + costOfBytes(last.value.length);
-        if (take(last)) continue;
+      while (cost < portionKeys) {
+        const spent = walk.step();
+        cost += spent;
+        if (spent > 0 && (!walk.isLiving || take(walk.kv))) continue;
         walk.close();
         return;
       }
       walk.close();
-      if (cost < portionKeys || last === null) return;
-      rest = reverse ? { low: rest.low, high: last.key } : { low: successorOf(last.key), high: rest.high };
+      rest = restBehind(rest, walk.key, reverse);
       if (pace.spend(cost)) yield;
     }
   }
@@ -270,6 +287,11 @@ export class VersionReader {
   }
 }
 
+/** What is left of a range for a walk that is done with a key. */
+function restBehind({ low, high }: KeyRange, key: Uint8Array, reverse: boolean): KeyRange {
+  return reverse ? { low, high: key } : { low: successorOf(key), high };
+}
+
 const emptyCursor: Cursor = { key: noBytes, value: noBytes, next: () => false, close: () => {} };
 
 /** Walks the parts of the current table that have keys, one after the other. */
@@ -312,6 +334,7 @@ class OccupiedCursor implements Cursor {
 /** A straight scan of the current table. */
 class CurrentWalk implements VersionWalk {
   kv!: KeyValue;
+  readonly isLiving = true;
   private readonly cursor: Cursor;
 
   constructor(cursor: Cursor) {
@@ -324,6 +347,14 @@ class CurrentWalk implements VersionWalk {
     return true;
   }
 
+  step(): number {
+    return this.next() ? 1 + costOfBytes(this.kv.value.length) : 0;
+  }
+
+  get key(): Uint8Array {
+    return this.kv.key;
+  }
+
   close(): void {
     this.cursor.close();
   }
@@ -332,16 +363,24 @@ class CurrentWalk implements VersionWalk {
 /** Walks the keys that lived at `revision`. Both cursors cover the same user keys, in the same direction. */
 class HistoricWalk implements VersionWalk {
   kv!: KeyValue;
+  key: Uint8Array = noBytes;
+  isLiving = false;
+  private readonly reader: VersionReader;
+  private readonly range: KeyRange;
   private readonly current: Cursor;
-  private readonly history: Cursor;
+  private history: Cursor;
   private readonly revision: number;
   private readonly reverse: boolean;
   private currentKey: Uint8Array | null;
   private historyKey: Uint8Array | null = null;
+  /** Of the present step. */
+  private cost = 0;
 
-  constructor(current: Cursor, history: Cursor, revision: number, reverse: boolean) {
+  constructor(reader: VersionReader, current: Cursor, range: KeyRange, revision: number, reverse: boolean) {
+    this.reader = reader;
+    this.range = range;
     this.current = current;
-    this.history = history;
+    this.history = reader.history(range, reverse);
     this.revision = revision;
     this.reverse = reverse;
     this.currentKey = current.next() ? plainPart(current.key) : null;
@@ -349,20 +388,25 @@ class HistoricWalk implements VersionWalk {
   }
 
   next(): boolean {
-    for (;;) {
-      const order = this.order();
-      if (order === null) return false;
-      const key = (order <= 0 ? this.currentKey : this.historyKey) as Uint8Array;
-      let record: Uint8Array | null = null;
-      if (order >= 0) record = this.pickHistory();
-      if (order <= 0) {
-        if (recordModRevision(this.current.value) <= this.revision) record = this.current.value;
-        this.currentKey = this.current.next() ? plainPart(this.current.key) : null;
-      }
-      if (record === null || isTombstone(record)) continue;
-      this.kv = decodeRecord(key, record);
-      return true;
+    while (this.step() > 0) if (this.isLiving) return true;
+    return false;
+  }
+
+  step(): number {
+    const order = this.order();
+    if (order === null) return 0;
+    this.cost = 0;
+    this.key = (order <= 0 ? this.currentKey : this.historyKey) as Uint8Array;
+    let record = order >= 0 ? this.pickHistory() : tombstone;
+    if (order <= 0) {
+      const { value } = this.current;
+      this.cost += 1 + costOfBytes(value.length);
+      if (recordModRevision(value) <= this.revision) record = value;
+      this.currentKey = this.current.next() ? plainPart(this.current.key) : null;
     }
+    this.isLiving = !isTombstone(record);
+    if (this.isLiving) this.kv = decodeRecord(this.key, record);
+    return this.cost;
   }
 
   close(): void {
@@ -378,22 +422,24 @@ class HistoricWalk implements VersionWalk {
     return this.reverse ? -order : order;
   }
 
-  /** Passes by all kept versions of the key at hand; returns the newest that is not too new. */
-  private pickHistory(): Uint8Array | null {
+  /** Passes by all kept versions of the key at hand; returns the newest that is not too new, or a tombstone. */
+  private pickHistory(): Uint8Array {
+    const { history } = this;
     let best: Uint8Array | null = null;
-    const first = this.history.key;
-    for (;;) {
-      const old = historyRevision(this.history.key) <= this.revision;
-      if (old && (best === null || !this.reverse)) best = this.history.value;
-      if (!this.history.next()) {
-        this.historyKey = null;
-        return best;
-      }
-      if (!sameHistoryKey(this.history.key, first)) {
-        this.historyKey = historyUserKey(this.history.key);
-        return best;
-      }
+    const first = history.key;
+    while (this.cost < scannedVersionsMax) {
+      this.cost += 1 + costOfBytes(history.value.length);
+      const old = historyRevision(history.key) <= this.revision;
+      if (old && (best === null || !this.reverse)) best = history.value;
+      const isThere = history.next();
+      if (isThere && sameHistoryKey(history.key, first)) continue;
+      this.historyKey = isThere ? historyUserKey(history.key) : null;
+      return best ?? tombstone;
     }
+    history.close();
+    this.history = this.reader.history(restBehind(this.range, this.key, this.reverse), this.reverse);
+    this.stepHistory();
+    return this.reader.superseded(this.key, this.revision);
   }
 
   private stepHistory(): void {

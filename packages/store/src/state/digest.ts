@@ -15,8 +15,8 @@ import {
   tableStart,
 } from "../keys/key-layout.ts";
 import { decodeRecord, isTombstone, type KeyValue, recordModRevision } from "../keys/key-value.ts";
-import { VersionReader } from "../keys/version-reader.ts";
-import { type DigestJob, jobOf } from "../steps.ts";
+import type { VersionReader } from "../keys/version-reader.ts";
+import { type DigestJob, jobOf, portionKeys } from "../steps.ts";
 import type { Hasher } from "./sha256.ts";
 
 /** Result of HashKV. */
@@ -75,6 +75,7 @@ export function kvHashJob(
       take(value, from, at);
       return costOf(at - from);
     }
+    if (walk.skipDeleted()) return portionKeys;
     if (!walk.next()) return 0;
     const cost = costOf(walk.readBytes);
     if (!walk.isVisible) return cost;
@@ -100,21 +101,22 @@ export function kvHashJob(
   return jobOf(next, result, close);
 }
 
-/** Starts a SHA-256 over the keys that live at `revision`. Independent of the compacted revision. Closes `view`. */
+/** Starts a SHA-256 over the keys that live at `revision`. Independent of the compacted revision. Closes `view`, which `reader` reads. */
 export function liveShaJob(
   view: PinnedView,
-  generation: number,
+  reader: VersionReader,
   revision: number,
   readRevision: number,
   hasher: Hasher,
 ): DigestJob<Uint8Array> {
   const writer = new ByteWriter({ capacityBytes: 1024 }).varint(revision);
   hasher.update(writer.view());
-  const walk = new VersionReader(view, generation).walk({ low: noBytes, high: null }, readRevision);
+  const walk = reader.walk({ low: noBytes, high: null }, readRevision);
   const next = (): number => {
-    if (!walk.next()) return 0;
+    const cost = walk.step();
+    if (cost === 0 || !walk.isLiving) return cost;
     hasher.update(writeVersion(writer.reset(), walk.kv.key, walk.kv.modRevision, walk.kv).view());
-    return costOf(walk.kv.value.length);
+    return Math.max(cost, costOf(walk.kv.value.length));
   };
   const close = (): void => {
     walk.close();
@@ -167,7 +169,7 @@ class VersionsByKey {
   private readonly revision: number;
   private readonly compactRevision: number;
   /** Where the cursors stand: on versions that are still to come. Undefined: it was not looked yet. */
-  private currentKey: Uint8Array | null;
+  private currentKey: Uint8Array | null | undefined;
   private historyKey: Uint8Array | null | undefined;
 
   constructor(view: PinnedView, generation: number, revision: number, compactRevision: number) {
@@ -179,12 +181,20 @@ class VersionsByKey {
     this.history = view.cursor(historyStart(generation, noBytes), tableEnd(generation, Table.history), false);
     this.revision = revision;
     this.compactRevision = compactRevision;
-    this.currentKey = this.stepCurrent();
   }
 
-  /** Goes to the next version, visible or not, and reads one record. The first time it does only that. */
+  /** Passes over a portion of what is deleted right ahead; true if there is more of it. */
+  skipDeleted(): boolean {
+    return Boolean(this.current.skipDeleted?.() ?? this.history.skipDeleted?.());
+  }
+
+  /** Goes to the next version, visible or not, and reads one record. The first two times it does only that. */
   next(): boolean {
     const { currentKey, historyKey } = this;
+    if (currentKey === undefined) {
+      this.currentKey = this.stepCurrent();
+      return true;
+    }
     if (historyKey === undefined) {
       this.historyKey = this.stepHistory();
       return true;
@@ -212,7 +222,7 @@ class VersionsByKey {
   private revisionBehind(key: Uint8Array): number {
     const { currentKey, historyKey } = this;
     if (historyKey && compareBytes(historyKey, key) === 0) return historyRevision(this.history.key);
-    const isCurrent = currentKey !== null && compareBytes(currentKey, key) === 0;
+    const isCurrent = currentKey && compareBytes(currentKey, key) === 0;
     return isCurrent ? recordModRevision(this.current.value) : Number.POSITIVE_INFINITY;
   }
 

@@ -10,6 +10,8 @@ import type { Hasher } from "./sha256.ts";
 import { SnapshotParser, snapshotFormat, snapshotMagic } from "./snapshot-parser.ts";
 
 const chunkBytesMin = 256 * 1024;
+/** Short records end a chunk by their number. */
+const chunkRecordsMax = 2000;
 const batchBytesMax = 1024 * 1024;
 /**
  * The same for a caller that waits: so much, or so many records, are one transaction that is committed while others work. To hand it
@@ -46,7 +48,7 @@ export class SnapshotReader {
     this.hasher = hasher;
   }
 
-  /** The next chunk, at most about 1 MiB; null at the end. */
+  /** The next chunk, at most about 1 MiB, and empty after a stretch of nothing but deleted keys; null at the end. */
   next(): Uint8Array | null {
     if (this.stage === "done" || this.closed) return null;
     if (this.rest.length > 0) {
@@ -62,7 +64,9 @@ export class SnapshotReader {
       this.record(writer, this.metaKey, this.meta);
       this.stage = "records";
     }
-    while (writer.length < chunkBytesMin && this.rest.length === 0) {
+    const recordsMax = this.records + chunkRecordsMax;
+    while (writer.length < chunkBytesMin && this.records < recordsMax && this.rest.length === 0) {
+      if (this.cursor.skipDeleted?.()) break;
       if (this.cursor.next()) {
         if (!equalBytes(this.cursor.key, this.metaKey))
           this.record(writer, this.cursor.key, this.cursor.value);

@@ -1,0 +1,114 @@
+/** What a read has to pass over counts as work, though nothing of it is answered: no step of it is long. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  type Command,
+  deleteRangeRequest,
+  MemoryBackend,
+  putRequest,
+  rangeRequest,
+  SortOrder,
+  Store,
+} from "../src/index.ts";
+import { watched } from "./watched-backend.ts";
+
+const many = 12_000;
+const bytes = (text: string) => new TextEncoder().encode(text);
+const put = (key: string) => putRequest({ key: bytes(key), value: new Uint8Array(100) });
+const times = (make: (at: number) => Command) => Array.from({ length: many }, (_, at) => make(at));
+const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
+
+/** A store with the keys `a` and `z` at revision 3, and these commands behind them, all committed. */
+function storeAfter(commands: readonly Command[]) {
+  const watch = watched(new MemoryBackend({ isPersistent: true }));
+  const store = new Store({ backend: watch.backend });
+  store.entrust({ beforeFlush: () => undefined, flushEnded: () => undefined });
+  const apply = (command: Command) => store.apply([{ index: store.appliedIndex + 1, term: 1, command }]);
+  for (const command of [put("a"), put("z"), ...commands]) apply(command);
+  store.flush();
+  /** Takes steps until one says that it was the last. */
+  const inShortSteps = (step: () => boolean): void => {
+    for (let isDone = false; !isDone; watch.passed = 0) {
+      isDone = step();
+      assert.ok(watch.passed < many / 2, `one step passed over ${watch.passed} entries`);
+    }
+  };
+  return { store, watch, apply, inShortSteps };
+}
+
+function afterUncommittedDelete() {
+  const made = storeAfter(times((at) => put(`k${at}`)));
+  made.apply(deleteRangeRequest({ key: bytes("k"), rangeEnd: bytes("l") }));
+  made.watch.passed = 0;
+  return made;
+}
+
+for (const [start, whole] of [
+  ["startKvHash", "hashKv"],
+  ["startSha256", "sha256At"],
+] as const) {
+  test(`${whole} right behind a large delete is made in short steps, and is that of the committed state`, () => {
+    const { store, inShortSteps } = afterUncommittedDelete();
+    const job = store[start](0);
+    assert.ok(job.ok);
+    inShortSteps(() => job.response.step(1000));
+    store.flush();
+    assert.deepEqual({ ok: true, response: job.response.result() }, store[whole](0));
+  });
+}
+
+test("a snapshot right behind a large delete is read in short steps, and restores the state", () => {
+  const { store, inShortSteps } = afterUncommittedDelete();
+  const reader = store.snapshot();
+  const other = new Store({ backend: new MemoryBackend() });
+  const restore = other.restore();
+  inShortSteps(() => {
+    const chunk = reader.next();
+    if (chunk !== null) restore.write(chunk);
+    return chunk === null;
+  });
+  restore.finish();
+  assert.deepEqual(other.hashKv(0), store.hashKv(0));
+});
+
+test("the past is read in short steps where most keys came later", () => {
+  const { store, watch, inShortSteps } = storeAfter(times((at) => put(`k${at}`)));
+  for (const [sortOrder, options, keys] of [
+    [SortOrder.ascend, {}, ["a", "z"]],
+    [SortOrder.descend, {}, ["z", "a"]],
+    [SortOrder.none, { bytesMax: 4096 }, ["a", "z"]],
+  ] as const) {
+    watch.passed = 0;
+    const job = store.startRange(rangeRequest({ ...everything, revision: 3, sortOrder }), options);
+    assert.ok(job);
+    inShortSteps(() => job.step(0));
+    const result = job.result();
+    assert.deepEqual(result.ok && result.response.kvs.map(({ key }) => key), keys.map(bytes));
+  }
+});
+
+test("a range of the past finds the version of a key that changes all the time without reading the others", () => {
+  const names = ["k", "k\0", "k\0\0"];
+  const changing = (at: number): Command => {
+    const name = names[at % 3] as string;
+    return at % 7 === 6 ? deleteRangeRequest({ key: bytes(name) }) : put(name);
+  };
+  const { store, watch } = storeAfter([...times(changing), put("a"), put("z")]);
+  const rows = (request: Parameters<typeof rangeRequest>[0]) => {
+    const result = store.range(rangeRequest(request));
+    assert.ok(result.ok);
+    return result.response.kvs;
+  };
+  for (
+    let revision = 3;
+    revision < store.revision;
+    revision += revision < 300 || revision > many - 300 ? 1 : 499
+  ) {
+    const oneByOne = ["a", ...names, "z"].flatMap((key) => rows({ key: bytes(key), revision }));
+    watch.passed = 0;
+    assert.deepEqual(rows({ ...everything, revision }), oneByOne);
+    assert.deepEqual(rows({ ...everything, revision, sortOrder: SortOrder.descend }), oneByOne.toReversed());
+    assert.ok(watch.passed < 500, `${watch.passed} entries were passed`);
+  }
+});

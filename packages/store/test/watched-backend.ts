@@ -1,0 +1,42 @@
+import type { Backend, BackendView } from "../src/backend/backend.ts";
+
+/** A backend that counts the entries which its walks and counts pass over, in pinned views too. */
+export function watched(inner: Backend): { readonly backend: Backend; passed: number } {
+  const counting = (view: BackendView): BackendView => ({
+    get: (at) => view.get(at),
+    count: (from, to) => {
+      const count = view.count(from, to);
+      watch.passed += count;
+      return count;
+    },
+    cursor: (from, to, reverse) => {
+      const cursor = view.cursor(from, to, reverse);
+      return {
+        next: () => {
+          watch.passed++;
+          return cursor.next();
+        },
+        close: () => cursor.close(),
+        get key() {
+          return cursor.key;
+        },
+        get value() {
+          return cursor.value;
+        },
+      };
+    },
+  });
+  const backend: Backend = {
+    ...counting(inner),
+    isPersistent: true,
+    commit: (changes, done) => inner.commit(changes, done),
+    commitNow: (changes) => inner.commitNow(changes),
+    pin: () => {
+      const view = inner.pin();
+      return { ...counting(view), close: () => view.close() };
+    },
+    sizes: () => inner.sizes(),
+  };
+  const watch = { passed: 0, backend };
+  return watch;
+}
