@@ -77,7 +77,7 @@ export class MemberProcess {
 /** A leader and the others, as of one moment. */
 export type Roles = { readonly leader: string; readonly followers: readonly string[]; readonly term: number };
 
-/** Members in one process. Dispose of it in every case: {@link Cluster.end}. */
+/** Members as child processes. Dispose of it in every case: {@link Cluster.end}. */
 export class Cluster {
   private readonly processes = new Map<string, MemberProcess>();
   private readonly peers: Readonly<Record<string, string>>;

@@ -123,10 +123,14 @@ export class Member<Result> {
    * change anything.
    */
   read<Value>(look: () => Value, options: ReadOptions = {}): Promise<Value> {
-    return untilAborted(
-      async () => this.engine.read(look, options.consistency ?? "linearizable", options.timeoutMs),
-      options.signal,
-    );
+    return untilAborted(() => {
+      // Not an async function, whose promise would follow this one by three more microtasks.
+      try {
+        return this.engine.read(look, options.consistency ?? "linearizable", options.timeoutMs);
+      } catch (error) {
+        return Promise.reject(error as Error);
+      }
+    }, options.signal);
   }
 
   /** Opens a session, whose commands take effect once. */
