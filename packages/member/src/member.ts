@@ -128,7 +128,8 @@ export class Member<Result> {
       try {
         return this.engine.read(look, options.consistency ?? "linearizable", options.timeoutMs);
       } catch (error) {
-        return Promise.reject(error as Error);
+        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- whatever `look` throws
+        return Promise.reject(error);
       }
     }, options.signal);
   }

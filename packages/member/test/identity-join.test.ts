@@ -210,7 +210,7 @@ test("a removed member with an empty disk hears of its removal while its links a
   await cluster.advance(100);
   host.start();
   assert.ok(await cluster.clock.until(() => host.failure !== null, 10_000));
-  await assert.rejects(Promise.reject(host.failure), { code: "removed", definite: true });
+  assert.match(host.failure?.message ?? "", /was removed\. An ID is never used again/);
 });
 
 test("a restarted member publishes only what has changed", async () => {
