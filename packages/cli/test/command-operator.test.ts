@@ -12,7 +12,8 @@ import { type QuorateProcess, quorate } from "./serve-process.ts";
 
 let cluster: ProcessCluster;
 before(async () => {
-  cluster = await ProcessCluster.start("quorate");
+  // Leadership is to move when a test says so, not when the machine is busy.
+  cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
 });
 after(() => cluster.stop());
 
@@ -123,6 +124,7 @@ describe("member replace", () => {
   test("under load fails no request, may be broken off and given again, and runs as it says", async (context) => {
     await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
     const stopWriting = keepWriting(client, 8);
+    context.after(stopWriting);
     // Who leads has the most to hand over.
     const [old] = (await byRole("leader")) as [ServerProcess];
     const [peerPort, clientPort] = await freePorts(2);
@@ -141,6 +143,18 @@ describe("member replace", () => {
       /^1\/4 m4 is added as a learner.*\n2\/4 waiting for m4 to be started/,
     );
     assert.match(first.stderr.at(-1) ?? "", /the same command goes on from here/);
+    // Nothing is begun for a learner that is not ready: it might become so before the clients were sent away.
+    const learner = (await nodes()).find(({ role }) => role === "learner");
+    const early = await fetch(`${old.clientUrl}/nodes/${old.name}/replace`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ by: learner?.id }),
+    });
+    assert.match(await early.text(), /learner-not-ready/);
+    assert.deepEqual(
+      (await byRole("leader")).map(({ name }) => name),
+      [old.name],
+    );
 
     const clientUrl = `http://127.0.0.1:${clientPort}`;
     const started = quorate(context, [

@@ -74,7 +74,8 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
   describe("of three members", () => {
     let cluster: ProcessCluster;
     before(async () => {
-      cluster = await ProcessCluster.start("quorate");
+      // Leadership is to move when a test says so, not when the machine is busy.
+      cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
     });
     after(() => cluster.stop());
 

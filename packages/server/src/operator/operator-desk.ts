@@ -3,7 +3,7 @@
  * etcdctl prints them, and every reason of a refusal by itself.
  */
 
-import { type Member, MemberError, type MemberErrorCode, type PeerStatus } from "@quorate/member";
+import { definitely, type Member, MemberError, type MemberErrorCode, type PeerStatus } from "@quorate/member";
 import type { Result } from "@quorate/store";
 import { peerUrlOf } from "../services/cluster.ts";
 import type { Farewell } from "./farewell.ts";
@@ -189,24 +189,27 @@ export class OperatorDesk {
   async replace(old: string, successor: string, by: string): Promise<{ readonly removed: NamedNode }> {
     const [from, to] = [this.find(old), this.find(successor)];
     const removed = this.named(from);
-    const isReady = await this.isReady(to);
-    if (isReady) await this.farewell.ask(from, "leave");
+    // Anybody else is refused by the leader.
+    const isLearner = this.member.status().config.learners.includes(to);
+    if (isLearner) {
+      await this.told("", () => this.checkCaughtUp(to));
+      await this.farewell.ask(from, "leave");
+    }
     try {
       await this.told("", () => this.member.swapMember(from, to, { by }));
     } catch (error) {
-      if (isReady) await this.farewell.ask(from, "stay");
+      if (isLearner) await this.farewell.ask(from, "stay");
       throw error;
     }
     return { removed };
   }
 
-  /** Whether a learner has caught up, so that it will not be refused. */
-  private async isReady(id: number): Promise<boolean> {
-    const lag = await this.member.lags().then(
-      (lags) => lags.get(id),
-      () => undefined,
-    );
-    return lag !== undefined && lag !== null && lag <= this.member.limits.promotionLagMax;
+  /** Clients are sent away only for a learner that is ready, and nobody is replaced before they were. @throws MemberError */
+  private async checkCaughtUp(id: number): Promise<void> {
+    const lag = (await this.member.lags()).get(id) ?? null;
+    if (lag !== null && lag <= this.member.limits.promotionLagMax) return;
+    const how = lag === null ? "the leader has not heard of its log" : `it is ${lag} entries behind`;
+    throw definitely("learner-not-ready", `member ${id} has not caught up: ${how}; try again when it has`);
   }
 
   private statusOf({ name, health, isIsolated }: PeerStatus): NodeStatus {
