@@ -98,6 +98,38 @@ test("a step-down is quicker than an election", async () => {
   assert.ok(cluster.clock.nowMs - beforeMs < electionTimeoutMs / 2);
 });
 
+test("a voter that has died just now gets no leadership, and writes go on while that is found out", async () => {
+  for (const at of [0, 1]) {
+    const cluster = await VirtualCluster.started();
+    const lead = await cluster.leader();
+    await cluster.advance(500);
+    const [dead, living] = [cluster.followers()[at], cluster.followers()[1 - at]];
+    assert.ok(dead && living);
+    const { id } = dead;
+    dead.crash();
+    const asked = Promise.all([
+      lead.running.planStepDown(),
+      lead.running.stepDown().then(
+        () => assert.fail("handed over"),
+        (error: Error) => error,
+      ),
+      lead.running.transferLeadership(id).then(
+        () => assert.fail("handed over"),
+        (error: Error) => error,
+      ),
+    ]);
+    await cluster.advance(1);
+    const beforeMs = cluster.clock.nowMs;
+    await cluster.propose(lead.name, "meanwhile");
+    assert.ok(cluster.clock.nowMs - beforeMs < electionTimeoutMs / 2);
+    const [plan, stepDown, transfer] = await cluster.run(asked);
+    assert.deepEqual(plan.objections, [`heartbeats of member ${id} are not answered`]);
+    assert.equal(plan.to, living.id);
+    assertCode(stepDown, "refused", true);
+    assertCode(transfer, "unhealthy", true);
+  }
+});
+
 test("a step-down waits for a successor whose disk is only a moment behind the majority", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();

@@ -371,7 +371,7 @@ export class Actions {
       },
     };
     this.plan(plan);
-    this.api.get<StepDown>("/raft/stepdown").then(
+    this.api.get<StepDown>("/raft/stepdown", longMs).then(
       ({ to, reasons, canForce }) =>
         this.foundOut(plan, {
           ...plan,

@@ -33,8 +33,8 @@ export class Api {
   }
 
   /** Asks for JSON. @throws ApiError */
-  async get<Answer>(path: string): Promise<Answer> {
-    return (await this.send(path, { method: "GET" })).json() as Promise<Answer>;
+  async get<Answer>(path: string, limitMs: number = timeoutMs): Promise<Answer> {
+    return (await this.send(path, { method: "GET" }, limitMs)).json() as Promise<Answer>;
   }
 
   /** Sends JSON, and gets some. @throws ApiError */

@@ -6,6 +6,7 @@ import { type NodeId, none, type Outcome, Role } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { definitely, perhaps } from "../member-error.ts";
 import { tickMs } from "../timing.ts";
+import { requestKind } from "./peer-requests.ts";
 import { waitFor } from "./waiting.ts";
 
 /** What is asked for. */
@@ -28,15 +29,44 @@ export type StepDownPlan = {
   readonly canForce: boolean;
 };
 
+/** Who answers from now on: a member that has just died passes for alive until its silence is long enough. */
+class RollCall {
+  private readonly engine: Engine;
+  private readonly called = new Map<NodeId, "asked" | "present">();
+
+  constructor(engine: Engine) {
+    this.engine = engine;
+  }
+
+  /** Whether a peer has answered. One that has not is asked, one question at a time. */
+  readonly isPresent = (peer: NodeId): boolean => {
+    const { engine, called } = this;
+    if (called.has(peer)) return called.get(peer) === "present" && engine.conditions.health(peer) === "alive";
+    called.set(peer, "asked");
+    engine.transport.request(peer, requestKind.probe, new Uint8Array(0)).then(
+      () => called.set(peer, "present"),
+      () => called.delete(peer),
+    );
+    return false;
+  };
+}
+
+type Presence = (peer: NodeId) => boolean;
+
+/** The longest election timeout, and a second at least: writes go on meanwhile, and a busy machine is no reason to refuse. */
+function patienceMs({ timing }: Engine): number {
+  return Math.max(1000, (timing.electionTicks + timing.electionSpreadTicks) * tickMs);
+}
+
 /** Everything that speaks against handing over to one that must have the log up to `commit`; empty if nothing does. */
-function objections(engine: Engine, to: NodeId, commit: number): readonly string[] {
+function objections(engine: Engine, to: NodeId, commit: number, isPresent: Presence): readonly string[] {
   const { config, progress, lastIndex } = engine.status();
   const { stepDownLagMax } = engine.limits;
   const found: string[] = [];
   if (to === none) return ["no live voter could take over"];
   if (!config.voters.includes(to)) return [`member ${to} is no voter`];
   const others = config.voters.filter((id) => id !== engine.id);
-  const silent = others.filter((id) => engine.conditions.health(id) !== "alive");
+  const silent = others.filter((id) => !isPresent(id));
   if (silent.length > 0) found.push(`heartbeats of member ${silent.join(", ")} are not answered`);
   const known = progress.get(to);
   const lag = lastIndex - (known?.match ?? 0);
@@ -54,21 +84,30 @@ function objections(engine: Engine, to: NodeId, commit: number): readonly string
  */
 export async function planStepDown(engine: Engine, wanted: NodeId | undefined): Promise<StepDownPlan> {
   const { commit } = engine.status();
-  const { electionTicks, electionSpreadTicks } = engine.timing;
+  const { isPresent } = new RollCall(engine);
   const unopposed = (): StepDownPlan | null => {
-    const plan = planNow(engine, wanted, commit);
+    const plan = planNow(engine, wanted, commit, isPresent);
     return plan.objections.length === 0 ? plan : null;
   };
-  const patienceMs = (electionTicks + electionSpreadTicks) * tickMs;
-  return (await waitFor(engine, unopposed, patienceMs)) ?? planNow(engine, wanted, commit);
+  return (await waitFor(engine, unopposed, patienceMs(engine))) ?? planNow(engine, wanted, commit, isPresent);
 }
 
-function planNow(engine: Engine, wanted: NodeId | undefined, commit: number): StepDownPlan {
+function planNow(
+  engine: Engine,
+  wanted: NodeId | undefined,
+  commit: number,
+  isPresent: Presence,
+): StepDownPlan {
   const { node, conditions, id } = engine;
   if (node.role !== Role.leader) throw definitely("no-leader", "this member does not lead");
-  const to = wanted === undefined || wanted === none ? conditions.bestSuccessor() : wanted;
+  const to = wanted === undefined || wanted === none ? conditions.bestSuccessor(isPresent) : wanted;
   if (to === id) return { lead: id, to, objections: [], canForce: true };
-  return { lead: id, to, objections: objections(engine, to, commit), canForce: isAble(engine, to) };
+  return {
+    lead: id,
+    to,
+    objections: objections(engine, to, commit, isPresent),
+    canForce: isAble(engine, to),
+  };
 }
 
 function isAble({ node }: Engine, to: NodeId): boolean {
@@ -82,7 +121,7 @@ function isAble({ node }: Engine, to: NodeId): boolean {
 export async function stepDown(engine: Engine, options: StepDownOptions): Promise<NodeId> {
   const plan =
     options.force === true
-      ? planNow(engine, options.to, engine.status().commit)
+      ? planNow(engine, options.to, engine.status().commit, (id) => engine.conditions.health(id) === "alive")
       : await planStepDown(engine, options.to);
   const { to, objections: reasons, canForce } = plan;
   if (to === engine.id) return to;
@@ -97,23 +136,30 @@ export async function stepDown(engine: Engine, options: StepDownOptions): Promis
  * @throws MemberError `not-leader`, `bad-transferee`, `unhealthy`, `timeout`
  */
 export async function transferLeadership(engine: Engine, to: NodeId): Promise<NodeId> {
-  engine.checkRunning();
+  checkLeading(engine);
   const { node } = engine;
-  if (node.role !== Role.leader) {
-    const text = node.lead === none ? "no leader is known" : `member ${node.lead} does`;
-    throw definitely("not-leader", `this member does not lead; ${text}`);
-  }
   if (!node.config.voters.includes(to)) {
     const what = node.config.learners.includes(to) ? "a learner" : "no member";
     throw definitely("bad-transferee", `leadership cannot go to ${to}, which is ${what}`);
   }
   if (to === engine.id) return to;
-  if (engine.conditions.health(to) !== "alive") {
+  const { isPresent } = new RollCall(engine);
+  const hasAnswered = await waitFor(engine, () => isPresent(to) || null, patienceMs(engine));
+  checkLeading(engine);
+  if (hasAnswered === null) {
     throw definitely("unhealthy", `leadership is not handed to member ${to}, which does not answer`);
   }
   const lead = await handOver(engine, to);
   if (lead === to) return lead;
   throw perhaps("timeout", `member ${lead} became the leader instead of ${to}; ask it to hand over`);
+}
+
+function checkLeading(engine: Engine): void {
+  engine.checkRunning();
+  const { role, lead } = engine.node;
+  if (role === Role.leader) return;
+  const text = lead === none ? "no leader is known" : `member ${lead} does`;
+  throw definitely("not-leader", `this member does not lead; ${text}`);
 }
 
 async function handOver(engine: Engine, to: NodeId): Promise<NodeId> {

@@ -224,13 +224,13 @@ export class Conditions {
   }
 
   /** The live voter with the longest log. */
-  bestSuccessor(): NodeId {
+  bestSuccessor(isAlive = (id: NodeId): boolean => this.health(id) === "alive"): NodeId {
     const { config, progress } = this.loop.node.status();
     let best = none;
     let bestMatch = -1;
     for (const id of config.voters) {
       const match = progress.get(id)?.match ?? 0;
-      if (id === this.loop.id || this.health(id) !== "alive" || match <= bestMatch) continue;
+      if (id === this.loop.id || !isAlive(id) || match <= bestMatch) continue;
       best = id;
       bestMatch = match;
     }
