@@ -6,7 +6,7 @@ import { MemberError } from "../src/index.ts";
 import { text } from "./tally.ts";
 import { electionTimeoutMs, VirtualCluster } from "./virtual-cluster.ts";
 
-function assertCode(error: Error, code: string, definite: boolean): void {
+function assertCode(error: unknown, code: string, definite: boolean): void {
   assert.ok(error instanceof MemberError);
   assert.deepEqual([error.code, error.definite], [code, definite], error.message);
 }
@@ -111,11 +111,11 @@ test("a voter that has died just now gets no leadership, and writes go on while 
       lead.running.planStepDown(),
       lead.running.stepDown().then(
         () => assert.fail("handed over"),
-        (error: Error) => error,
+        (error: unknown) => error,
       ),
       lead.running.transferLeadership(id).then(
         () => assert.fail("handed over"),
-        (error: Error) => error,
+        (error: unknown) => error,
       ),
     ]);
     await cluster.advance(1);
