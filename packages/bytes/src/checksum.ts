@@ -16,6 +16,11 @@ const nativeBytesMin = 256;
 /** A call goes over so many bytes: code that is compiled while its only call runs stays half as fast. */
 const callBytesMax = 64 * 1024;
 
+/** From so many bytes on it pays to copy them to where they can be read by the word. */
+const copiedBytesMin = 96;
+const copied = new Uint8Array(callBytesMax);
+const words = new DataView(copied.buffer);
+
 const ieee = makeTables(0xedb88320);
 const castagnoli = makeTables(0x82f63b78);
 const native = findNative();
@@ -68,23 +73,31 @@ function checksum(table: Int32Array, bytes: Uint8Array, before: number, from: nu
 function goOn(table: Int32Array, bytes: Uint8Array, before: number, from: number, to: number): number {
   let crc = ~before;
   let at = from;
-  // The casts cost nothing: positions stay below `to`, and the table has every index that 8 bits can make.
-  for (const end = to - 7; at < end; at += 8) {
-    crc ^=
-      (bytes[at] as number) |
-      ((bytes[at + 1] as number) << 8) |
-      ((bytes[at + 2] as number) << 16) |
-      ((bytes[at + 3] as number) << 24);
-    crc =
-      (table[0x700 | (crc & 0xff)] as number) ^
-      (table[0x600 | ((crc >>> 8) & 0xff)] as number) ^
-      (table[0x500 | ((crc >>> 16) & 0xff)] as number) ^
-      (table[0x400 | (crc >>> 24)] as number) ^
-      (table[0x300 | (bytes[at + 4] as number)] as number) ^
-      (table[0x200 | (bytes[at + 5] as number)] as number) ^
-      (table[0x100 | (bytes[at + 6] as number)] as number) ^
-      (table[bytes[at + 7] as number] as number);
+  if (to - from >= copiedBytesMin) {
+    const length = (to - from) & ~7;
+    copied.set(to - from === bytes.length ? bytes : bytes.subarray(from, to));
+    for (let word = 0; word < length; word += 8)
+      crc = advance(table, crc ^ words.getInt32(word, true), words.getInt32(word + 4, true));
+    at += length;
   }
+  for (; at + 8 <= to; at += 8) crc = advance(table, crc ^ wordAt(bytes, at), wordAt(bytes, at + 4));
   for (; at < to; at++) crc = (table[(crc ^ (bytes[at] as number)) & 0xff] as number) ^ (crc >>> 8);
   return ~crc >>> 0;
+}
+
+function wordAt(bytes: Uint8Array, at: number): number {
+  const low = (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
+  return low | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24);
+}
+
+/** One step over eight bytes. The casts cost nothing: the table has every index that 8 bits can make. */
+function advance(table: Int32Array, low: number, high: number): number {
+  return (
+    (table[0x300 | (high & 0xff)] as number) ^
+    (table[0x200 | ((high >>> 8) & 0xff)] as number) ^
+    (table[0x100 | ((high >>> 16) & 0xff)] as number) ^
+    (table[high >>> 24] as number) ^
+    ((table[0x700 | (low & 0xff)] as number) ^ (table[0x600 | ((low >>> 8) & 0xff)] as number)) ^
+    ((table[0x500 | ((low >>> 16) & 0xff)] as number) ^ (table[0x400 | (low >>> 24)] as number))
+  );
 }
