@@ -5,19 +5,13 @@
  * ```
  *   start      first                                     last
  *     │ compacted │  on disk only  │  on disk and in memory │
- *                 slot 0 …         ^ firstCached       … count − 1
+ *                 slot 0 …         ^ cache.firstIndex  … count − 1
  * ```
  */
 
-import {
-  type Entry,
-  type EntryType,
-  entryBytes,
-  makeEntry,
-  noEntries,
-  type StorageFault,
-} from "@quorate/raft";
+import { type Entry, entryBytes, noEntries, type StorageFault } from "@quorate/raft";
 import { decodeEntryRecord, type LogStart, recordHeaderBytes } from "./batch-format.ts";
+import { EntryCache } from "./entry-cache.ts";
 
 /** Where an entry's record stands. */
 export type EntryLocation = { readonly segmentId: number; readonly offset: number; readonly seed: number };
@@ -29,37 +23,21 @@ export type SegmentReader = (
   position: number,
 ) => number | StorageFault;
 
-/** An entry in memory is the block that it stands in, and no object for the garbage collector to move; or itself, if it is long. */
-type Cached = ArrayBuffer | Entry | null;
-
-/** What an entry costs in memory besides its data, roughly. */
-const entryOverheadBytes = 96;
-/** Data of entries in memory are put together in blocks of this size; longer data than a quarter of it stay where they are. */
-const blockBytes = 256 * 1024;
 /** Bytes read at once for entries that are not in memory. */
 const readBytesMax = 1024 * 1024;
 
 /** Where the entries of one log are, and the latest of them in memory. */
 export class LogIndex {
   private readonly readSegment: SegmentReader;
-  private readonly cacheBytesMax: number;
-  private readonly cacheEntriesMax: number;
+  private readonly cache: EntryCache;
   private start: LogStart = { index: 0, term: 0 };
   private count = 0;
   private head = 0;
-  private firstCached = 0;
-  private cachedBytes = 0;
   private terms = new Float64Array(64);
   private segmentIds = new Float64Array(64);
   private offsets = new Uint32Array(64);
   private lengths = new Uint32Array(64);
   private seeds = new Uint32Array(64);
-  private cache: Cached[] = emptySlots(64);
-  /** Where in its block an entry begins, and its type. */
-  private places = new Uint32Array(64);
-  private types = new Uint8Array(64);
-  private block = new Uint8Array(0);
-  private blockUsed = 0;
 
   /**
    * Entries are kept in memory up to `cacheBytesMax`, in bytes of data plus a flat 96 each, and up to `cacheEntriesMax`; at
@@ -67,8 +45,7 @@ export class LogIndex {
    */
   constructor(readSegment: SegmentReader, cacheBytesMax: number, cacheEntriesMax: number) {
     this.readSegment = readSegment;
-    this.cacheBytesMax = cacheBytesMax;
-    this.cacheEntriesMax = cacheEntriesMax;
+    this.cache = new EntryCache(cacheBytesMax, cacheEntriesMax);
   }
 
   get firstIndex(): number {
@@ -83,11 +60,6 @@ export class LogIndex {
   get last(): LogStart {
     if (this.count === 0) return this.start;
     return { index: this.lastIndex, term: this.terms[this.head + this.count - 1] as number };
-  }
-
-  /** Bytes that the entries in memory take, by the same estimate as the budget. */
-  get memoryBytes(): number {
-    return this.cachedBytes;
   }
 
   /** Term at an index, from the start's on. */
@@ -116,7 +88,7 @@ export class LogIndex {
     let bytes = 0;
     let index = lo;
     while (index < hi) {
-      const cached = this.cached(index);
+      const cached = this.cache.get(index);
       if (cached !== null) {
         bytes += entryBytes(cached);
         if (bytes > bytesMax && result.length > 0) return result;
@@ -149,25 +121,15 @@ export class LogIndex {
     this.segmentIds[slot] = location.segmentId;
     this.offsets[slot] = location.offset;
     this.seeds[slot] = location.seed;
-    this.cache[slot] = entry === null ? null : this.settle(entry, slot);
     this.count++;
-    if (entry === null) {
-      this.evictBefore(this.count);
-    } else {
-      this.cachedBytes += length + entryOverheadBytes;
-      this.shrinkCache();
-    }
+    if (entry === null) this.cache.dropBefore(Number.POSITIVE_INFINITY);
+    else this.cache.push(entry);
   }
 
   /** Drops the entries from `index` on, because others take their place. */
   truncateFrom(index: number): void {
-    while (this.count > 0 && this.lastIndex >= index) {
-      const slot = this.head + this.count - 1;
-      if (this.cache[slot] !== null) this.cachedBytes -= (this.lengths[slot] as number) + entryOverheadBytes;
-      this.cache[slot] = null;
-      this.count--;
-    }
-    this.firstCached = Math.min(this.firstCached, this.count);
+    this.count = Math.max(0, Math.min(this.count, index - this.firstIndex));
+    this.cache.dropFrom(index);
   }
 
   /** Forgets the entries up to and including `index`, which must be here. */
@@ -175,11 +137,10 @@ export class LogIndex {
     const term = this.term(index);
     if (typeof term !== "number" || index <= this.start.index) return;
     const dropped = index - this.start.index;
-    this.evictBefore(dropped);
+    this.cache.dropBefore(index + 1);
     this.start = { index, term };
     this.head += dropped;
     this.count -= dropped;
-    this.firstCached = Math.max(0, this.firstCached - dropped);
   }
 
   /** Forgets everything; the log begins behind `start`. */
@@ -187,33 +148,6 @@ export class LogIndex {
     this.truncateFrom(0);
     this.start = start;
     this.head = 0;
-    this.firstCached = 0;
-  }
-
-  /**
-   * Moves an entry's data out of the buffer in which they came, which may be far larger. Thousands of small buffers that live
-   * for minutes would also lie scattered among those that live for a moment, and the process could never give that memory back.
-   */
-  private settle(entry: Entry, slot: number): Cached {
-    const { length } = entry.data;
-    if (length === 0 || length > blockBytes / 4) return entry;
-    if (this.blockUsed + length > this.block.length) {
-      this.block = new Uint8Array(blockBytes);
-      this.blockUsed = 0;
-    }
-    this.block.set(entry.data, this.blockUsed);
-    this.places[slot] = this.blockUsed;
-    this.types[slot] = entry.type;
-    this.blockUsed += length;
-    return this.block.buffer;
-  }
-
-  private cached(index: number): Entry | null {
-    const slot = this.slot(index);
-    const cached = this.cache[slot] ?? null;
-    if (!(cached instanceof ArrayBuffer)) return cached;
-    const data = new Uint8Array(cached, this.places[slot], this.lengths[slot]);
-    return makeEntry(this.types[slot] as EntryType, this.terms[slot] as number, index, data);
   }
 
   private slot(index: number): number {
@@ -230,7 +164,7 @@ export class LogIndex {
     for (; next < hi; next++) {
       const slot = this.slot(next);
       const slotEnd = this.recordEnd(slot);
-      if (this.cache[slot] !== null || this.segmentIds[slot] !== segmentId) break;
+      if (this.cache.has(next) || this.segmentIds[slot] !== segmentId) break;
       if (
         slotEnd < end ||
         slotEnd - begin > Math.min(readBytesMax, Math.max(0, bytesMax) + recordHeaderBytes)
@@ -261,26 +195,10 @@ export class LogIndex {
     return (this.offsets[slot] as number) + recordHeaderBytes + (this.lengths[slot] as number);
   }
 
-  private shrinkCache(): void {
-    const isOver = (): boolean =>
-      this.cachedBytes > this.cacheBytesMax || this.count - this.firstCached > this.cacheEntriesMax;
-    while (isOver() && this.firstCached < this.count - 1) this.evictBefore(this.firstCached + 1);
-  }
-
-  /** Takes the entries before a position (counted from the first kept) out of memory. */
-  private evictBefore(position: number): void {
-    for (; this.firstCached < position; this.firstCached++) {
-      const slot = this.head + this.firstCached;
-      if (this.cache[slot] === null) continue;
-      this.cache[slot] = null;
-      this.cachedBytes -= (this.lengths[slot] as number) + entryOverheadBytes;
-    }
-  }
-
   /** Moves everything to the front, into arrays twice as long if they are more than half full. */
   private makeRoom(): void {
     const capacity = this.count * 2 > this.terms.length ? this.terms.length * 2 : this.terms.length;
-    const move = <T extends Float64Array | Uint32Array | Uint8Array>(from: T, to: T): T => {
+    const move = <T extends Float64Array | Uint32Array>(from: T, to: T): T => {
       to.set(from.subarray(this.head, this.head + this.count));
       return to;
     };
@@ -289,18 +207,6 @@ export class LogIndex {
     this.offsets = move(this.offsets, new Uint32Array(capacity));
     this.lengths = move(this.lengths, new Uint32Array(capacity));
     this.seeds = move(this.seeds, new Uint32Array(capacity));
-    this.places = move(this.places, new Uint32Array(capacity));
-    this.types = move(this.types, new Uint8Array(capacity));
-    const cache = emptySlots(capacity);
-    for (let position = 0; position < this.count; position++)
-      cache[position] = this.cache[this.head + position] ?? null;
-    this.cache = cache;
     this.head = 0;
   }
-}
-
-function emptySlots(count: number): Cached[] {
-  const slots: Cached[] = [];
-  for (let slot = 0; slot < count; slot++) slots.push(null);
-  return slots;
 }
