@@ -268,7 +268,7 @@ export class Store {
       this.running = null;
       return this.complete(entry, step.value);
     }
-    this.watches.gather(keys.pendingEvents);
+    this.watches.gather(keys.takeEvents());
     keys.suspend();
     this.running ??= { index: entry.index, steps };
     return null;

@@ -216,3 +216,36 @@ test("a delete whose commit takes many transactions is there after a crash or no
   }
   assert.deepEqual([...found], [many, 0]);
 });
+
+test("wherever the last portion of a delete ends, watches get each key once, in one revision, also those that lag", () => {
+  for (const deleted of Array.from({ length: 12 }, (_, at) => 492 + at)) {
+    const store = fullStore();
+    const request = { ...allKeys, noPut: true, noDelete: false, prevKv: false };
+    const watchers = [0, store.revision].map((startRevision) => {
+      const begun = store.watches.watch({ ...request, startRevision });
+      assert.ok(begun.ok);
+      return begun.watcher;
+    });
+    const rangeEnd = text.encode(`key/${String(deleted).padStart(5, "0")}`);
+    const entry = { index: keys + 2, term: 1, command: deleteRangeRequest({ ...allKeys, rangeEnd }) };
+    let outcome: Outcome | null = null;
+    while (outcome === null) outcome = store.applyPart(entry);
+    const { revision } = store;
+    assert.deepEqual(outcome, {
+      ok: true,
+      response: { kind: "delete-range", revision, deleted, prevKvs: [] },
+    });
+    // This one begins in memory, if the revision is there.
+    const behind = store.watches.watch({ ...request, startRevision: revision });
+    assert.ok(behind.ok);
+    for (const watcher of [...watchers, behind.watcher]) {
+      const batch = store.watches.poll(watcher);
+      assert.ok(batch?.kind === "events");
+      const groups = batch.groups.map((group) => [
+        group.revision,
+        group.events.map(({ kv }) => Number(new TextDecoder().decode(kv.key).slice(4))),
+      ]);
+      assert.deepEqual(groups, [[revision, Array.from({ length: deleted }, (_, at) => at)]]);
+    }
+  }
+});

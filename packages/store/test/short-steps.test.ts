@@ -112,3 +112,19 @@ test("a range of the past finds the version of a key that changes all the time w
     assert.ok(watch.passed < 500, `${watch.passed} entries were passed`);
   }
 });
+
+test("the keys of a lease are listed in short steps right behind a delete of most of them", () => {
+  const leased = (key: string): Command => ({ ...put(key), lease: 7n });
+  const grant: Command = { kind: "lease-grant", id: 7n, ttlSeconds: 60 };
+  const { store, watch, apply, inShortSteps } = storeAfter([
+    grant,
+    ...times((at) => leased(`k${at}`)),
+    leased("m"),
+  ]);
+  apply(deleteRangeRequest({ key: bytes("k"), rangeEnd: bytes("l") }));
+  watch.passed = 0;
+  const job = store.startLeaseKeys(7n);
+  inShortSteps(() => job.step(1000));
+  assert.deepEqual(job.result(), [bytes("m")]);
+  job.close();
+});

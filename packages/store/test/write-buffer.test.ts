@@ -5,6 +5,7 @@ import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import { walk, walkModel } from "./backend-contract.ts";
 import { property } from "./property-options.ts";
+import { openLmdb } from "./temp-folder.ts";
 
 const key = fc
   .array(fc.constantFrom(0, 1, 2), { minLength: 1, maxLength: 3 })
@@ -61,4 +62,45 @@ function bound(buffer: WriteBuffer): Parameters<typeof walk>[0] {
     cursor: (low, high, reverse) => buffer.cursor(low, high, reverse),
     count: (low, high) => buffer.count(low, high),
   };
+}
+
+const backends = {
+  memory: () => ({ backend: new MemoryBackend(), close: () => Promise.resolve() }),
+  lmdb: openLmdb,
+};
+
+for (const [name, open] of Object.entries(backends)) {
+  test(`${name}: what was read, pinned or committed stays as it was while later commits use the same memory`, async () => {
+    const { backend, close } = open();
+    const buffer = new WriteBuffer(backend);
+    // Within the heap, outside of it, and on both sides of what is copied.
+    const lengths = [0, 3, 100, 8192, 8193];
+    const valueOf = (round: number, at: number) => new Uint8Array(lengths[at % 5] ?? 0).fill(round + at);
+    const places = Array.from({ length: 100 }, (_, at) => at);
+    const seen: [() => Uint8Array | undefined, Uint8Array][] = [];
+    const pins = [];
+    for (let round = 1; round <= 8; round++) {
+      const place = Uint8Array.of(round, 0);
+      for (const at of places) buffer.put(place.fill(at, 1), valueOf(round, at));
+      const cursor = buffer.cursor(Uint8Array.of(round), null);
+      for (const at of places) {
+        assert.ok(cursor.next());
+        const [{ key: walked, value }, got] = [cursor, buffer.get(Uint8Array.of(round, at))];
+        for (const read of [() => value, () => got, () => backend.get(walked)])
+          seen.push([read, valueOf(round, at)]);
+      }
+      cursor.close();
+      // Once of what takes writes, once of what waits for its commit.
+      if (round === 5) buffer.close();
+      if (round === 3 || round === 5) {
+        const pin = buffer.pin();
+        pins.push(pin);
+        for (const at of places) seen.push([() => pin.get(Uint8Array.of(round, at)), valueOf(round, at)]);
+      }
+      assert.equal(await new Promise((ended) => buffer.commit(ended)), null);
+    }
+    for (const [read, expected] of seen) assert.deepEqual(new Uint8Array(read() ?? [255]), expected);
+    for (const pin of pins) pin.close();
+    await close();
+  });
 }

@@ -84,6 +84,8 @@ export type BackendSizes = {
 export type Backend = BackendView & {
   /** Whether what was committed outlives the process. */
   readonly isPersistent: boolean;
+  /** True: it needs the byte strings of a commit only until it calls `done`, so they may be written over afterwards. */
+  readonly copiesChanges?: boolean;
   /**
    * Commits changes in one transaction. `done` is called once: with null when they are durable and visible, with an
    * error when they are not and never will be. It may be called before `commit` returns, or much later. The backend

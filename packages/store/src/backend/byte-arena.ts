@@ -1,59 +1,89 @@
 /**
- * Byte strings under numbers. What waits for a commit lives just long enough to be copied twice by the garbage collector, and an
- * array costs it two hundred bytes however short it is. Here a string is no object: it stands in a chunk outside of the heap, behind
- * its length, and an array is made only for whoever looks at it. Nothing is taken out; an arena dies as a whole.
+ * Byte strings under numbers. What waits for a commit lives just long enough to grow old in the garbage collector's eyes: an array
+ * for each string would be copied twice, and memory that is given up with each commit would bring on a full collection twice a
+ * second. Here a string is no object: it stands in a chunk outside of the heap, behind its length, and chunks are used again.
+ * Nothing is taken out; an arena ends as a whole. So whoever looks at a string gets a copy.
  */
 
-import { heapBytesMax } from "@quorate/bytes";
+import { heapBytesMax, Slab } from "@quorate/bytes";
 import type { KeyKeeper } from "./byte-tree.ts";
 
-/** Most arenas get a few records, so chunks begin small. A longer string has a chunk of its own. */
-const chunkBytesMin = 1024;
-const chunkBytesMax = 65_536;
+/** A longer string has a chunk of its own. */
+const chunkBytes = 65_536;
+/** Values up to this length are copied into an arena; longer ones stay where they are. */
+const copiedBytesMax = chunkBytes / 8;
+/** Chunks that wait to be used again: two commits of a busy member. */
+const spareChunksMax = 128;
 const wordBytes = 4;
-/** In the word with the length: the bytes are elsewhere, and two more words say in which buffer, and where. */
+/** In the word with the length: the string is elsewhere, and the next word says which it is. */
 const borrowed = 0x8000_0000;
 
 type Chunk = { readonly buffer: ArrayBuffer; readonly bytes: Uint8Array; readonly words: Uint32Array };
 
+const copies = new Slab();
+
+/** The chunks of arenas that have ended. */
+export class ChunkPool {
+  private readonly spare: Chunk[] = [];
+
+  /** A chunk of at least so many bytes, with anything in it. */
+  take(bytesMin: number): Chunk {
+    const chunk = bytesMin > chunkBytes ? undefined : this.spare.pop();
+    if (chunk !== undefined) return chunk;
+    const buffer = new ArrayBuffer(Math.max(bytesMin, chunkBytes));
+    return { buffer, bytes: new Uint8Array(buffer), words: new Uint32Array(buffer) };
+  }
+
+  give(chunk: Chunk): void {
+    if (chunk.bytes.length === chunkBytes && this.spare.length < spareChunksMax) this.spare.push(chunk);
+  }
+}
+
 /** Keeps byte strings of less than 2 GiB each. Their numbers are never negative. */
 export class ByteArena implements KeyKeeper {
-  private readonly chunks: Chunk[] = [];
-  private readonly lenders: ArrayBufferLike[] = [];
+  private readonly pool: ChunkPool;
+  private chunks: Chunk[] = [];
+  private readonly lent: Uint8Array[] = [];
   /** Of the last chunk. */
   private used = 0;
   private capacity = 0;
+
+  constructor(pool = new ChunkPool()) {
+    this.pool = pool;
+  }
 
   /** Keeps a copy. */
   keep(string: Uint8Array): number {
     const { length } = string;
     const place = this.reserve(wordBytes + length);
     const { bytes, words } = this.chunkOf(place);
-    const at = place % chunkBytesMax;
+    const at = place % chunkBytes;
     words[at >>> 2] = length;
     if (length > heapBytesMax) bytes.set(string, at + wordBytes);
     else for (let step = 0; step < length; step++) bytes[at + wordBytes + step] = string[step] as number;
     return place;
   }
 
-  /** Keeps a string that does not change, without a copy if it is long. Not for {@link compare}. */
+  /** Keeps a string; one of more than 8 KiB without a copy, so it must not change. Not for {@link compare}. */
   borrow(string: Uint8Array): number {
-    if (string.length <= heapBytesMax) return this.keep(string);
-    const { lenders } = this;
-    const { buffer } = string;
-    if (lenders.at(-1) !== buffer) lenders.push(buffer);
-    const place = this.reserve(3 * wordBytes);
+    if (string.length <= copiedBytesMax) return this.keep(string);
+    const place = this.reserve(2 * wordBytes);
     const { words } = this.chunkOf(place);
-    const word = (place % chunkBytesMax) >>> 2;
+    const word = (place % chunkBytes) >>> 2;
     words[word] = borrowed + string.length;
-    words[word + 1] = lenders.length - 1;
-    words[word + 2] = string.byteOffset;
+    words[word + 1] = this.lent.push(string) - 1;
     return place;
+  }
+
+  /** So many words, all zero, until the arena ends. */
+  words(count: number): Uint32Array {
+    const place = this.reserve(count * wordBytes);
+    return new Uint32Array(this.chunkOf(place).buffer, place % chunkBytes, count).fill(0);
   }
 
   compare(place: number, other: Uint8Array): number {
     const { bytes, words } = this.chunkOf(place);
-    const at = place % chunkBytesMax;
+    const at = place % chunkBytes;
     const length = words[at >>> 2] as number;
     const shared = length < other.length ? length : other.length;
     for (let step = 0; step < shared; step++) {
@@ -63,34 +93,50 @@ export class ByteArena implements KeyKeeper {
     return length - other.length;
   }
 
-  /** A view, to be read only. */
+  /** A string, to be read only. It outlives the arena. */
   bytesOf(place: number): Uint8Array {
+    const { bytes, words } = this.chunkOf(place);
+    const at = place % chunkBytes;
+    const length = words[at >>> 2] as number;
+    if (length >= borrowed) return this.viewOf(place);
+    const copy = copies.cut(length);
+    if (length > heapBytesMax) copy.set(this.viewOf(place));
+    else for (let step = 0; step < length; step++) copy[step] = bytes[at + wordBytes + step] as number;
+    return copy;
+  }
+
+  /** A string without a copy: something else stands there when the arena has ended. */
+  viewOf(place: number): Uint8Array {
     const { buffer, words } = this.chunkOf(place);
-    const at = place % chunkBytesMax;
-    const word = at >>> 2;
-    const length = words[word] as number;
+    const at = place % chunkBytes;
+    const length = words[at >>> 2] as number;
     if (length < borrowed) return new Uint8Array(buffer, at + wordBytes, length);
-    const lender = this.lenders[words[word + 1] as number] as ArrayBufferLike;
-    return new Uint8Array(lender, words[word + 2], length - borrowed);
+    return this.lent[words[(at >>> 2) + 1] as number] as Uint8Array;
   }
 
   lengthOf(place: number): number {
-    return (this.chunkOf(place).words[(place % chunkBytesMax) >>> 2] as number) & ~borrowed;
+    return (this.chunkOf(place).words[(place % chunkBytes) >>> 2] as number) & ~borrowed;
+  }
+
+  /** Gives the chunks back. To ask for a string afterwards throws. */
+  end(): void {
+    for (const chunk of this.chunks) this.pool.give(chunk);
+    this.chunks = [];
   }
 
   private chunkOf(place: number): Chunk {
-    return this.chunks[(place / chunkBytesMax) | 0] as Chunk;
+    return this.chunks[(place / chunkBytes) | 0] as Chunk;
   }
 
   private reserve(length: number): number {
     const needed = (length + wordBytes - 1) & -wordBytes;
     if (this.used + needed > this.capacity) {
-      this.capacity = Math.max(needed, chunkBytesMin, Math.min(4 * this.capacity, chunkBytesMax));
-      const buffer = new ArrayBuffer(this.capacity);
-      this.chunks.push({ buffer, bytes: new Uint8Array(buffer), words: new Uint32Array(buffer) });
+      const chunk = this.pool.take(needed);
+      this.chunks.push(chunk);
+      this.capacity = chunk.bytes.length;
       this.used = 0;
     }
-    const place = (this.chunks.length - 1) * chunkBytesMax + this.used;
+    const place = (this.chunks.length - 1) * chunkBytes + this.used;
     this.used += needed;
     return place;
   }

@@ -5,23 +5,19 @@
 import { compareBytes, noBytes } from "@quorate/bytes";
 import { portionKeys } from "../steps.ts";
 import type { BackendView, Cursor } from "./backend.ts";
-import { ByteArena } from "./byte-arena.ts";
+import type { ByteArena } from "./byte-arena.ts";
 import { type SplitCursor, SplitTree } from "./split-tree.ts";
 
-/** Bits of the filter: at 30,000 entries about 3 % of the look-ups for other keys go to the tree in vain. */
-const filterBits = 1 << 20;
+/** Bits of the filter: at 15,000 entries about 3 % of the look-ups for other keys go to the tree in vain. */
+const filterBits = 1 << 19;
 /** Entries from which there is a filter: beyond the first leaf of the tree. */
 const filteredFrom = 64;
 
 /** In the place of a value's number. */
 const deleted = -1;
 
-type Filter = Uint32Array<ArrayBuffer>;
+type Filter = Uint32Array;
 type Walk = { readonly arena: ByteArena; readonly cursor: SplitCursor<number> };
-
-function valueAt(arena: ByteArena, place: number): Uint8Array | null {
-  return place === deleted ? null : arena.bytesOf(place);
-}
 
 /**
  * Changes in the order of their keys; null deletes. A bitmap says at once that a key is *not* here. Most look-ups are for keys
@@ -33,8 +29,9 @@ export class Layer {
   /** Values by their numbers in the arena. */
   private readonly tree: SplitTree<number>;
   private filter: Filter | null;
+  private isCloned = false;
 
-  constructor(arena = new ByteArena(), tree = new SplitTree<number>(arena), filter: Filter | null = null) {
+  constructor(arena: ByteArena, tree = new SplitTree<number>(arena), filter: Filter | null = null) {
     this.arena = arena;
     this.tree = tree;
     this.filter = filter;
@@ -47,7 +44,8 @@ export class Layer {
   get(key: Uint8Array): Uint8Array | null | undefined {
     if (this.tree.size === 0 || (this.filter !== null && !hasBit(this.filter, key))) return undefined;
     const place = this.tree.get(key);
-    return place === undefined ? undefined : valueAt(this.arena, place);
+    if (place === undefined) return undefined;
+    return place === deleted ? null : this.arena.bytesOf(place);
   }
 
   /** Sets a value; returns the length of the one it replaced (0 of a deletion), or undefined. */
@@ -65,12 +63,18 @@ export class Layer {
 
   /** A copy that stays as it is. Arena and filter are shared: what comes later only makes the filter less sharp. */
   clone(): Layer {
+    this.isCloned = true;
     return new Layer(this.arena, this.tree.clone(), this.filter);
+  }
+
+  /** It is not looked at any more: its memory is used again, unless a copy may still need it. */
+  end(): void {
+    if (!this.isCloned) this.arena.end();
   }
 
   /** Of everything that is here, and one key more. */
   private makeFilter(key: Uint8Array): Filter {
-    const filter = new Uint32Array(filterBits / 32);
+    const filter = this.arena.words(filterBits / 32);
     setBit(filter, key);
     const cursor = this.tree.cursor(noBytes, null);
     while (cursor.next()) setBit(filter, cursor.key);
@@ -98,7 +102,10 @@ function filterBit(key: Uint8Array): number {
 /** Walks what layers change, the newest first, as if they were one. Deletions are null. */
 export class LayersCursor {
   key: Uint8Array = noBytes;
-  value: Uint8Array | null = null;
+  /** Whether values are views, which hold only until their layer ends. */
+  isLending = false;
+  private arena: ByteArena | null = null;
+  private place = deleted;
   /** Each stands on its next entry. */
   private readonly walks: Walk[] = [];
   private readonly sign: 1 | -1;
@@ -110,6 +117,17 @@ export class LayersCursor {
       const walk = layer.walk(low, high, reverse);
       if (walk.cursor.next()) this.walks.push(walk);
     }
+  }
+
+  get isDeletion(): boolean {
+    return this.place === deleted;
+  }
+
+  /** Made anew each time that it is asked for. */
+  get value(): Uint8Array | null {
+    const { arena, place } = this;
+    if (arena === null || place === deleted) return null;
+    return this.isLending ? arena.viewOf(place) : arena.bytesOf(place);
   }
 
   /** Whether nothing is left. */
@@ -128,7 +146,8 @@ export class LayersCursor {
     }
     const { key, value } = nearest.cursor;
     this.key = key;
-    this.value = valueAt(nearest.arena, value);
+    this.arena = nearest.arena;
+    this.place = value;
     for (let at = walks.length - 1; at >= 0; at--) {
       const { cursor } = walks[at] as Walk;
       const isHere = cursor === nearest.cursor || compareBytes(cursor.key, key) === 0;
@@ -167,7 +186,7 @@ export class LayeredView implements BackendView {
     let count = this.base.count(low, high);
     const changes = new LayersCursor(this.layers, low, high);
     while (changes.next()) {
-      if (changes.value !== null) count++;
+      if (!changes.isDeletion) count++;
       if (this.base.get(changes.key) !== undefined) count--;
     }
     return count;
@@ -210,7 +229,7 @@ class MergedCursor implements Cursor {
 
   skipDeleted(): Uint8Array | null {
     const { changes, base } = this;
-    for (let skipped = 0; this.hasChange && changes.value === null; skipped++) {
+    for (let skipped = 0; this.hasChange && changes.isDeletion; skipped++) {
       const order = this.hasBase ? compareBytes(base.key, changes.key) * this.sign : 1;
       if (order < 0) break;
       if (skipped === portionKeys) return changes.key;

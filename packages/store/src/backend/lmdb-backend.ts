@@ -57,6 +57,7 @@ const defaultMapBytes = 64 * 1024 * 1024 * 1024;
 /** Keeps the state in one LMDB file. One process may have it open. */
 export class LmdbBackend implements Backend {
   readonly isPersistent = true;
+  readonly copiesChanges = true;
   private readonly path: string;
   private readonly mapBytes: number;
   private readonly isDraft: boolean;

@@ -18,6 +18,7 @@ import {
   type PinnedView,
   pinnedView,
 } from "./backend.ts";
+import { ByteArena, ChunkPool } from "./byte-arena.ts";
 import { commitInParts, type Guard, largeCommitRecords } from "./large-commit.ts";
 import { Layer, LayeredView, LayersCursor } from "./layers.ts";
 
@@ -36,7 +37,8 @@ export class WriteBuffer implements BackendView {
   /** Views that are held open. */
   pins = 0;
   private readonly backend: Backend;
-  private active = new Layer();
+  private readonly pool = new ChunkPool();
+  private active = new Layer(new ByteArena(this.pool));
   /** Written before `active` and not in a commit yet, the newest first. */
   private sealed: readonly Layer[] = [];
   /** Commits that wait for the one on its way, the oldest first. */
@@ -82,7 +84,7 @@ export class WriteBuffer implements BackendView {
     return key;
   }
 
-  /** Writes a record. Buffer and backend keep both byte strings: they must not change. */
+  /** Writes a record. The key is copied, and so is a value of up to 8 KiB; a longer one must not change. */
   put(key: Uint8Array, value: Uint8Array): void {
     this.write(key, value);
   }
@@ -134,7 +136,7 @@ export class WriteBuffer implements BackendView {
   close(): void {
     const layers = [this.active, ...this.sealed];
     this.closed = [...this.closed, { layers, records: this.openEntries, bytes: this.activeBytes }];
-    this.active = new Layer();
+    this.active = new Layer(new ByteArena(this.pool));
     this.sealed = [];
     this.activeBytes = 0;
     this.look();
@@ -169,15 +171,21 @@ export class WriteBuffer implements BackendView {
         this.frozen = [];
         this.frozenBytes = 0;
         this.look();
+        for (const layer of frozen) layer.end();
       }
       ended(null, isCurrent);
     };
+    const walk = (): LayersCursor => {
+      const cursor = new LayersCursor(frozen);
+      cursor.isLending = this.backend.copiesChanges === true;
+      return cursor;
+    };
     if (guard !== null && records >= partsFrom) {
-      commitInParts(this.backend, () => new LayersCursor(frozen), guard, done);
+      commitInParts(this.backend, walk, guard, done);
       return;
     }
     const forEach: Changes["forEach"] = (change) => {
-      const cursor = new LayersCursor(frozen);
+      const cursor = walk();
       while (cursor.next()) change(cursor.key, cursor.value);
     };
     this.backend.commit({ forEach }, done);
@@ -185,7 +193,7 @@ export class WriteBuffer implements BackendView {
 
   /** Forgets everything that is not in the backend. A commit on its way may still land, unheard. */
   discard(): void {
-    this.active = new Layer();
+    this.active = new Layer(new ByteArena(this.pool));
     this.sealed = [];
     this.closed = [];
     this.frozen = [];
@@ -199,7 +207,7 @@ export class WriteBuffer implements BackendView {
 
   /** Writes go to the draft from now on, and reads see it. The first time it is empty. */
   openDraft(): void {
-    this.draft ??= new Layer();
+    this.draft ??= new Layer(new ByteArena(this.pool));
     this.isDraftOpen = true;
     this.look();
   }
@@ -224,7 +232,7 @@ export class WriteBuffer implements BackendView {
 
   /** Pins everything that is visible now. Costs no copying. */
   pin(): PinnedView {
-    const layers = [this.active.clone(), ...this.older];
+    const layers = [this.active, ...this.older].map((layer) => layer.clone());
     const base = this.backend.pin();
     this.pins++;
     let isOpen = true;

@@ -153,7 +153,7 @@ export class CommandExecutor {
     const deleted = yield* keys.deleteRuns(first, find, pace);
     this.lessor.remove(request.id);
     this.record(request);
-    this.sink({ kind: "lease-removed", id: request.id, keys: deleted.length });
+    this.sink({ kind: "lease-removed", id: request.id, keys: deleted });
     return done({ kind: "lease-revoke", revision: this.keys.visibleRevision });
   }
 

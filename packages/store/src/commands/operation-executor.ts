@@ -199,13 +199,10 @@ export class OperationExecutor {
     this.counts.deletes++;
     const { low, high } = keyRange(request.key, request.rangeEnd);
     const find = (from: Uint8Array): SlotRun => this.keys.reader.slots({ low: from, high });
-    const prevKvs = yield* this.written.keys.deleteRuns(first ?? find(low), find, pace);
-    return {
-      kind: "delete-range",
-      revision: this.keys.visibleRevision,
-      deleted: prevKvs.length,
-      prevKvs: request.prevKv ? prevKvs : [],
-    };
+    const prevKvs: KeyValue[] = [];
+    const kept = request.prevKv ? prevKvs : undefined;
+    const deleted = yield* this.written.keys.deleteRuns(first ?? find(low), find, pace, kept);
+    return { kind: "delete-range", revision: this.keys.visibleRevision, deleted, prevKvs };
   }
 
   private *read(request: RangeRequest, pace: Pace, options?: RangeOptions): Steps<RangeResponse> {

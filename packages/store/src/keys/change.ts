@@ -4,7 +4,7 @@
 
 import { partOf, varintLength, writeVarint } from "@quorate/bytes";
 import { ByteReader, StoreError } from "../store-error.ts";
-import { records } from "./key-layout.ts";
+import { type Memory, records } from "./key-layout.ts";
 import type { KeyValue } from "./key-value.ts";
 
 /** Kind of a change, with etcd's numbers (mvccpb.Event.EventType); they are stored too. */
@@ -31,8 +31,13 @@ export type ChangeRecord = {
 };
 
 /** Encodes a record of the changes table. */
-export function encodeChange(type: EventType, prevModRevision: number, key: Uint8Array): Uint8Array {
-  const bytes = records.cut(1 + varintLength(prevModRevision) + key.length);
+export function encodeChange(
+  type: EventType,
+  prevModRevision: number,
+  key: Uint8Array,
+  memory: Memory = records,
+): Uint8Array {
+  const bytes = memory.cut(1 + varintLength(prevModRevision) + key.length);
   bytes[0] = type;
   bytes.set(key, writeVarint(bytes, 1, prevModRevision));
   return bytes;

@@ -18,6 +18,21 @@ import { invariant, StoreError } from "../store-error.ts";
 /** Memory for records and their keys: those of one commit, and events of neighbouring revisions, live about as long as each other. */
 export const records: Slab = new Slab();
 
+/** Where byte strings are made. */
+export type Memory = { cut(length: number): Uint8Array };
+
+const scratchBytesMax = 128;
+
+/** Memory for one short byte string after the other, each of which is copied at once. It has anything in it. */
+export class Scratch implements Memory {
+  private readonly byLength = Array.from({ length: scratchBytesMax }, (): Uint8Array | null => null);
+
+  cut(length: number): Uint8Array {
+    if (length >= scratchBytesMax) return records.cut(length);
+    return (this.byLength[length] ??= new Uint8Array(length));
+  }
+}
+
 /** The tables. The numbers are stored. */
 export const Table = {
   /** Singletons by name. */
@@ -80,8 +95,13 @@ export function sidecarKey(generation: number, name: string): Uint8Array {
 }
 
 /** Key of a change. `number` counts the changes of a revision from 0. */
-export function changeKey(generation: number, revision: number, number: number): Uint8Array {
-  const bytes = new Uint8Array(2 + revisionBytes + changeNumberBytes);
+export function changeKey(
+  generation: number,
+  revision: number,
+  number: number,
+  memory: Memory = records,
+): Uint8Array {
+  const bytes = memory.cut(2 + revisionBytes + changeNumberBytes);
   bytes[0] = generation;
   bytes[1] = Table.changes;
   writeU32be(bytes, writeRevision(bytes, 2, revision), number);
@@ -98,15 +118,21 @@ export function changeKeyRevision(stored: Uint8Array): number {
  * Key of a superseded version. The user's key is escaped (00 → 00 ff) and ended by 00 01, so that versions of a key lie
  * together and keys lie in their order whatever bytes they hold.
  */
-export function historyKey(generation: number, key: Uint8Array, modRevision: number): Uint8Array {
+export function historyKey(
+  generation: number,
+  key: Uint8Array,
+  modRevision: number,
+  memory: Memory = records,
+): Uint8Array {
   let zeros = 0;
   for (let at = 0; at < key.length; at++) if (key[at] === 0) zeros++;
-  const bytes = records.cut(2 + key.length + zeros + 2 + revisionBytes);
+  const bytes = memory.cut(2 + key.length + zeros + 2 + revisionBytes);
   bytes[0] = generation;
   bytes[1] = Table.history;
   if (zeros === 0) bytes.set(key, 2);
   else writeEscaped(bytes, 2, key);
   const end = 2 + key.length + zeros;
+  bytes[end] = 0;
   bytes[end + 1] = 1;
   writeRevision(bytes, end + 2, modRevision);
   return bytes;

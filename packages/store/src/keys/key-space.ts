@@ -9,7 +9,7 @@ import { costOfBytes, type Pace, type Steps, writtenKeys } from "../steps.ts";
 import { invariant } from "../store-error.ts";
 import { EventType, encodeChange, type RevisionChanges, type WatchEvent } from "./change.ts";
 import { KeyCounts, type Stretches } from "./key-counts.ts";
-import { changeKey, historyKey, Table, tableEnd, tableStart } from "./key-layout.ts";
+import { changeKey, historyKey, Scratch, Table, tableEnd, tableStart } from "./key-layout.ts";
 import {
   beginRecord,
   decodeRecord,
@@ -35,7 +35,9 @@ export type KeySpaceCounters = {
 /** A value is copied in slices of so much. */
 const sliceBytes = 1024 * 1024;
 
-type Aside = { events: WatchEvent[]; applyDigest: number; stretches: Stretches };
+const [keyScratch, changeScratch] = [new Scratch(), new Scratch()];
+
+type Aside = { changes: number; applyDigest: number; stretches: Stretches };
 
 /** What reads look at: the state itself, or one that is pinned. */
 export type ReadableKeys = {
@@ -54,6 +56,8 @@ export class KeySpace implements ReadableKeys {
   private readonly buffer: WriteBuffer;
   private readonly lessor: Lessor;
   private readonly generation: number;
+  /** How many keys the running command has changed, and the events that were not taken yet. */
+  private changes = 0;
   private events: WatchEvent[] = [];
   /** While a command is interrupted: what it has done. While it is at work: what everybody sees in between. */
   private aside: Aside | null = null;
@@ -81,7 +85,7 @@ export class KeySpace implements ReadableKeys {
 
   /** Revision that a reader inside of the running command sees: the coming one as soon as something was written. */
   get visibleRevision(): number {
-    return this.events.length === 0 ? this.counters.revision : this.counters.revision + 1;
+    return this.changes === 0 ? this.counters.revision : this.counters.revision + 1;
   }
 
   /** The keys as they are now, through a view that was pinned now. */
@@ -95,9 +99,11 @@ export class KeySpace implements ReadableKeys {
     };
   }
 
-  /** What the running command has changed so far. */
-  get pendingEvents(): readonly WatchEvent[] {
-    return this.events;
+  /** What the running command has changed since this was called last. */
+  takeEvents(): readonly WatchEvent[] {
+    const { events } = this;
+    this.events = [];
+    return events;
   }
 
   /** Writes a version of a key in the coming revision. `slot` was read in the present state. */
@@ -161,16 +167,22 @@ export class KeySpace implements ReadableKeys {
   }
 
   /**
-   * Deletes living keys in the coming revision: the first of them, then those that `find` finds from a key on. Returns their last
-   * versions in that order.
+   * Deletes living keys in the coming revision: the first of them, then those that `find` finds from a key on. Returns how
+   * many they were, and adds their last versions to `lastVersions` in that order.
    */
-  *deleteRuns(first: SlotRun, find: (from: Uint8Array) => SlotRun, pace: Pace): Steps<readonly KeyValue[]> {
-    const deleted: KeyValue[] = [];
+  *deleteRuns(
+    first: SlotRun,
+    find: (from: Uint8Array) => SlotRun,
+    pace: Pace,
+    lastVersions?: KeyValue[],
+  ): Steps<number> {
+    let deleted = 0;
     for (let run = first; ; run = find(run.next)) {
       for (const slot of run.slots) {
         this.delete(slot);
-        deleted.push(slot.current);
+        lastVersions?.push(slot.current);
       }
+      deleted += run.slots.length;
       if (run.next === null) return deleted;
       if (pace.spend(run.cost)) yield;
     }
@@ -196,8 +208,8 @@ export class KeySpace implements ReadableKeys {
    */
   suspend(): void {
     if (this.aside === null) {
-      invariant(this.events.length === 0, "a command was interrupted that had begun to write");
-      this.aside = { events: [], applyDigest: this.counters.applyDigest, stretches: this.counts.copy() };
+      invariant(this.changes === 0, "a command was interrupted that had begun to write");
+      this.aside = { changes: 0, applyDigest: this.counters.applyDigest, stretches: this.counts.copy() };
       this.buffer.openDraft();
     } else {
       this.exchange(this.aside);
@@ -213,25 +225,24 @@ export class KeySpace implements ReadableKeys {
   }
 
   private exchange(aside: Aside): void {
-    const { events, applyDigest, stretches } = aside;
-    aside.events = this.events;
+    const { changes, applyDigest, stretches } = aside;
+    aside.changes = this.changes;
     aside.applyDigest = this.counters.applyDigest;
     aside.stretches = this.counts.exchange(stretches);
-    this.events = events;
+    this.changes = changes;
     this.counters.applyDigest = applyDigest;
   }
 
-  /** Ends the command: when it changed something, that is a revision. Returns its changes, or null. */
+  /** Ends the command: when it changed something, that is a revision. Returns it with the events that were not taken, or null. */
   seal(): RevisionChanges | null {
     if (this.aside !== null) {
       this.buffer.takeDraft();
       this.aside = null;
     }
-    if (this.events.length === 0) return null;
-    const events = this.events;
-    this.events = [];
+    if (this.changes === 0) return null;
+    this.changes = 0;
     this.counters.revision++;
-    return { revision: this.counters.revision, events };
+    return { revision: this.counters.revision, events: this.takeEvents() };
   }
 
   private delete({ stored, record, current: kv }: LivingSlot): void {
@@ -239,7 +250,7 @@ export class KeySpace implements ReadableKeys {
     this.retire(kv, record);
     this.buffer.delete(stored);
     this.counts.remove(stored);
-    this.buffer.put(historyKey(this.generation, kv.key, revision), tombstone);
+    this.buffer.put(historyKey(this.generation, kv.key, revision, keyScratch), tombstone);
     this.moveLease(kv.key, kv.lease, 0n);
     this.counters.applyDigest = crc32c(tombstone, crc32c(kv.key, this.counters.applyDigest));
     this.note(EventType.delete, kv, deletedKeyValue(kv.key, revision));
@@ -247,7 +258,7 @@ export class KeySpace implements ReadableKeys {
 
   /** Keeps a version that is about to be superseded, in the bytes that it has. */
   private retire(kv: KeyValue, record: Uint8Array): void {
-    this.buffer.put(historyKey(this.generation, kv.key, kv.modRevision), record);
+    this.buffer.put(historyKey(this.generation, kv.key, kv.modRevision, keyScratch), record);
   }
 
   private moveLease(key: Uint8Array, from: bigint, to: bigint): void {
@@ -257,9 +268,15 @@ export class KeySpace implements ReadableKeys {
   }
 
   private note(type: EventType, prevKv: KeyValue | null, kv: KeyValue): void {
-    const change = encodeChange(type, prevKv === null ? 0 : prevKv.modRevision, kv.key);
-    this.buffer.put(changeKey(this.generation, this.counters.revision + 1, this.events.length), change);
-    this.events.push({ type, kv, prevKv });
+    const change = encodeChange(type, prevKv === null ? 0 : prevKv.modRevision, kv.key, changeScratch);
+    this.buffer.put(
+      changeKey(this.generation, this.counters.revision + 1, this.changes++, keyScratch),
+      change,
+    );
+    const event = { type, kv, prevKv };
+    // Mostly there is one: an array that is made with it has no room for sixteen more.
+    if (this.events.length === 0) this.events = [event];
+    else this.events.push(event);
   }
 }
 

@@ -43,8 +43,7 @@ export type WatchFigures = {
 };
 
 type Gathered = {
-  /** How many events were looked at. */
-  events: number;
+  /** Of the events that were looked at. */
   bytes: number;
   readonly concerned: Map<Watcher, WatchEvent[]>;
   /** Watchers that came into step after some events were looked at. */
@@ -52,7 +51,7 @@ type Gathered = {
 };
 
 function nothingGathered(): Gathered {
-  return { events: 0, bytes: 0, concerned: new Map(), late: new Set() };
+  return { bytes: 0, concerned: new Map(), late: new Set() };
 }
 
 /** All watches of a store. */
@@ -165,10 +164,11 @@ export class WatchHub {
   }
 
   /**
-   * Takes note of the events so far of a command that takes several turns, so that little is left to do when it is done.
-   * Nothing is handed out before {@link notify}.
+   * Takes the next events of a command that takes several turns, and keeps those that somebody asked for. Nothing is handed out
+   * before {@link notify}, which gets the rest.
    */
   gather(events: readonly WatchEvent[]): void {
+    if (events.length === 0) return;
     this.gathered ??= nothingGathered();
     this.sortByWatcher(this.gathered, events);
   }
@@ -177,7 +177,8 @@ export class WatchHub {
   notify(group: RevisionChanges): void {
     const { revision, events } = group;
     const [first] = events;
-    if (first !== undefined && events.length === 1) {
+    const isWhole = this.gathered === null;
+    if (isWhole && first !== undefined && events.length === 1) {
       if (this.inStep > 0)
         for (const watcher of this.holding(first.kv.key))
           this.hand(watcher, revision, selectEvents(watcher, events));
@@ -197,7 +198,8 @@ export class WatchHub {
       this.unsync(watcher);
       this.list(watcher);
     }
-    this.remember(group, gathered.bytes);
+    if (isWhole) this.remember(group, gathered.bytes);
+    else this.recent.clear();
   }
 
   /** Only while somebody lags: to keep every revision for a moment costs the garbage collector as much as to apply it. */
@@ -206,12 +208,11 @@ export class WatchHub {
     else this.recent.clear();
   }
 
-  /** Sorts the events that are not gathered yet by the watchers in step that asked for them. */
+  /** Sorts events by the watchers in step that asked for them. */
   private sortByWatcher(gathered: Gathered, events: readonly WatchEvent[]): void {
     const isWatched = this.inStep > 0;
     const { concerned } = gathered;
-    for (; gathered.events < events.length; gathered.events++) {
-      const event = events[gathered.events] as WatchEvent;
+    for (const event of events) {
       gathered.bytes += eventBytes(event);
       if (!isWatched) continue;
       for (const watcher of this.holding(event.kv.key)) {
