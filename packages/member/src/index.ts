@@ -57,5 +57,6 @@ export type {
   SnapshotWriter,
   StateMachine,
 } from "./replica/state-machine.ts";
+export { RisingMap } from "./rising-map.ts";
 export { resolveTiming, type TickTiming, type Timing, type TimingProfile, tickMs } from "./timing.ts";
 export type { MemberTracer, Tell } from "./tracer.ts";

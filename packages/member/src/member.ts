@@ -102,9 +102,9 @@ export class Member<Result> {
    * @throws MemberError whose `definite` tells whether it may be repeated.
    */
   propose(command: Uint8Array, options: CallOptions = {}): Promise<Result> {
-    const call = (): Promise<{ result: unknown }> =>
+    const call = (): Promise<unknown> =>
       this.engine.proposals.submit({ kind: "command", payload: command }, options.timeoutMs);
-    return untilAborted(call, options.signal).then(({ result }) => result as Result);
+    return untilAborted(call, options.signal) as Promise<Result>;
   }
 
   /**
@@ -137,7 +137,7 @@ export class Member<Result> {
   /** Opens a session, whose commands take effect once. */
   async openSession(options: CallOptions = {}): Promise<Session<Result>> {
     const timeoutMs = options.timeoutMs ?? this.engine.limits.requestTimeoutMs;
-    const { result } = await untilAborted(
+    const result = await untilAborted(
       () => this.engine.proposals.submit({ kind: "open-session" }, timeoutMs),
       options.signal,
     );

@@ -183,29 +183,36 @@ export class StoreMember {
    * on sight (malformed, over the quota) never reach the log. A put that meets the quota also raises the NOSPACE alarm.
    * @throws MemberError `too-large`, `too-many-requests` (the apply lags more than 5000 entries behind the commit), …
    */
-  async execute(command: Command, options: StoreCallOptions = {}): Promise<Outcome> {
-    const malformed = checkCommand(command);
-    if (malformed !== null) return { ok: false, code: malformed };
+  execute(command: Command, options: StoreCallOptions = {}): Promise<Outcome> {
+    // Not an async function: with a thousand calls in flight, each promise on their way shows.
+    try {
+      const code = checkCommand(command) ?? this.admit(command, options);
+      if (code !== null) return Promise.resolve({ ok: false, code });
+      if (this.encryption.isIdle) return this.propose(command, options);
+      return this.encryption.execute(command, options, (sealed, left) => this.propose(sealed, left));
+    } catch (error) {
+      return Promise.reject(error instanceof Error ? error : new Error(String(error)));
+    }
+  }
+
+  /** Whether there is room for a command. @throws MemberError `too-many-requests` */
+  private admit(command: Command, options: StoreCallOptions): "no-space" | null {
     const lag = this.member.commitIndex - this.member.appliedIndex;
     if (lag > applyLagMax) {
       throw definitely("too-many-requests", `${lag} committed entries wait to be applied; try again later`);
     }
-    if (this.store.quotaRefusal(command) !== null) {
-      // Who may not write must not be able to stop those who may.
-      if (this.auth.view.authorize(options.principal ?? null, command) === null) this.raiseNoSpace();
-      return { ok: false, code: "no-space" };
-    }
-    if (this.encryption.isIdle) return this.propose(command, options);
-    return this.encryption.execute(command, options, (sealed, left) => this.propose(sealed, left));
+    if (this.store.quotaRefusal(command) === null) return null;
+    // Who may not write must not be able to stop those who may.
+    if (this.auth.view.authorize(options.principal ?? null, command) === null) this.raiseNoSpace();
+    return "no-space";
   }
 
-  private async propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
+  private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
     const { principal = null } = options;
-    const isLong = commandCostBytes(command) > longCommandBytes;
-    const bytes = isLong
-      ? await doInTurns(this.parts.clock, this.auth.encodeInSteps(command, principal))
-      : this.auth.encode(command, principal);
-    return this.member.propose(bytes, options);
+    if (commandCostBytes(command) <= longCommandBytes)
+      return this.member.propose(this.auth.encode(command, principal), options);
+    const encoded = doInTurns(this.parts.clock, this.auth.encodeInSteps(command, principal));
+    return encoded.then((bytes) => this.member.propose(bytes, options));
   }
 
   /**

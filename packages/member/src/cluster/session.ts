@@ -59,7 +59,7 @@ export class Session<Result> {
       const tryMs = Math.min(leftMs, Math.max(500, Math.min(timeoutMs / 4, tryMsMax)));
       try {
         const body = { kind: "session-command", session: this.id, number, payload } as const;
-        const { result } = await this.engine.proposals.submit(body, tryMs);
+        const result = await this.engine.proposals.submit(body, tryMs);
         return result as Result;
       } catch (error) {
         if (!(error instanceof MemberError)) throw error;

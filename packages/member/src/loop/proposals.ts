@@ -15,6 +15,7 @@ import { decodePlacement, encodeProposals, type Placement, requestKind } from ".
 import { definitely, MemberError, perhaps } from "../member-error.ts";
 import { type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
 import type { Applied } from "../replica/replica.ts";
+import { RisingMap } from "../rising-map.ts";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
 import { toMemberError } from "./core.ts";
@@ -71,14 +72,14 @@ export class Proposals {
 
   // --- callers
 
-  /** Proposes; see the README for how it may end, and `Engine.read` for the time that it may take. */
-  submit(body: EnvelopeBody, timeoutMs?: number): Promise<Proposed> {
+  /** Proposes, and resolves with the result; see the README for how it may end, and `Engine.read` for the time that it may take. */
+  submit(body: EnvelopeBody, timeoutMs?: number): Promise<unknown> {
     const serial = this.nextSerial++;
     // One promise for each proposal: what is thrown in here rejects it.
     return new Promise((resolve, reject) => {
       const data = encodeEnvelope(this.origin(serial), body);
       this.admit(body, data.length);
-      this.wait(serial, data.length, timeoutMs, { resolve, reject });
+      this.wait(serial, data.length, timeoutMs, { resolve: ({ result }) => resolve(result), reject });
       this.waiting.push({ serial, data });
       this.loop.wake();
     });
@@ -342,6 +343,7 @@ function forwardError(error: unknown): MemberError {
 }
 
 type Pending = {
+  readonly serial: number;
   readonly waiter: Waiter;
   deadlineMs: number;
   readonly isPatient: boolean;
@@ -360,8 +362,8 @@ export type ProposalBounds = { readonly proposalsMax: number; readonly bytesMax:
 /** Who waits, and what settles it. */
 export class ProposalTable {
   private readonly bounds: ProposalBounds;
-  private readonly pending = new Map<number, Pending>();
-  private readonly byIndex = new Map<number, number>();
+  private readonly pending = new RisingMap<Pending>();
+  private readonly byIndex = new RisingMap<Pending>();
   private bytes = 0;
   /** Term of the entry applied last. */
   private appliedTerm = 0;
@@ -389,7 +391,16 @@ export class ProposalTable {
 
   /** Begins to wait. `isPatient`: the time of long commands does not count. */
   add(serial: number, bytes: number, deadlineMs: number, waiter: Waiter, isPatient = false): void {
-    this.pending.set(serial, { waiter, deadlineMs, isPatient, bytes, isSent: false, index: 0, term: 0 });
+    this.pending.set(serial, {
+      serial,
+      waiter,
+      deadlineMs,
+      isPatient,
+      bytes,
+      isSent: false,
+      index: 0,
+      term: 0,
+    });
     this.bytes += bytes;
   }
 
@@ -425,7 +436,7 @@ export class ProposalTable {
     waiting.isSent = true;
     waiting.index = index;
     waiting.term = term;
-    this.byIndex.set(index, serial);
+    this.byIndex.set(index, waiting);
   }
 
   /** It was refused. */
@@ -435,7 +446,7 @@ export class ProposalTable {
 
   /** Settles what an applied entry settles. `isOwn` says whether the entry comes from this member's present life. */
   settle(applied: Applied, isOwn: boolean): void {
-    const expected = this.byIndex.get(applied.index);
+    const expected = this.byIndex.get(applied.index)?.serial;
     if (expected !== undefined && !(isOwn && applied.origin?.serial === expected)) {
       const text = `entry ${applied.index} of term ${applied.term} was committed in its place after a change of leader; propose it again`;
       this.take(expected)?.waiter.reject(definitely("superseded", text));
@@ -451,10 +462,10 @@ export class ProposalTable {
   /** The log has reached a later term: what was sent in an earlier one, and was not applied, never will be. */
   private supersede({ index, term }: Applied): void {
     this.appliedTerm = term;
-    for (const [serial, waiting] of this.pending) {
+    for (const waiting of this.pending.values()) {
       if (waiting.term === 0 || waiting.term >= term) continue;
       const text = `the leader changed before it was committed: entry ${index} is of term ${term}, it was sent in term ${waiting.term}; propose it again`;
-      this.take(serial)?.waiter.reject(definitely("superseded", text));
+      this.take(waiting.serial)?.waiter.reject(definitely("superseded", text));
     }
   }
 
@@ -463,31 +474,30 @@ export class ProposalTable {
     this.skippedTo = Math.max(this.skippedTo, index);
     // Those that have no place yet may be among them, or not: only their own entry can tell.
     for (const waiting of this.pending.values()) if (waiting.index === 0) waiting.term = 0;
-    for (const [placed, serial] of [...this.byIndex]) {
+    for (const { index: placed, serial } of this.byIndex.values()) {
       if (placed <= index) this.refuse(serial, skipped());
     }
   }
 
   /** Ends those whose time is over. `longWorkMs` went into long commands since the last call. */
   expire(nowMs: number, longWorkMs = 0): void {
-    for (const [serial, waiting] of this.pending) {
+    for (const waiting of this.pending.values()) {
       if (waiting.isPatient) waiting.deadlineMs += longWorkMs;
       if (waiting.deadlineMs > nowMs) continue;
-      this.take(serial)?.waiter.reject(overdue(waiting.index, waiting.isSent));
+      this.take(waiting.serial)?.waiter.reject(overdue(waiting.index, waiting.isSent));
     }
   }
 
   /** Ends all: this member stops. */
   rejectAll(makeError: () => MemberError): void {
-    for (const serial of [...this.pending.keys()]) this.take(serial)?.waiter.reject(makeError());
+    for (const { serial } of this.pending.values()) this.take(serial)?.waiter.reject(makeError());
   }
 
   private take(serial: number): Pending | undefined {
-    const waiting = this.pending.get(serial);
+    const waiting = this.pending.take(serial);
     if (waiting === undefined) return undefined;
-    this.pending.delete(serial);
     this.bytes -= waiting.bytes;
-    if (waiting.index !== 0 && this.byIndex.get(waiting.index) === serial) this.byIndex.delete(waiting.index);
+    if (waiting.index !== 0 && this.byIndex.get(waiting.index) === waiting) this.byIndex.take(waiting.index);
     return waiting;
   }
 }

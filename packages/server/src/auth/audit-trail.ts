@@ -91,9 +91,20 @@ export class AuditTrail {
       this.failed(request, context, error);
       throw error;
     }
-    if (response instanceof Promise) return this.settled(request, context, async () => response);
-    this.succeeded(request, context);
-    return response;
+    if (!(response instanceof Promise)) {
+      this.succeeded(request, context);
+      return response;
+    }
+    return response.then(
+      (value: object) => {
+        this.succeeded(request, context);
+        return value;
+      },
+      (error: unknown) => {
+        this.failed(request, context, error);
+        throw error;
+      },
+    );
   }
 
   private async settled<Value>(

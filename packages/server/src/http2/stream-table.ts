@@ -7,6 +7,7 @@
  */
 
 import type { Duplex } from "node:stream";
+import { RisingMap } from "@quorate/member";
 import { TokenBucket } from "../rate-limit.ts";
 import { FrameFlag, windowBytesDefault } from "./frame.ts";
 import type { DataSink } from "./frame-reader.ts";
@@ -41,7 +42,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   private readonly onEmpty: () => void;
   private readonly decoder: HpackDecoder;
   private readonly heads = new HeadCache();
-  private readonly streams = new Map<number, Http2Stream>();
+  private readonly streams = new RisingMap<Http2Stream>();
   private readonly resets: TokenBucket;
   private readonly recent = new RecentIds();
   /** Answered, though the client had not ended its side. */
@@ -332,7 +333,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   private close(stream: Http2Stream): void {
     if (stream.isClosed) return;
     stream.isClosed = true;
-    this.streams.delete(stream.id);
+    this.streams.take(stream.id);
     this.sender.forget(stream);
     stream.deliverClose();
     if (this.streams.size === 0) this.onEmpty();

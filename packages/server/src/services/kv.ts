@@ -40,10 +40,11 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
   router.serverStream(methods.rangeStream, (request, context, sink) =>
     guard.run(context, (guarded) => rangeStream(core, request, guarded, sink)),
   );
-  router.unary(methods.put, async (request, context) => {
+  router.unary(methods.put, (request, context) => {
     const command = toStorePut(request);
-    const response = await core.asCaller(context, (options) => storeMember.execute(command, options));
-    return putResponse(core.header(response.revision), ofKind("put", response));
+    return core
+      .asCaller(context, (options) => storeMember.execute(command, options))
+      .then((response) => putResponse(core.header(response.revision), ofKind("put", response)));
   });
 
   router.unary(methods.deleteRange, async (request, context) => {
