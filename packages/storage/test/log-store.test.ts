@@ -144,15 +144,17 @@ test("entries beyond the cache are read from disk, and checked", async () => {
 });
 
 test("small entries do not pile up in memory: only the newest are there, and the others are read from disk", async () => {
-  const store = await createStore(new MemoryDisk(), { cacheEntriesMax: 5 });
+  const disk = new MemoryDisk();
+  const store = await createStore(disk, { cacheEntriesMax: 5 });
   for (let index = 1; index <= 60; index += 3)
     await store.append({ hardState: null, entries: entries(index, index + 3, 1) });
-  const [read, again] = [store.storage.entries(1, 61, 10_000), store.storage.entries(1, 61, 10_000)];
-  assert.ok(typeof read !== "string" && typeof again !== "string");
-  assert.equal(read.length, 60);
-  // What is in memory stands in the same buffer each time.
+  assert.equal(logOf(store).length, 60);
+  // With every record on the disk damaged, only what is in memory can be read.
+  for (const name of (await disk.list(directory)).filter((file) => file.startsWith("log-")))
+    for (let at = 0; at < smallSegments; at += 16) disk.flip(`${directory}/${name}`, at, 1);
+  const indexes = Array.from({ length: 60 }, (_, at) => at + 1);
   assert.deepEqual(
-    read.filter((entry, at) => entry.data.buffer === again[at]?.data.buffer).map(({ index }) => index),
+    indexes.filter((index) => store.storage.entries(index, index + 1, 1000) !== "corrupt"),
     [56, 57, 58, 59, 60],
   );
   await store.close();

@@ -107,7 +107,9 @@ export class EntryCache {
       (this.fields[at + Field.end] as number) -
       (this.fields[at + Field.begin] as number) +
       entryOverheadBytes;
-    if ("data" in held || --held.entries > 0) return;
+    if ("data" in held) return;
+    held.entries--;
+    if (held.entries > 0) return;
     if (held === this.block) this.blockUsed = 0;
     else if (this.spare.length < spareBlocksMax) this.spare.push(held);
   }
