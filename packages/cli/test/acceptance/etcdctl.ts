@@ -64,7 +64,9 @@ export function runClient(
       stderr += chunk.toString();
     });
     child.stdin.on("error", () => undefined);
-    child.stdin.end(options.stdin ?? "");
+    // At the end of its input `watch -i` ends too, with or without the events.
+    if (options.until !== undefined && options.stdin !== undefined) child.stdin.write(options.stdin);
+    else child.stdin.end(options.stdin ?? "");
     child.once("error", reject);
     child.once("close", (code) => {
       clearTimeout(timer);
