@@ -119,3 +119,17 @@ test("members that sleep between heartbeats wait a whole election timeout from t
     assert.ok(waitedMs >= timing.electionMinMs - tickMs, `seed ${seed}: ${waitedMs} ms`);
   }
 });
+
+test("over links whose round trip is longer than the configured election timeout a leader is elected, and stays", async () => {
+  for (const oneWayMs of [80, 120, 200]) {
+    const cluster = new VirtualCluster();
+    cluster.delayMs = () => oneWayMs;
+    cluster.startAll();
+    await cluster.ready(30_000);
+    const lead = await cluster.leader();
+    const { term } = lead.running;
+    await cluster.advance(5000);
+    await cluster.propose(lead.name, "from afar");
+    assert.deepEqual([lead.running.isLeader, lead.running.term], [true, term]);
+  }
+});

@@ -275,7 +275,15 @@ export class Raft implements AckedIndexes, CoreView {
   private isLeaseHeld(): boolean {
     if (!this.settings.checkQuorum) return false;
     if (this.ticks < this.leasePromisedUntil) return true;
-    return this.leader !== none && this.electionElapsed < this.settings.electionTicks;
+    return this.leader !== none && this.electionElapsed < this.trustTicks;
+  }
+
+  /**
+   * For how long a leader counts as being in office without another sign. For the leader itself that is the time between its checks
+   * of the quorum, which follows the window: over slow links no answer can come sooner, and it would step down before the first.
+   */
+  private get trustTicks(): number {
+    return this.currentRole === Role.leader ? this.electionWindow.lowTicks : this.settings.electionTicks;
   }
 
   /** Whether a leader's lease reads rely on this member's keeping out of elections, its own included. */
@@ -479,11 +487,11 @@ export class Raft implements AckedIndexes, CoreView {
 
   /** In how many ticks, at least one, the next comes that may do more than count. */
   ticksToEvent(): number {
-    const { electionTicks, heartbeatTicks } = this.settings;
+    const { heartbeatTicks } = this.settings;
     if (this.currentRole === Role.leader)
       return Math.max(
         1,
-        Math.min(heartbeatTicks - this.heartbeatElapsed, electionTicks - this.electionElapsed),
+        Math.min(heartbeatTicks - this.heartbeatElapsed, this.trustTicks - this.electionElapsed),
       );
     if (!this.isPromotable()) return Number.POSITIVE_INFINITY;
     return Math.max(
@@ -515,7 +523,7 @@ export class Raft implements AckedIndexes, CoreView {
   }
 
   private actAsLeader(): void {
-    if (this.electionElapsed >= this.settings.electionTicks) {
+    if (this.electionElapsed >= this.trustTicks) {
       this.electionElapsed = 0;
       if (this.settings.checkQuorum) this.step(makeMessage(MessageType.MsgCheckQuorum, { from: this.id }));
       if (this.currentRole === Role.leader && this.transferee !== none) {
@@ -716,7 +724,7 @@ export class Raft implements AckedIndexes, CoreView {
   /** Tells that a (pre-)vote request is not answered, and for how many ticks the lease holds yet. */
   private emitVoteIgnored(message: Message): void {
     const promised = this.leasePromisedUntil - this.ticks;
-    const heard = this.leader === none ? 0 : this.settings.electionTicks - this.electionElapsed;
+    const heard = this.leader === none ? 0 : this.trustTicks - this.electionElapsed;
     this.emitVoteRequest(message, "vote-ignored", VoteRefusal.none, Math.max(promised, heard));
   }
 

@@ -212,7 +212,7 @@ export class RawNode {
 
   /**
    * Sets where election timeouts are drawn from, `[lowTicks, lowTicks + spreadTicks)`, from the next draw on. Not
-   * below the configured `electionTicks`: leases count on those.
+   * below the configured `electionTicks`: leases count on those. A leader gives its quorum, and a successor, `lowTicks` to answer.
    */
   setElectionWindow(lowTicks: number, spreadTicks: number): void {
     const isWindow = Number.isFinite(lowTicks) && Number.isFinite(spreadTicks);

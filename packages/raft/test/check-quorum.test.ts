@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MessageType, Role } from "../src/index.ts";
 import { Cluster, changeOf } from "./cluster.ts";
+import { Member, makeDisk } from "./member.ts";
 
 const settings = { preVote: true, checkQuorum: true, electionTicks: 10 };
 
@@ -215,4 +216,19 @@ describe("forgetting a leader that another channel found dead", () => {
     const [reply] = cluster.get(2).receive(MessageType.MsgVote, { from: 3, term: 2, index: 9, logTerm: 2 });
     assert.equal(reply?.reject, true);
   });
+});
+
+test("a leader waits for its quorum as long as the election window says, and ignores candidates all that time", () => {
+  const member = new Member(1, makeDisk({ voters: [1, 2, 3] }), { ...settings, preVote: false });
+  member.node.setElectionWindow(25, 1);
+  member.node.campaign();
+  member.drain();
+  const { term } = member.node;
+  member.receive(MessageType.MsgVoteResp, { from: 2, term });
+  for (let ticks = 0; ticks < 25; ticks++) {
+    member.receive(MessageType.MsgVote, { from: 3, term: term + 1, logTerm: term, index: 9 });
+    assert.deepEqual([member.node.role, member.node.term], [Role.leader, term]);
+    member.node.tick();
+  }
+  assert.equal(member.node.role, Role.follower);
 });
