@@ -128,3 +128,17 @@ test("the keys of a lease are listed in short steps right behind a delete of mos
   assert.deepEqual(job.result(), [bytes("m")]);
   job.close();
 });
+
+test("a hash reads one long value in a step, also while other changes wait for their commit", () => {
+  const long = (): Command => putRequest({ key: bytes("long"), value: new Uint8Array(3_000_000) });
+  const { store, watch, apply } = storeAfter([put("a"), long(), long(), long(), long()]);
+  apply(put("z"));
+  const job = store.startKvHash(0);
+  assert.ok(job.ok);
+  for (let isDone = false; !isDone; ) {
+    watch.readBytes = 0;
+    isDone = job.response.step(1000);
+    assert.ok(watch.readBytes < 4_000_000, `one step read ${watch.readBytes} bytes`);
+  }
+  job.response.close();
+});

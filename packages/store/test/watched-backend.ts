@@ -1,7 +1,7 @@
 import type { Backend, BackendView } from "../src/backend/backend.ts";
 
-/** A backend that counts the entries which its walks and counts pass over, in pinned views too. */
-export function watched(inner: Backend): { readonly backend: Backend; passed: number } {
+/** A backend that counts the entries which its walks and counts pass over, and the bytes that walks read, in pinned views too. */
+export function watched(inner: Backend): { readonly backend: Backend; passed: number; readBytes: number } {
   const counting = (view: BackendView): BackendView => ({
     get: (at) => view.get(at),
     count: (from, to) => {
@@ -14,7 +14,9 @@ export function watched(inner: Backend): { readonly backend: Backend; passed: nu
       return {
         next: () => {
           watch.passed++;
-          return cursor.next();
+          const isThere = cursor.next();
+          if (isThere) watch.readBytes += cursor.value.length;
+          return isThere;
         },
         close: () => cursor.close(),
         get key() {
@@ -37,6 +39,6 @@ export function watched(inner: Backend): { readonly backend: Backend; passed: nu
     },
     sizes: () => inner.sizes(),
   };
-  const watch = { passed: 0, backend };
+  const watch = { passed: 0, readBytes: 0, backend };
   return watch;
 }

@@ -201,40 +201,38 @@ class MergedCursor implements Cursor {
   private readonly base: Cursor;
   private readonly sign: 1 | -1;
   private hasChange: boolean;
-  private hasBase: boolean;
+  /** Whether the base stands on an entry that is still to come; null: it has to go on first, which reads a value. */
+  private hasBase: boolean | null = null;
 
   constructor(changes: LayersCursor, base: Cursor, reverse: boolean) {
     this.changes = changes;
     this.base = base;
     this.sign = reverse ? -1 : 1;
     this.hasChange = changes.next();
-    this.hasBase = base.next();
   }
 
   next(): boolean {
-    const { changes, base } = this;
+    const { changes } = this;
     while (this.hasChange) {
-      const order = this.hasBase ? compareBytes(base.key, changes.key) * this.sign : 1;
+      const order = this.order();
       if (order < 0) return this.takeBase();
       const { key, value } = changes;
-      this.hasChange = changes.next();
-      if (order === 0) this.hasBase = base.next();
+      this.passChange(order);
       if (value === null) continue;
       this.key = key;
       this.value = value;
       return true;
     }
-    return this.hasBase && this.takeBase();
+    return this.reachBase() && this.takeBase();
   }
 
   skipDeleted(): Uint8Array | null {
-    const { changes, base } = this;
+    const { changes } = this;
     for (let skipped = 0; this.hasChange && changes.isDeletion; skipped++) {
-      const order = this.hasBase ? compareBytes(base.key, changes.key) * this.sign : 1;
+      const order = this.order();
       if (order < 0) break;
       if (skipped === portionKeys) return changes.key;
-      this.hasChange = changes.next();
-      if (order === 0) this.hasBase = base.next();
+      this.passChange(order);
     }
     return null;
   }
@@ -243,10 +241,26 @@ class MergedCursor implements Cursor {
     this.base.close();
   }
 
+  /** Which comes next: negative the base's entry, positive the change, zero the change in its place. */
+  private order(): number {
+    return this.reachBase() ? compareBytes(this.base.key, this.changes.key) * this.sign : 1;
+  }
+
+  /** No sooner than it is needed: whoever walks counts what he is given as the work of that step. */
+  private reachBase(): boolean {
+    this.hasBase ??= this.base.next();
+    return this.hasBase;
+  }
+
+  private passChange(order: number): void {
+    this.hasChange = this.changes.next();
+    if (order === 0) this.hasBase = null;
+  }
+
   private takeBase(): true {
     this.key = this.base.key;
     this.value = this.base.value;
-    this.hasBase = this.base.next();
+    this.hasBase = null;
     return true;
   }
 }
