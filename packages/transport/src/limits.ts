@@ -11,7 +11,7 @@ export type QueueLimits = { readonly messagesMax: number; readonly bytesMax: num
 
 /** All bounds. Times in milliseconds. */
 export type TcpLimits = BackoffLimits & {
-  /** For a TCP connection to come about. Members are near each other; 200. */
+  /** For a TCP connection to come about; 200. After timeouts a dial has up to four times this, and the next. */
   readonly dialTimeoutMs: number;
   /** For TLS and handshake, on both sides; 500. */
   readonly handshakeTimeoutMs: number;

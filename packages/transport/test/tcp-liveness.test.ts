@@ -178,6 +178,36 @@ describe("TCP liveness", () => {
     silent.close();
   });
 
+  test("a peer to which connecting takes longer than the timeout is reached", {}, async (one, acceptor) => {
+    one.transport.setPeers(new Map([[2, [acceptor.address]]]));
+    // Sockets connect between the turns of this test: what the clock is moved by before that is what it takes.
+    one.clock.advance(200);
+    assert.equal(one.of("dial-failed").length, 2);
+    one.clock.advance(50 + 300);
+    assert.equal(one.of("dial-failed").length, 2);
+    await eventually(() => one.of("connected").length === 2);
+  });
+
+  test(
+    "timeouts grow up to four times, and are short again after a quick connection",
+    { limits: quiet },
+    async (one, acceptor) => {
+      const timeouts = (): readonly string[] =>
+        one
+          .of("dial-failed")
+          .flatMap(({ lane, text }) => (lane === "urgent" ? (/\d+ ms/.exec(text) ?? []) : []));
+      one.transport.setPeers(new Map([[2, [acceptor.address]]]));
+      one.clock.advance(200 + 50 + 400 + 100 + 800 + 200 + 800 + 400);
+      assert.deepEqual(timeouts(), ["200 ms", "400 ms", "800 ms", "800 ms"]);
+      await eventually(() => one.of("connected").length === 2);
+      one.clock.advance(1000);
+      for (const { socket } of acceptor.incoming) socket.destroy();
+      await eventually(() => one.of("disconnected").length === 2);
+      one.clock.advance(50 + 200);
+      assert.deepEqual(timeouts().slice(4), ["200 ms"]);
+    },
+  );
+
   test("a refusal of a later version is understood as one", {}, async (one, acceptor) => {
     acceptor.answer = () => ({ kind: "refusal", cause: 99, detail: "of a later version" });
     one.transport.setPeers(new Map([[2, [acceptor.address]]]));

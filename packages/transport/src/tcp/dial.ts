@@ -31,7 +31,15 @@ export type DialOutcome =
 /** Gives up a dial without an outcome. */
 export type CancelDial = () => void;
 
-/** Dials. The outcome comes exactly once unless cancelled, and never from inside this call. */
+/** Enough for a way round the earth; more would only keep a dial that was lost from being made again. */
+const timeoutFactorMax = 4;
+
+/**
+ * Dials. The outcome comes exactly once unless cancelled, and never from inside this call.
+ *
+ * A timeout doubles those of the next dial to the same peer, as TCP's does (RFC 6298 §5.5): a peer may be farther away than they
+ * allow. A connection that came about within the configured time sets them back.
+ */
 export function dial(
   environment: Environment,
   target: DialTarget,
@@ -45,6 +53,8 @@ class Dial {
   private readonly environment: Environment;
   private readonly target: DialTarget;
   private readonly onOutcome: (outcome: DialOutcome) => void;
+  private readonly beganAtMs: number;
+  private readonly timeoutFactor: number;
   private socket: Socket | null = null;
   private cancelTimer: () => void;
   private received: Uint8Array = new Uint8Array(0);
@@ -54,11 +64,9 @@ class Dial {
     this.environment = environment;
     this.target = target;
     this.onOutcome = onOutcome;
-    const { clock, limits } = environment;
-    this.cancelTimer = clock.setTimer(
-      () => this.fail("timeout", `no connection to ${target.address} within ${limits.dialTimeoutMs} ms`),
-      limits.dialTimeoutMs,
-    );
+    this.beganAtMs = environment.clock.now();
+    this.timeoutFactor = environment.timeoutFactors.get(target.peer) ?? 1;
+    this.cancelTimer = this.armTimer(environment.limits.dialTimeoutMs, `no connection to ${target.address}`);
     try {
       void this.connect(parseAddress(target.address));
     } catch (error) {
@@ -90,11 +98,16 @@ class Dial {
   private onConnected(): void {
     if (this.settled) return;
     this.cancelTimer();
-    const { clock, limits } = this.environment;
-    this.cancelTimer = clock.setTimer(
-      () => this.fail("timeout", `no handshake within ${limits.handshakeTimeoutMs} ms`),
-      limits.handshakeTimeoutMs,
-    );
+    this.cancelTimer = this.armTimer(this.environment.limits.handshakeTimeoutMs, "no handshake");
+  }
+
+  private armTimer(configuredMs: number, lack: string): () => void {
+    const { clock, timeoutFactors } = this.environment;
+    const timeoutMs = configuredMs * this.timeoutFactor;
+    return clock.setTimer(() => {
+      timeoutFactors.set(this.target.peer, Math.min(2 * this.timeoutFactor, timeoutFactorMax));
+      this.fail("timeout", `${lack} within ${timeoutMs} ms`);
+    }, timeoutMs);
   }
 
   private sayHello(socket: Socket): void {
@@ -123,7 +136,7 @@ class Dial {
 
   private onWelcome(welcome: Welcome, rest: Uint8Array): void {
     const { peer, lane, address } = this.target;
-    const { versions, limits, clock, emit } = this.environment;
+    const { versions, limits, clock, emit, timeoutFactors } = this.environment;
     if (welcome.from !== peer || welcome.version < versions.min || welcome.version > versions.max) {
       this.fail("bad-frame", `member ${welcome.from} answered with version ${welcome.version}`);
       return;
@@ -131,6 +144,7 @@ class Dial {
     const socket = this.settle();
     if (socket === null) return;
     socket.removeAllListeners("data");
+    if (clock.now() - this.beganAtMs < limits.dialTimeoutMs) timeoutFactors.delete(peer);
     const { version, incarnation } = welcome;
     const identity = { peer, lane, direction: "out", address, version, incarnation } as const;
     emit({ kind: "connected", ...identity, lane: laneName(lane) });

@@ -25,4 +25,6 @@ export type Environment = {
   advertised: readonly string[];
   /** Clusters that were given up for this one: whoever still belongs to them hears that it was left behind. */
   readonly formerClusters: Set<bigint>;
+  /** Of peers to which a dial timed out: how many times the configured timeouts the next one has, in whichever lane. */
+  readonly timeoutFactors: Map<NodeId, number>;
 };

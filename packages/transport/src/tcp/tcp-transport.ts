@@ -121,6 +121,7 @@ export class TcpTransport implements Transport {
       emit,
       advertised: [],
       formerClusters: new Set(),
+      timeoutFactors: new Map(),
     };
     const { host, port } = options.listen;
     const acceptor = await Acceptor.listen(environment, host, port).catch((error: unknown) => {
