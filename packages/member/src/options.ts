@@ -14,7 +14,7 @@ export type MemberLimits = {
   readonly commandBytesMax: number;
   /** Reads that wait; 100 000. */
   readonly readsMax: number;
-  /** Messages of peers that wait for a turn, one for each at least; beyond it the oldest are dropped, as a network would; 100 000. */
+  /** Messages of peers that wait for a turn, one for each at least; beyond it further appends are dropped, or else the oldest; 100 000. */
   readonly inboxMax: number;
   /** Bytes that a leader may have appended and not committed; 128 MiB. */
   readonly uncommittedBytesMax: number;

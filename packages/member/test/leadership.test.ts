@@ -71,6 +71,20 @@ test("work runs at one member at a time, with a token that rises", async () => {
   }
 });
 
+test("where a round takes longer than an election timeout work begins once, and goes on", async () => {
+  const cluster = new VirtualCluster();
+  cluster.delayMs = () => 100;
+  cluster.startAll();
+  await cluster.ready(30_000);
+  const { works, errors } = workEverywhere(cluster, new AbortController().signal);
+  await cluster.advance(5000);
+  assert.deepEqual(
+    works.map(({ signal }) => signal.aborted),
+    [false],
+  );
+  assert.deepEqual(errors, []);
+});
+
 test("work begins only when a quorum has confirmed leadership", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();

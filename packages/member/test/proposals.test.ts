@@ -266,3 +266,18 @@ test("an inbox that is smaller than the cluster does not leave the same member u
     assert.equal((await cluster.converged(2000)).at(-1), follower.name);
   }
 });
+
+test("of more appends than the inbox holds the first are kept: the others are of no use without them", async () => {
+  const cluster = await VirtualCluster.started({
+    settings: { limits: { inboxMax: 10, messageBytesMax: 1 } },
+  });
+  const lead = await cluster.leader();
+  const [follower] = cluster.followers();
+  assert.ok(follower);
+  cluster.cutOff(follower);
+  for (let count = 0; count < 100; count++) await cluster.propose(lead.name, `value ${count}`);
+  cluster.delayMs = () => 20;
+  cluster.heal();
+  // Two round trips for ten entries, not for one.
+  assert.equal((await cluster.converged(3000)).length, 100);
+});

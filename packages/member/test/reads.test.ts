@@ -91,6 +91,32 @@ test("a read whose question is lost is asked again before its time is over", asy
   assert.equal(await cluster.run(count(follower, "linearizable")), 0);
 });
 
+test("a read whose answer takes longer than an election timeout is answered, and is fresh", async () => {
+  for (const consistency of ["linearizable", "lease"] as const) {
+    const cluster = new VirtualCluster({ settings: { leaseReads: true } });
+    cluster.delayMs = () => 150;
+    cluster.startAll();
+    await cluster.ready(30_000);
+    let written = 0;
+    for (const reader of cluster.hosts.values()) {
+      await cluster.propose((await cluster.leader()).name, `value ${written++}`);
+      assert.equal(await cluster.run(count(reader, consistency)), written, reader.name);
+    }
+  }
+});
+
+test("an answer from the lease does not serve an earlier read that insists on a round", async () => {
+  const cluster = await VirtualCluster.started({ settings: { leaseReads: true } });
+  const lead = await cluster.leader();
+  await cluster.propose(lead.name, "one");
+  await cluster.advance(200);
+  cluster.cutOff(lead);
+  const insisting = cluster.rejection(count(lead, "linearizable", 1000));
+  const relying = count(lead, "lease");
+  assert.ok((await insisting) instanceof MemberError);
+  assert.equal(await relying, 1);
+});
+
 test("reads beyond the bound are refused definitely", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { readsMax: 4 } } });
   const reads = Array.from({ length: 6 }, () => count(cluster.host("b"), "linearizable"));

@@ -25,8 +25,8 @@ export type Leadership = {
   readonly fencingToken: number;
 };
 
-/** Leadership in a term, proven by a round that was asked at a time. */
-type Proven = { readonly term: number; readonly atMs: number };
+/** Leadership in a term, proven by a round that was asked at a time, and took so long. */
+type Proven = { readonly term: number; readonly atMs: number; readonly roundMs: number };
 
 /**
  * Runs `work` whenever this member leads, until `stop` is aborted or the member ends. The work is begun only after leadership
@@ -70,18 +70,26 @@ async function becomesLeader(engine: Engine, stop: AbortSignal): Promise<Proven>
   for (;;) {
     await waitForRole(engine, stop);
     const { term } = engine.node;
-    const atMs = engine.clock.now();
+    let atMs: number;
     try {
-      // A round answered by a quorum: this member leads in this term, and everything before it is applied here.
-      await engine.read(() => undefined, "linearizable", engine.limits.requestTimeoutMs);
+      // The first round of a term waits for a commit as well; the second shows how long a round takes.
+      await confirmRound(engine);
+      atMs = engine.clock.now();
+      await confirmRound(engine);
     } catch (error) {
       if (!(error instanceof MemberError) || !engine.isRunning) throw error;
       // A refusal may come at once, and again at once: let time pass, or nothing else ever happens.
       await pause(engine, tickMs);
       continue;
     }
-    if (engine.node.role === Role.leader && engine.node.term === term) return { term, atMs };
+    if (engine.node.role === Role.leader && engine.node.term === term)
+      return { term, atMs, roundMs: engine.clock.now() - atMs };
   }
+}
+
+/** A round answered by a quorum: this member leads in its term, and everything before it is applied here. */
+function confirmRound(engine: Engine): Promise<unknown> {
+  return engine.read(() => undefined, "linearizable", engine.limits.requestTimeoutMs);
 }
 
 /** Resolves when this member leads; rejects when it stops, or `stop` is aborted. */
@@ -117,7 +125,7 @@ function onLeadershipEnd(engine: Engine, proven: Proven, callback: () => void): 
   const check = (): void => {
     if (!engine.isRunning || engine.node.role !== Role.leader || engine.node.term !== proven.term) end();
   };
-  const proof = new LeadershipProof(engine, proven.atMs, end);
+  const proof = new LeadershipProof(engine, proven, end);
   const withdraw = engine.watchLeadership(check);
   check();
   return () => {
@@ -132,17 +140,18 @@ class LeadershipProof {
   private readonly onLost: () => void;
   private readonly limitMs: number;
   private provenAtMs: number;
-  private roundMs = 0;
+  private roundMs: number;
   private nextAskAtMs: number;
   private isOver = false;
 
-  constructor(engine: Engine, provenAtMs: number, onLost: () => void) {
+  constructor(engine: Engine, { atMs, roundMs }: Proven, onLost: () => void) {
     const { electionTicks } = engine.timing;
     this.engine = engine;
     this.onLost = onLost;
     this.limitMs = (electionTicks - 2 - Math.ceil(electionTicks / 10)) * tickMs;
-    this.provenAtMs = provenAtMs;
-    this.nextAskAtMs = provenAtMs;
+    this.provenAtMs = atMs;
+    this.nextAskAtMs = atMs;
+    this.roundMs = roundMs;
     this.look();
   }
 
@@ -167,16 +176,15 @@ class LeadershipProof {
   }
 
   private async ask(askedAtMs: number): Promise<void> {
-    const { clock, limits } = this.engine;
     try {
-      await this.engine.read(() => undefined, "linearizable", limits.requestTimeoutMs);
+      await confirmRound(this.engine);
     } catch (error) {
       // No proof; whether it matters is a question of time.
       if (error instanceof MemberError) return;
       throw error;
     }
-    const tookMs = clock.now() - askedAtMs;
-    this.roundMs = this.roundMs === 0 ? tookMs : this.roundMs + (tookMs - this.roundMs) / 8;
+    const tookMs = this.engine.clock.now() - askedAtMs;
+    this.roundMs += (tookMs - this.roundMs) / 8;
     this.provenAtMs = Math.max(this.provenAtMs, askedAtMs);
   }
 }

@@ -259,7 +259,11 @@ export class Engine implements LoopContext {
     }
     // With less room than there are peers, the quickest answer to every heartbeat would be the one that is dropped.
     const { length } = this.inbox;
-    if (length >= this.limits.inboxMax && length >= this.transport.peers().length) this.inbox.shift();
+    if (length >= this.limits.inboxMax && length >= this.transport.peers().length) {
+      // Appends build on one another: without the first, all that are kept would be refused.
+      if (message.type === MessageType.MsgApp) return;
+      this.inbox.shift();
+    }
     this.inbox.push(message);
     this.wake();
   }

@@ -1,6 +1,9 @@
 /**
  * Reads that must be as recent as the call: one ReadIndex request (thesis §6.4) serves all that came before it was made. A read
  * that may rely on the leader's lease and one that may not are different questions, and are asked apart.
+ *
+ * A question that gets no answer may be lost, or only slow. So it is asked again and stays open: whichever answer comes first
+ * serves.
  */
 
 import { none } from "@quorate/raft";
@@ -17,7 +20,7 @@ type Batch = {
   readonly requestId: number;
   readonly mode: Mode;
   readonly term: number;
-  readonly askedAtMs: number;
+  askedAtMs: number;
   reads: PendingRead[];
   /** The index that must be applied; 0 until the leader answered. */
   index: number;
@@ -29,7 +32,9 @@ export class Reads {
   /** Those that no request was made for. */
   private readonly waiting: Record<Mode, PendingRead[]> = { safe: [], lease: [] };
   private batches: Batch[] = [];
-  private nextRequestId = 1;
+  /** Whether a question is to be asked again, even if no other read waits. */
+  private readonly isRepeatDue: Record<Mode, boolean> = { safe: false, lease: false };
+  private requests = 0;
 
   constructor(loop: LoopContext) {
     this.loop = loop;
@@ -59,10 +64,12 @@ export class Reads {
     const { node } = this.loop;
     for (const mode of modes) {
       const reads = this.waiting[mode];
-      if (reads.length === 0 || node.lead === none) continue;
+      if ((reads.length === 0 && !this.isRepeatDue[mode]) || node.lead === none) continue;
       this.waiting[mode] = [];
+      this.isRepeatDue[mode] = false;
       const batch = {
-        requestId: this.nextRequestId++,
+        // The number outlives the batch, and has to tell the mode.
+        requestId: modes.length * ++this.requests + modes.indexOf(mode),
         mode,
         term: node.term,
         askedAtMs: nowMs,
@@ -83,9 +90,11 @@ export class Reads {
     this.dropEmpty();
   }
 
-  /** The leader answered a request. */
+  /** The leader answered a request, and with it all earlier ones of its mode: their reads were there before it was made. */
   confirm(requestId: number, index: number): void {
-    for (const batch of this.batches) if (batch.requestId === requestId) batch.index = index;
+    const mode = modes[requestId % modes.length];
+    for (const batch of this.batches)
+      if (batch.index === 0 && batch.mode === mode && batch.requestId <= requestId) batch.index = index;
   }
 
   /** Runs the reads whose index is applied. */
@@ -101,9 +110,16 @@ export class Reads {
     if (isDropping) this.dropEmpty();
   }
 
-  /** Asks again for what was asked in another term. */
+  /** Asks again for what was asked in another term: those reads go to the front. */
   retryForNewTerm(term: number): void {
-    this.retry((batch) => batch.term !== term);
+    let isDropping = false;
+    for (const batch of this.batches) {
+      if (batch.index !== 0 || batch.term === term) continue;
+      this.waiting[batch.mode] = batch.reads.concat(this.waiting[batch.mode]);
+      batch.reads = [];
+      isDropping = true;
+    }
+    if (isDropping) this.dropEmpty();
   }
 
   /** Ends what is overdue, and asks again for what got no answer. `longWorkMs` went into long commands since the last call. */
@@ -123,24 +139,14 @@ export class Reads {
     this.dropEmpty();
     const { node, timing } = this.loop;
     const afterMs = timing.electionTicks * tickMs;
-    this.retry((batch) => {
-      const waitedMs = nowMs - batch.askedAtMs;
-      if (waitedMs >= afterMs)
-        this.loop.emit({ kind: "read-index-slow", reads: batch.reads.length, afterMs: waitedMs });
-      return batch.term !== node.term || waitedMs >= afterMs;
-    });
-  }
-
-  /** The reads go to the front under a new number, so a late answer to the old one finds nobody. */
-  private retry(isDue: (batch: Batch) => boolean): void {
-    let isDropping = false;
+    this.retryForNewTerm(node.term);
     for (const batch of this.batches) {
-      if (batch.index !== 0 || !isDue(batch)) continue;
-      this.waiting[batch.mode] = batch.reads.concat(this.waiting[batch.mode]);
-      batch.reads = [];
-      isDropping = true;
+      const waitedMs = nowMs - batch.askedAtMs;
+      if (batch.index !== 0 || waitedMs < afterMs) continue;
+      this.loop.emit({ kind: "read-index-slow", reads: batch.reads.length, afterMs: waitedMs });
+      batch.askedAtMs = nowMs;
+      this.isRepeatDue[batch.mode] = true;
     }
-    if (isDropping) this.dropEmpty();
   }
 
   private noteFailed(reads: number, cause: string): void {
