@@ -42,6 +42,15 @@ test("where a majority is gone for good nothing is asked for, and the report say
   assert.equal(sound.liveness, "asked");
 });
 
+test("links that are slow for good stay so among the healed, who come to rest all the same", async () => {
+  const near = await runPlan(calm(1), { checkers: allCheckers });
+  const healedLatency = { minUs: 150_000, meanUs: 150_000 };
+  const far = await runPlan({ ...calm(1), healedLatency }, { checkers: allCheckers });
+  assert.deepEqual([near.verdict.kind, far.verdict.kind], ["pass", "pass"]);
+  // A write and a read, of a round trip each at least.
+  assert.ok(near.virtualUs < 1_500_000 + 600_000 && far.virtualUs >= 1_500_000 + 600_000);
+});
+
 /** The ends of some seeds: when it began, when members started after that, and the terms that somebody led in. */
 async function endOf(seed: number): Promise<{
   readonly isPass: boolean;

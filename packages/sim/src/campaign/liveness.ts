@@ -9,14 +9,13 @@
 import { resolveTiming, tickMs } from "@quorate/member";
 import { type CoreView, EntryType, majoritySize, type NodeId, none, RaftError } from "@quorate/raft";
 import { historyOf } from "../invariants/revision-history.ts";
+import { healedLatencyDefault } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
 import { noWayFault } from "../world/network.ts";
 import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 import type { Verdict } from "./verdict.ts";
 
-/** Latency of the ways of the healed. */
-const healedUs = 1000;
 /** What a disk of a twin takes. */
 const twinDiskUs = 100;
 /** So many of a million runs end with twins. */
@@ -90,9 +89,10 @@ export class LivenessPhase {
       return false;
     }
     if (this.core.some(({ hasBegun }) => !hasBegun)) this.electWithinMs += birthMs;
+    const { minUs, meanUs } = world.plan.healedLatency ?? healedLatencyDefault;
     for (const one of this.core) {
       for (const other of this.core)
-        if (one !== other) world.network.way(one.id, other.id).setLatency(healedUs, healedUs);
+        if (one !== other) world.network.way(one.id, other.id).setLatency(minUs, areTwins ? minUs : meanUs);
     }
     for (const machine of world.machines.values())
       if (!this.core.includes(machine)) this.abandon(machine, areTwins);
@@ -245,7 +245,7 @@ export class LivenessPhase {
     return this.core.filter(({ id }) => all.has(id));
   }
 
-  /** A client at each of the healed writes, until it is answered. One that was removed meanwhile says so: an answer too. */
+  /** A client at each of the healed writes and reads, until it is answered. One that was removed meanwhile says so: an answer too. */
   private probe(machine: Machine): void {
     const { world } = this;
     const again = (): void => void world.time.after(50_000, Priority.client, () => this.probe(machine));

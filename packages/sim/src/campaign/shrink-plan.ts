@@ -214,6 +214,8 @@ function* fewerMembers(plan: Plan): Generator<Plan> {
 }
 
 function* plainerNetwork(plan: Plan): Generator<Plan> {
+  const { healedLatency: _, ...near } = plan;
+  yield near;
   yield { ...plan, topology: "mesh" };
   yield { ...plan, latency: { minUs: 200, meanUs: 500 } };
   yield { ...plan, diskUs: { minUs: 500, meanUs: 1500 } };

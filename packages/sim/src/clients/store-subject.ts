@@ -54,7 +54,9 @@ export const storeSubject: RunSubject = {
     if (storeMember === null) return false;
     const command = putRequest({ key: bytesOf(`v/${name}`), value: bytesOf(`${nowUs}`) });
     // Nobody has to know which users there are by now.
-    return (await storeMember.execute(command, { timeoutMs, principal: systemPrincipal })).ok;
+    if (!(await storeMember.execute(command, { timeoutMs, principal: systemPrincipal })).ok) return false;
+    await storeMember.confirm({ timeoutMs });
+    return true;
   },
   faults: singleCalls,
 };

@@ -137,6 +137,8 @@ export type Plan = {
   readonly members: number;
   readonly topology: Topology;
   readonly latency: { readonly minUs: number; readonly meanUs: number };
+  /** The same between the healed, in the liveness phase: links that are slow for good. Default: a millisecond. */
+  readonly healedLatency?: Plan["latency"];
   readonly diskUs: { readonly minUs: number; readonly meanUs: number };
   readonly settings: Readonly<Record<string, unknown>>;
   readonly workload: WorkloadPlan;
@@ -147,6 +149,9 @@ export type Plan = {
   readonly beyond?: readonly Beyond[];
   readonly faults: readonly Fault[];
 };
+
+/** Of a plan that says nothing about it. */
+export const healedLatencyDefault: Plan["latency"] = { minUs: 1000, meanUs: 1000 };
 
 const alphabet = "abcdefghijklmnopqrstuvwxyz";
 

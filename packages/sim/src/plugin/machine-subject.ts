@@ -61,6 +61,7 @@ export function makeMachineSubject(definition: SimulatedMachine, workload: Simul
     // Goes through the log and needs no command of the workload.
     probe: async ({ member }, _name, _nowUs, timeoutMs) => {
       await member.openSession({ timeoutMs });
+      await member.read(() => undefined, { timeoutMs });
       return true;
     },
   };

@@ -15,7 +15,7 @@
 import type { RunReport } from "../campaign/simulation.ts";
 import { describeVerdict, type Verdict } from "../campaign/verdict.ts";
 import { beyondKinds } from "../plan/contract.ts";
-import type { Contract, Fault, Plan } from "../plan/plan.ts";
+import { type Contract, type Fault, healedLatencyDefault, type Plan } from "../plan/plan.ts";
 import { type ThresholdName, type Thresholds, thresholdNames } from "../report/thresholds.ts";
 import { readFault } from "./fault-fields.ts";
 import { FieldReader, parseJson, ScenarioError } from "./field-reader.ts";
@@ -74,6 +74,9 @@ function readScenario(document: unknown): Scenario {
     members: root.whole("members", 1, 9, 3),
     topology: root.choice("topology", ["mesh", "ring", "star-of-stars"], "mesh"),
     latency: range(root, "latency", { minUs: 200, meanUs: 500 }),
+    ...(root.has("healedLatency")
+      ? { healedLatency: range(root, "healedLatency", healedLatencyDefault) }
+      : {}),
     diskUs: range(root, "diskUs", { minUs: 500, meanUs: 1500 }),
     settings: root.record("settings"),
     workload: readWorkload(root.object("workload")),

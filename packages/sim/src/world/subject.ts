@@ -60,6 +60,6 @@ export type Subject = {
    * @throws MemberError, and what the state machine throws
    */
   start(settings: SubjectSettings, seams: SubjectSeams): Promise<Running>;
-  /** A write of the runner, in the liveness phase; `name` is the member's. False: it has to be tried again. */
+  /** A write and a linearizable read of the runner, in the liveness phase; `name` is the member's. False: it has to be tried again. */
   probe(running: Running, name: string, nowUs: number, timeoutMs: number): Promise<boolean>;
 };

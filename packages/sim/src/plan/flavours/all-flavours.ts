@@ -12,6 +12,7 @@ import {
   untimelyPowerLoss,
 } from "./disk-flavours.ts";
 import { deafFollowers, lateAnswers, reinstatedLeader, scatteredBirths } from "./election-flavours.ts";
+import { farApart } from "./far-apart.ts";
 import type { Flavour } from "./flavour.ts";
 import {
   doubledVotes,
@@ -67,6 +68,7 @@ export const allFlavours: readonly Flavour[] = [
   gatheredWrites,
   doubledVotes,
   outdatedCandidates,
+  farApart,
 ];
 
 /** Those that are had by their names only: their runs are about something else than the store. */
