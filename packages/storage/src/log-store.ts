@@ -346,6 +346,8 @@ async function openParts(
   );
   const recovered = await recover({ disk, directory, logSeed, names, snapshots: survey, index });
   const files = await openSegments(disk, directory, recovered, opened);
+  // A process that was killed may have left a name that it did not sync; what is written from here on counts on it.
+  await disk.syncDirectory(directory);
   await repairSegment((files.at(-1) as { file: DiskFile }).file, recovered);
   const states = await repairStates(disk, directory, recovered, logSeed);
   opened.push(states);

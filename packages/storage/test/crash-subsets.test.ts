@@ -123,3 +123,28 @@ test("a second attempt to initialise may lose any of its names too", async () =>
     }
   }
 });
+
+test("a recovery builds on no name that its predecessor did not live to sync", async () => {
+  for (let first = 1; ; first++) {
+    const begun = new MemoryDisk();
+    const store = await createStore(begun);
+    const wasKilled = await liveUntilSync(begun, first, async () => {
+      await store.append({ hardState: { term: 1, vote: 1, commit: 0 }, entries: entries(1, 100, 1) });
+      await store.append({ hardState: null, entries: entries(100, 110, 1) });
+      // As one that was received: beyond the log.
+      await takeSnapshot(store, 200, 2);
+    });
+    begun.kill();
+    for (let second = 1; ; second++) {
+      const disk = begun.fork();
+      const wasStopped = await liveUntilSync(disk, second, () => withStore(disk, () => undefined));
+      await forEachRuin(disk, (ruin) =>
+        withStore(ruin, ({ storage }) =>
+          assert.ok(storage.initialState().hardState.commit <= storage.lastIndex()),
+        ),
+      );
+      if (!wasStopped) break;
+    }
+    if (!wasKilled) return;
+  }
+});

@@ -61,7 +61,7 @@ export async function startStoreMember(given: StartStoreSettings): Promise<Store
   const seams = await openNodeSeams({ ...settings, dataDir: walDir });
   let backend: LmdbBackend;
   try {
-    backend = new LmdbBackend({ path: joinPath(stateDir, "data.mdb"), disk });
+    backend = await openState(disk, dataDir, stateDir);
   } catch (error) {
     await seams.transport.close();
     throw error;
@@ -74,4 +74,19 @@ export async function startStoreMember(given: StartStoreSettings): Promise<Store
   if (restored !== null) await disk.removeTree(restoredPath(dataDir)).catch(() => undefined);
   if (settings.exitOnFailure ?? true) exitWith(storeMember.member);
   return storeMember;
+}
+
+/**
+ * Opens or makes the state's file, and syncs its name before the log is cut behind it. LMDB does not, and a process that was
+ * killed while it defragmented may not have lived to.
+ */
+async function openState(disk: NodeDisk, dataDir: string, stateDir: string): Promise<LmdbBackend> {
+  const backend = new LmdbBackend({ path: joinPath(stateDir, "data.mdb"), disk });
+  try {
+    await Promise.all([stateDir, dataDir].map((directory) => disk.syncDirectory(directory)));
+  } catch (error) {
+    await backend.close();
+    throw error;
+  }
+  return backend;
 }

@@ -1,8 +1,8 @@
 /**
  * Recovery, the writing half: brings a data directory that was found sound into the state that a running log has.
  *
- * Order matters. The log is put right and synced first; only then the state files say that it is durable. Every step may
- * be interrupted, and leaves something that the reading half judges as before.
+ * Order matters. Names are synced, and the log is put right and synced; only then the state files say that it is durable. Every
+ * step may be interrupted, and leaves something that the reading half judges as before.
  */
 
 import { type Disk, type DiskFile, joinPath } from "../disk/disk.ts";
@@ -58,5 +58,5 @@ export async function removeLeftovers(
     return incoming !== null && Number(incoming[1]) <= (snapshot?.index ?? 0);
   });
   for (const name of useless) await removeIfThere(disk, joinPath(directory, name));
-  await disk.syncDirectory(directory);
+  if (useless.length > 0) await disk.syncDirectory(directory);
 }
