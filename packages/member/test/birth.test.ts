@@ -154,3 +154,23 @@ test("whenever members come, and whoever dies meanwhile, a new cluster has one b
     assert.equal(cluster.up().length, size, `seed ${seed}`);
   }
 });
+
+test("a member that has begun with the others says so at once, however long its disk takes", async () => {
+  const cluster = new VirtualCluster();
+  const slow = cluster.host("c");
+  for (const name of ["a", "b"]) cluster.host(name).start();
+  await cluster.advance(1000);
+  // The last to come finds all there, and begins. From then on its disk is slow, and soon nobody hears it.
+  cluster.onEnvelope = ({ kind, from }) => {
+    if (kind === "request" && from === slow.id) slow.syncMs = 500;
+  };
+  slow.start();
+  await cluster.advance(300);
+  cluster.cutOff(slow);
+  await cluster.advance(10_000);
+  cluster.heal();
+  await cluster.ready(20_000);
+  await cluster.propose("a", "one");
+  assert.deepEqual(await cluster.converged(), ["one"]);
+  assert.equal(cluster.up().length, 3);
+});

@@ -150,6 +150,8 @@ export class Birth {
   private readonly otherwise = new Set<NodeId>();
   private majoritySinceMs: number | null = null;
   private chooses = false;
+  /** The birth that this member takes part in, while its disk does not say so yet. */
+  private found: number | null = null;
 
   constructor(parts: BirthParts) {
     this.parts = parts;
@@ -160,6 +162,9 @@ export class Birth {
   /** Answers another member that has not taken part yet. */
   answer(peer: NodeId, { chooses, list }: BirthQuestion): BirthAnswer {
     const isOtherList = list !== 0 && this.list !== 0 && list !== this.list;
+    // Taken for unborn, it would count towards a second birth.
+    if (this.found !== null)
+      return { isKnown: false, stage: "born", birth: this.found, follows: none, isOtherList };
     if (chooses && !this.parts.isJoining && !isOtherList) this.promise(peer);
     return { isKnown: false, stage: "unborn", birth: this.ownChoice, follows: this.follows(), isOtherList };
   }
@@ -176,7 +181,11 @@ export class Birth {
       const answers = await this.askAll();
       this.checkRemoval();
       const birth = this.conclude(answers);
-      if (birth !== undefined) return birth;
+      if (birth !== undefined) {
+        // Its own choice has to stay one that followers can foresee; they keep to it by their promises.
+        if (birth !== this.ownChoice) this.found = birth;
+        return birth;
+      }
       if (clock.now() >= reportAtMs) {
         reportAtMs = clock.now() + reportEveryMs;
         this.reportWaiting();
@@ -223,7 +232,6 @@ export class Birth {
   private beginTogether(answers: readonly BirthAnswer[]): number | undefined {
     if (answers.length < this.parts.others.size || this.follows() !== none) return undefined;
     if (!answers.every(({ stage, follows }) => stage === "unborn" && follows === none)) return undefined;
-    this.decide();
     return 1 + (answers.reduce((sum, { birth }) => sum + birth, this.ownChoice) % birthMax);
   }
 
