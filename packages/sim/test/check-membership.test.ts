@@ -54,6 +54,11 @@ describe("C1 effective configuration", () => {
     assert.equal(stage.config(3, 3, voters([1, 2, 3, 4]), "snapshot"), null);
     assert.equal(stage.config(4, 1, voters([1, 2, 3]), "start"), null);
   });
+  test("a newcomer that runs before the cluster has begun says nothing about it", () => {
+    const stage = new Stage(makeC1);
+    stage.config(4, 0, voters([]), "start");
+    assert.equal(stage.config(1, 1, voters([1, 2, 3]), "start"), null);
+  });
 });
 
 describe("C2 one pending change", () => {

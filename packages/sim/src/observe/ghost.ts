@@ -130,6 +130,8 @@ export class Ghost {
   }
 
   private takeConfig(index: number, config: ConfState): void {
+    // A newcomer that has no state yet.
+    if (index === 0 && config.voters.length === 0) return;
     if (!this.configs.has(index)) this.configs.set(index, config);
     if (index <= this.latestConfigIndex) return;
     this.latestConfigIndex = index;

@@ -12,7 +12,6 @@ import {
   untimelyPowerLoss,
 } from "./disk-flavours.ts";
 import { deafFollowers, lateAnswers, reinstatedLeader, scatteredBirths } from "./election-flavours.ts";
-import { farApart } from "./far-apart.ts";
 import type { Flavour } from "./flavour.ts";
 import {
   doubledVotes,
@@ -23,6 +22,7 @@ import {
   waitingTransfers,
 } from "./handover-flavours.ts";
 import { fullTables, repeatedCommands, untimelyEnds } from "./kept-for-clients.ts";
+import { farApart, lameDisks } from "./lasting-slowness.ts";
 import { lateSnapshots, leftBehind, overtakenAppends, resentEntries } from "./log-flavours.ts";
 import { crowdedTables, deepSleepers, longLife, wearyDisks } from "./long-lives.ts";
 import { absentLearner, halfChanged, quickNewcomers } from "./membership-flavours.ts";
@@ -69,6 +69,7 @@ export const allFlavours: readonly Flavour[] = [
   doubledVotes,
   outdatedCandidates,
   farApart,
+  lameDisks,
 ];
 
 /** Those that are had by their names only: their runs are about something else than the store. */
