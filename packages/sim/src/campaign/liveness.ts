@@ -27,6 +27,8 @@ const startMs = 2000;
 const birthMs = 13_000;
 /** So many elections may be in vain. */
 const electionsMax = 4;
+/** Over slow links each takes two round trips more, and all who time out within one split the vote: so many are added. */
+const slowRoundTrips = 30;
 /** One who hears only now and then: how long he does not, and how long he does. */
 const deafMs = 1000;
 const hearsMs = 100;
@@ -60,7 +62,8 @@ export class LivenessPhase {
 
   constructor(world: World) {
     this.world = world;
-    this.electWithinMs = electWithinMs(world.settings);
+    const roundTripMs = Math.ceil((2 * (world.plan.healedLatency?.meanUs ?? 0)) / 1000);
+    this.electWithinMs = electWithinMs(world.settings) + slowRoundTrips * roundTripMs;
     this.random = world.streams.stream("liveness");
   }
 

@@ -22,7 +22,7 @@ import {
   waitingTransfers,
 } from "./handover-flavours.ts";
 import { fullTables, repeatedCommands, untimelyEnds } from "./kept-for-clients.ts";
-import { farApart, lameDisks } from "./lasting-slowness.ts";
+import { farApart, interruptedRecoveries, lameDisks } from "./lasting-slowness.ts";
 import { lateSnapshots, leftBehind, overtakenAppends, resentEntries } from "./log-flavours.ts";
 import { crowdedTables, deepSleepers, longLife, wearyDisks } from "./long-lives.ts";
 import { absentLearner, halfChanged, quickNewcomers } from "./membership-flavours.ts";
@@ -70,6 +70,7 @@ export const allFlavours: readonly Flavour[] = [
   outdatedCandidates,
   farApart,
   lameDisks,
+  interruptedRecoveries,
 ];
 
 /** Those that are had by their names only: their runs are about something else than the store. */

@@ -3,7 +3,7 @@
  */
 
 import type { Plan } from "../plan.ts";
-import { type Flavour, nearby, withLimits } from "./flavour.ts";
+import { type Flavour, inOrder, moments, nearby, type Timed, withLimits } from "./flavour.ts";
 
 /** Each profile with the longest way, in milliseconds, for which its widest window leaves room besides heartbeats and disks. */
 const reaches = [
@@ -19,7 +19,9 @@ function patient(plan: Plan, profile: string): Plan["settings"] {
     ...{ requestTimeoutMs: 5000, quorumLossMs: 3000, changeTimeoutMs: 30_000 },
     ...{ inflightMessagesMax: 256, inflightBytesMax: 0, bufferedBytesMax: 1024 * 1024 },
   };
-  return { ...withLimits(plan, limits), profile, timing: {} };
+  // With checkpoints more often than they can be committed a cluster is never at rest.
+  const leaseCheckpointMs = plan.settings["leaseCheckpointMs"] === 0 ? 0 : 2000;
+  return { ...withLimits(plan, limits), profile, timing: {}, leaseCheckpointMs };
 }
 
 /**
@@ -60,6 +62,54 @@ export const lameDisks: Flavour = {
       diskUs: { minUs, meanUs: minUs + minUs / 5 },
       // A vote may have to wait for a new segment, which is several syncs, and has to fit into the widest window.
       settings: patient(plan, minUs > 70_000 ? "wan" : "default"),
+    };
+  },
+};
+
+/**
+ * Members that are killed among the syncs of a snapshot or a segment, and again among those of the recovery, with and without
+ * their power: what a start finds in the page cache is not on the disk for that.
+ */
+export const interruptedRecoveries: Flavour = {
+  name: "interrupted-recoveries",
+  direct: (plan, random) => {
+    const syncMs = random.between(5, 30);
+    const storm = (): Pick<Timed, "durationMs"> & { kind: "x-restart-storm"; everyMs: number } => {
+      const everyMs = random.between(syncMs, 6 * syncMs);
+      return { kind: "x-restart-storm", everyMs, durationMs: everyMs * random.between(2, 4) };
+    };
+    // A first start takes about fifteen syncs.
+    const faults: Timed[] = [
+      { atMs: random.between(10, 18) * syncMs, selector: { mode: "all" }, ...storm() },
+    ];
+    for (const atMs of moments(plan, random, 1500, 1200)) {
+      const durationMs = random.between(400, 1200);
+      const when = random.pick([
+        "awaiting-snapshot",
+        "taking-snapshot",
+        "making-snapshot",
+        "new-segment",
+      ] as const);
+      faults.push(
+        {
+          atMs,
+          durationMs,
+          selector: { mode: "x-role", value: "follower" },
+          kind: "network-partition",
+          direction: "both",
+        },
+        { atMs: atMs + durationMs, when, selector: { mode: "x-met" }, ...storm() },
+      );
+    }
+    const limits = { snapshotEntries: 10, catchUpEntries: 0, catchUpBytes: 0, laggardBytesMax: 500 };
+    const settings = { ...withLimits(plan, limits), segmentBytes: 4096 };
+    return {
+      ...plan,
+      ...nearby,
+      members: random.pick([3, 3, 5]),
+      diskUs: { minUs: 1000 * syncMs, meanUs: 1300 * syncMs },
+      settings: patient({ ...plan, settings }, "default"),
+      faults: inOrder(faults),
     };
   },
 };
