@@ -1,7 +1,8 @@
 /** A store member on a real disk: LMDB, the log, and what a restart finds. */
 
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -44,4 +45,27 @@ test("a store member comes back with its keys, leases and revision", async () =>
     await member.stop();
     rmSync(dataDir, { recursive: true, force: true });
   }
+});
+
+const canTrace = spawnSync("strace", ["-e", "trace=none", "true"]).status === 0;
+
+test("a start syncs the name of the state's file", { skip: !canTrace && "it takes strace" }, async (t) => {
+  const dataDir = realpathSync(mkdtempSync(join(tmpdir(), "quorate-store-member-")));
+  t.after(() => rmSync(dataDir, { recursive: true, force: true }));
+  const settings = { name: "a", dataDir, peers: { a: `127.0.0.1:${await freePort()}` } };
+  const program = `
+    const { startStoreMember } = await import(${JSON.stringify(import.meta.resolve("../src/node.ts"))});
+    await (await startStoreMember(${JSON.stringify(settings)})).stop();`;
+  const tracing = ["-f", "--seccomp-bpf", "-y", "-e", "trace=fsync,openat"];
+  const { status, stderr } = spawnSync("strace", [...tracing, process.execPath, "-e", program], {
+    encoding: "utf8",
+    maxBuffer: 64 << 20,
+  });
+  assert.equal(status, 0, stderr.slice(-2000));
+  const calls = stderr.split("\n");
+  const made = calls.findIndex((call) => call.includes("/state/data.mdb") && call.includes("O_CREAT"));
+  const synced = calls.findLastIndex(
+    (call) => call.includes("fsync(") && call.includes(`<${dataDir}/state>`),
+  );
+  assert.ok(made >= 0 && synced > made, `made by call ${made}, synced by ${synced}`);
 });
