@@ -122,6 +122,15 @@ describe("V5 leases end", () => {
       "lease 5, granted for 2 s, is there 20000 ms after anybody could keep it",
     );
   });
+  test("a revocation waits behind a backlog as every write does: the time counts from the first answer", () => {
+    const stage = granted();
+    stage.nowUs += 30_000_000;
+    stage.see(1, { kind: "probe-answered", probe: 1 });
+    assert.equal(stage.see(0, { kind: "liveness-ended" }), null);
+    stage.nowUs += 20_000_000;
+    stage.see(2, { kind: "probe-answered", probe: 2 });
+    assert.match(stage.see(0, { kind: "liveness-ended" }) ?? "", /lease 5, granted for 2 s, is there/);
+  });
   test("one that has ended, and a run that is over before, are quiet", () => {
     assert.equal(later(granted()).see(0, { kind: "liveness-ended" }), null);
     const stage = granted();

@@ -201,22 +201,27 @@ const expiryMs = 15_000;
 
 /**
  * V5: a lease that nobody keeps ends, and its keys with it, whatever became of earlier attempts to revoke it (etcd's leases). Of
- * runs that last long enough for it.
+ * runs that last long enough for it, from when the healed first answer: a revocation waits behind a backlog as every write does.
  */
 export function makeV5(): Checker {
   let begunAtUs = Number.POSITIVE_INFINITY;
   let electWithinMs = 0;
   let core: readonly NodeId[] = [];
+  let hasAnswered = false;
   return {
     id: "V5",
     title: "leases end",
-    kinds: ["liveness-begun", "liveness-ended", "raft"],
+    kinds: ["liveness-begun", "probe-answered", "liveness-ended", "raft"],
     events: ["role-changed"],
     shares: [historyMemory],
     see(observation, ghost) {
       if (observation.kind === "liveness-begun") {
         begunAtUs = observation.atUs;
         ({ electWithinMs, core } = observation);
+      }
+      if (observation.kind === "probe-answered" && !hasAnswered) {
+        hasAnswered = true;
+        begunAtUs = Math.max(begunAtUs, observation.atUs - electWithinMs * 1000);
       }
       if (isOutsiderGivingUp(observation, core, ghost)) begunAtUs = observation.atUs;
       if (observation.kind !== "liveness-ended") return null;

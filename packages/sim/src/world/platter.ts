@@ -83,8 +83,11 @@ export class Platter {
   /** A file has another name now; what had that name is gone. */
   renamed(from: string, to: string, atUs: number): void {
     const missing = this.files.get(from);
+    const earlier = this.named.get(to);
     this.removed(from);
     this.created(to, atUs);
+    // A sync that is under way for the name leaves one of the two files under it.
+    if (earlier !== undefined) this.named.set(to, earlier);
     if (missing !== undefined) this.files.set(to, missing);
   }
 

@@ -1,0 +1,33 @@
+/** What a power failure would leave of names. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Platter } from "../src/world/platter.ts";
+
+function watched(): Platter {
+  const platter = new Platter();
+  platter.isWatched = true;
+  return platter;
+}
+
+const isThere = (platter: Platter): boolean => platter.isWhole(100, (path) => path === "snapshot");
+
+test("a name is there when a sync has ended that began after it was given", () => {
+  const platter = watched();
+  const early = platter.sync();
+  platter.renamed("draft", "snapshot", 1);
+  platter.namesSynced(early);
+  assert.equal(isThere(platter), false);
+  platter.namesSynced(platter.sync());
+  assert.equal(isThere(platter), true);
+});
+
+test("of two files that get one name while it is synced, one is left under it", () => {
+  const platter = watched();
+  platter.renamed("incoming", "snapshot", 1);
+  const began = platter.sync();
+  platter.renamed("draft", "snapshot", 2);
+  assert.equal(isThere(platter), false);
+  platter.namesSynced(began);
+  assert.equal(isThere(platter), true);
+});
