@@ -42,6 +42,24 @@ test("where a majority is gone for good nothing is asked for, and the report say
   assert.equal(sound.liveness, "asked");
 });
 
+test("nor where a removal that was under way at the healing leaves the healed without a majority", async () => {
+  const removal: Fault = {
+    ...{ id: "f1", atMs: 1499, durationMs: null, selector: { mode: "x-role", value: "leader" } },
+    ...{ kind: "x-membership", change: "remove" },
+  };
+  const workload = { kind: "kv", clients: 0, thinkMs: 50, keys: 1, parameters: {} };
+  // So slow that the run is not over before the leader has handed over.
+  const healedLatency = { minUs: 10_000, meanUs: 10_000 };
+  const ends = new Set<string>();
+  for (let seed = 1; seed <= 16; seed++) {
+    const plan = { ...calm(seed), settings: {}, workload, healedLatency, faults: [removal] };
+    const { verdict, figures } = await runPlan(plan, { checkers: allCheckers });
+    assert.deepEqual(verdict, { kind: "pass" }, `seed ${seed}`);
+    ends.add(figures.liveness);
+  }
+  assert.deepEqual([...ends].sort(), ["asked", "impossible"]);
+});
+
 test("links that are slow for good stay so among the healed, who come to rest all the same", async () => {
   const near = await runPlan(calm(1), { checkers: allCheckers });
   const healedLatency = { minUs: 150_000, meanUs: 150_000 };

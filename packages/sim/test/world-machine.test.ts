@@ -148,6 +148,18 @@ test("a sync that lied costs its data in a power failure, if that can be borne",
   }
 });
 
+test("a file whose removal a power failure takes back has no loss that cannot be borne", async () => {
+  for (const kind of ["lie", "lost"] as const) {
+    const { disk, time } = await makeDisk();
+    disk.writingIndex = 1;
+    disk.begin({ what: { kind }, perMillion: 1_000_000 });
+    await settled(time, write(disk, 0, 1));
+    await settled(time, disk.attach(new ProcessGate()).remove(path));
+    disk.losePower(0, () => false);
+    assert.equal(sectors(disk)[0], 1, kind);
+  }
+});
+
 test("a log is whole when all of it was synced, and not after a sync that failed", async () => {
   const { disk, time } = await makeDisk();
   disk.logOpened();

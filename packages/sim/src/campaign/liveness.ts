@@ -57,7 +57,7 @@ export class LivenessPhase {
   /** Leases are waited for until then. */
   private waitsUntilUs = 0;
   private electWithinMs: number;
-  /** The end of the longest log when the majority was healed. */
+  /** Changes of the members up to this index were made before anybody could know who is healed. */
   private lastIndex = 0;
 
   constructor(world: World) {
@@ -86,6 +86,7 @@ export class LivenessPhase {
     if (areTwins) this.fellAll();
     for (const { id } of world.machines.values())
       this.lastIndex = Math.max(this.lastIndex, world.ghost.nodes.get(id)?.log.lastIndex ?? 0);
+    this.allowForChangesUnderWay();
     this.core = this.chooseCore(areTwins);
     if (this.core.length === 0) {
       world.witness.see(0, { kind: "liveness-impossible" });
@@ -110,6 +111,23 @@ export class LivenessPhase {
     if (this.mayWaitForLeases() && waitMs < world.plan.livenessMs)
       this.waitsUntilUs = world.time.nowUs + waitMs * 1000;
     return true;
+  }
+
+  /** A change that was asked for may be in no log yet, and is made as long as those who are gone still count as present. */
+  private allowForChangesUnderWay(): void {
+    const { settings, time, witness } = this.world;
+    const { electionTicks, electionSpreadTicks } = resolveTiming(
+      settings.profile ?? "default",
+      settings.timing,
+    );
+    const untilUs = time.nowUs + 2 * (electionTicks + electionSpreadTicks) * tickMs * 1000;
+    witness.subscribe(
+      (seen) => {
+        if (seen.kind === "config" && seen.atUs <= untilUs)
+          this.lastIndex = Math.max(this.lastIndex, seen.index);
+      },
+      ["config"],
+    );
   }
 
   /** Where all of them end soon. */
@@ -279,7 +297,7 @@ export class LivenessPhase {
     this.answered.add(id);
   }
 
-  /** Whether a change that was in a log before the healing has come into force since, and left the healed without a majority. */
+  /** Whether a change that was under way at the healing has come into force since, and left the healed without a majority. */
   get isOutvoted(): boolean {
     const { configs, latestConfig } = this.world.ghost;
     if (latestConfig === null || Math.max(...configs.keys()) > this.lastIndex) return false;

@@ -124,7 +124,8 @@ export class MachineDisk {
         await disk.rename(from, to);
         platter.renamed(from, to, time.nowUs);
       },
-      async remove(path) {
+      remove: async (path) => {
+        if (gate.isAlive) this.undoLosses(path);
         await disk.remove(path);
         platter.removed(path);
       },
@@ -201,6 +202,13 @@ export class MachineDisk {
       for (const { bytes, position } of writes) this.tamper(path, { write: bytes, position });
     }
     this.overlays.clear();
+  }
+
+  /** Of a file that is removed: a power failure may bring it back, and until then it has no name to be put right by. */
+  private undoLosses(path: string): void {
+    for (const { bytes, position } of this.overlays.get(path)?.writes ?? [])
+      this.tamper(path, { write: bytes, position });
+    if (this.lies.some((lie) => finalPath(lie.path) === path)) this.makeDurable(path);
   }
 
   /** Everything that a reader sees now; a sync that failed since may have made the disk forget that it has to be written. */
