@@ -73,7 +73,11 @@ async function firstFailure(plan: Plan, checkers: readonly MakeChecker[]): Promi
 }
 
 test("a clock beyond its bound does make a lease read stale: promised to be safe, the same plan is not", async () => {
-  const verdict = await firstFailure({ ...planOf("clock-beyond-bound"), contract: "safe" }, allCheckers);
+  const plan = planOf("clock-beyond-bound");
+  // Who writes at the leader that is cut off waits there, and reads nothing.
+  const shares = { get: 90, put: 10, cas: 0, delete: 0, scan: 0 };
+  const workload = { ...plan.workload, parameters: { ...plan.workload.parameters, shares } };
+  const verdict = await firstFailure({ ...plan, workload, contract: "safe" }, allCheckers);
   assert.ok(verdict.kind === "violation" && verdict.invariant === "R3", JSON.stringify(verdict));
 });
 

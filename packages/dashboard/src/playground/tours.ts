@@ -48,7 +48,7 @@ function tour(title: string, more: Partial<Plan>, script: Readonly<Record<number
 }
 
 /** Who is elected first with this seed, and one who is not. */
-const [first, firstWithLeases, second] = ["e", "c", "a"];
+const [first, firstWithLeases, second] = ["e", "b", "a"];
 
 export const tours: readonly Tour[] = [
   tour(
