@@ -129,8 +129,8 @@ export const tours: readonly Tour[] = [
     { settings: { ...freePlan.settings, leaseReads: true } },
     {
       950: "With lease reads a leader answers alone, while its clock says that nobody else can lead yet. This one's clock all but stops, and it is cut off.",
-      1000: cutOff(leader, 2000),
-      1001: { kind: "x-clock-drift", ppm: -900_000, selector: leader, durationMs: null },
+      1020: cutOff(leader, 2000),
+      1021: { kind: "x-clock-drift", ppm: -900_000, selector: leader, durationMs: null },
       1400: write,
       1401: "The others have a new leader and a new value. The old leader answers a read by its lease: a stale read. That is why lease reads are off by default.",
       1500: call("read", named(firstWithLeases)),
