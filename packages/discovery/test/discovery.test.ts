@@ -13,7 +13,7 @@ const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as c
 describe("a list", () => {
   test("stays when all members are gone, and one on disk serves who starts then", async (context) => {
     const members = await startMembers(1);
-    const cacheDir = join(scratch(context), "cache");
+    const cacheDir = join(scratch(), "cache");
     const { registry } = open(context, urlsOf(members), { cacheDir });
     const { registry: other } = open(context, urlsOf(members));
     await other.register({ ...web, id: "one" });

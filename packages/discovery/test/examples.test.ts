@@ -33,7 +33,7 @@ async function start(context: TestContext, name: string, endpoints: readonly str
   const child = spawn(process.execPath, [program, ...endpoints], {
     stdio: ["ignore", "pipe", "inherit"],
     // No list of this test in the home of whoever runs it.
-    env: { ...process.env, CACHE_DIRECTORY: scratch(context) },
+    env: { ...process.env, CACHE_DIRECTORY: scratch() },
   });
   context.after(() => child.kill("SIGKILL"));
   const [line] = (await once(createInterface({ input: child.stdout }), "line")) as [string];

@@ -112,10 +112,10 @@ export async function ownPort(): Promise<number> {
   return typeof address === "object" && address !== null ? address.port : 0;
 }
 
-/** A directory that goes with the test. */
-export function scratch(context: TestContext): string {
+/** A directory that goes at the end of the test file: registries write into it until they are closed, and a moment longer. */
+export function scratch(): string {
   const path = mkdtempSync(join(tmpdir(), "quorate-discovery-"));
-  context.after(() => rmSync(path, { recursive: true, force: true }));
+  closeLater(() => rmSync(path, { recursive: true, force: true, maxRetries: 5 }));
   return path;
 }
 
