@@ -4,6 +4,8 @@
 
 import * as fs from "node:fs";
 import { dirname } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 import {
   type Disk,
   DiskError,
@@ -35,6 +37,55 @@ function loadSqlite() {
   } finally {
     if (warnings !== undefined) Object.defineProperty(process, "emitWarning", warnings);
   }
+}
+
+/** What Windows returns for an attempt to open or flush a directory. */
+const directorySyncUnsupported = new Set(["EPERM", "EISDIR", "EACCES", "EINVAL"]);
+/** What Windows returns while another process, such as a virus scanner or an indexer, has the file open. */
+const sharingViolations = new Set(["EPERM", "EACCES", "EBUSY"]);
+/** Milliseconds between attempts at a file that is open elsewhere: 1.27 s in total. */
+const sharingRetryDelaysMs = [10, 20, 40, 80, 160, 320, 640];
+
+/**
+ * Makes the names in a directory durable: the files that were created, renamed or removed in it.
+ *
+ * Node cannot sync a directory on Windows (nodejs/node#3879). There the attempt's failure is ignored, and names are as durable as
+ * the file system's journal makes them. On every other platform each failure is thrown.
+ * @throws the error of `node:fs`
+ */
+export async function syncDirectory(directory: string): Promise<void> {
+  try {
+    const handle = await promisify(fs.open)(directory, fs.constants.O_RDONLY | fs.constants.O_DIRECTORY);
+    try {
+      await promisify(fs.fsync)(handle);
+    } finally {
+      await promisify(fs.close)(handle);
+    }
+  } catch (error) {
+    if (!(process.platform === "win32" && directorySyncUnsupported.has(codeOf(error)))) throw error;
+  }
+}
+
+/**
+ * Renames a file or directory, replacing a file that has the new name. Durable only after {@link syncDirectory}.
+ *
+ * Windows cannot replace a file that is open, so close it first. If another process has it open, this retries for about a second.
+ * @throws the error of `node:fs`
+ */
+export function renameFile(from: string, to: string): Promise<void> {
+  return retryWhileShared(() => promisify(fs.rename)(from, to));
+}
+
+async function retryWhileShared(attempt: () => Promise<void>): Promise<void> {
+  for (const delayMs of sharingRetryDelaysMs) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(process.platform === "win32" && sharingViolations.has(codeOf(error)))) throw error;
+    }
+    await delay(delayMs);
+  }
+  return attempt();
 }
 
 /** A real file system. It must be local: locks and syncs of network file systems promise less. */
@@ -95,11 +146,14 @@ export class NodeDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return settle<void>(from, (done) => fs.rename(from, to, done));
+    return withDiskError(from, renameFile(from, to));
   }
 
   remove(path: string): Promise<void> {
-    return settle<void>(path, (done) => fs.unlink(path, done));
+    return withDiskError(
+      path,
+      retryWhileShared(() => promisify(fs.unlink)(path)),
+    );
   }
 
   /** Copies a file durably; where the file system can, the two share their blocks until one is changed. */
@@ -116,7 +170,10 @@ export class NodeDisk implements Disk {
 
   /** Removes a directory with everything in it, or a file; fine if there is none. */
   removeTree(path: string): Promise<void> {
-    return settle<void>(path, (done) => fs.rm(path, { recursive: true, force: true }, done));
+    return withDiskError(
+      path,
+      retryWhileShared(() => promisify(fs.rm)(path, { recursive: true, force: true })),
+    );
   }
 
   /** Room on the volume that a file or directory is on, in bytes, for those who are not the superuser. */
@@ -129,14 +186,8 @@ export class NodeDisk implements Disk {
     }
   }
 
-  async syncDirectory(directory: string): Promise<void> {
-    const flags = fs.constants.O_RDONLY | fs.constants.O_DIRECTORY;
-    const handle = await settle<number>(directory, (done) => fs.open(directory, flags, done));
-    try {
-      await settle<void>(directory, (done) => fs.fsync(handle, done));
-    } finally {
-      await settle<void>(directory, (done) => fs.close(handle, done));
-    }
+  syncDirectory(directory: string): Promise<void> {
+    return withDiskError(directory, syncDirectory(directory));
   }
 }
 
@@ -254,6 +305,12 @@ function settle<T>(path: string, start: (done: Done<T>) => void): Promise<T> {
   });
 }
 
+function withDiskError(path: string, operation: Promise<void>): Promise<void> {
+  return operation.catch((error: unknown) => {
+    throw diskError(path, error);
+  });
+}
+
 const faultOf: Readonly<Record<string, DiskFault>> = {
   ENOENT: "not-found",
   EEXIST: "exists",
@@ -262,8 +319,11 @@ const faultOf: Readonly<Record<string, DiskFault>> = {
 };
 
 function diskError(path: string, error: unknown): DiskError {
-  const code = error instanceof Error && "code" in error ? String(error.code) : "";
-  return new DiskError(faultOf[code] ?? "io", path, messageOf(error), error);
+  return new DiskError(faultOf[codeOf(error)] ?? "io", path, messageOf(error), error);
+}
+
+function codeOf(error: unknown): string {
+  return error instanceof Error && "code" in error ? String(error.code) : "";
 }
 
 function messageOf(error: unknown): string {
