@@ -7,6 +7,7 @@ import { endWithReader } from "./broken-pipe.ts";
 import { CommandError } from "./command-error.ts";
 import { ExitCode } from "./exit-code.ts";
 import { followLauncher } from "./follow-launcher.ts";
+import { encodeLines } from "./terminal-text.ts";
 
 const description =
   "A replicated store that any etcd client can talk to: run members, and work with a cluster.";
@@ -40,7 +41,10 @@ export function makeProgram(): Command {
           .visibleOptions(command)
           .filter((option) => command.parent !== null || option.helpGroupHeading === undefined),
     })
-    .configureOutput({ outputError: (text, write) => write(text.replace(/^error: /, "quorate: ")) })
+    .configureOutput({
+      writeErr: writeError,
+      outputError: (text, write) => write(text.replace(/^error: /, "quorate: ")),
+    })
     .exitOverride();
 }
 
@@ -76,15 +80,19 @@ async function tellError(error: unknown): Promise<number> {
     if (option !== undefined) {
       const { findFlag } = await import("./serve/flags/flag-table.ts");
       if (findFlag(option) !== undefined)
-        process.stderr.write(`--${option} is a flag of a member: quorate serve --${option} …\n`);
+        writeError(`--${option} is a flag of a member: quorate serve --${option} …\n`);
     }
     return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
   }
   if (error instanceof CommandError) {
-    process.stderr.write(`quorate: ${error.message}\n`);
+    writeError(`quorate: ${error.message}\n`);
     return error.exitCode;
   }
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  process.stderr.write(`quorate: this should not have happened; please report it:\n${text}\n`);
+  writeError(`quorate: this should not have happened; please report it:\n${text}\n`);
   return ExitCode.failure;
+}
+
+function writeError(text: string): void {
+  process.stderr.write(encodeLines(text, process.stderr.isTTY));
 }

@@ -17,6 +17,8 @@ export type RunningCommand = {
   readonly result: Promise<CommandResult>;
   /** Resolves when standard output, so far, fulfils the condition; rejects if the command ends before. */
   printed(condition: (stdout: string) => boolean): Promise<void>;
+  /** The same for standard error. */
+  reported(condition: (stderr: string) => boolean): Promise<void>;
   /** As Ctrl-C. */
   interrupt(): void;
 };
@@ -28,6 +30,8 @@ export type RunOptions = {
   readonly env?: Readonly<Record<string, string>>;
   /** Standard error is a terminal. */
   readonly isTerminal?: boolean;
+  /** Standard output is a terminal. */
+  readonly isOutputTerminal?: boolean;
 };
 
 /** Runs a command to its end. */
@@ -45,7 +49,7 @@ export function startCommand(args: readonly string[], options: RunOptions = {}):
   let code = 0;
   const io: CommandIo = {
     stdin,
-    stdout: stdout.stream,
+    stdout: Object.assign(stdout.stream, { isTTY: options.isOutputTerminal === true, columns: 200 }),
     stderr: Object.assign(stderr.stream, { isTTY: options.isTerminal === true, columns: 80 }),
     env: { PATH: process.env["PATH"], ...options.env },
     onInterrupt(listener) {
@@ -77,6 +81,13 @@ export function startCommand(args: readonly string[], options: RunOptions = {}):
         stdout.when(condition),
         result.then(({ stdout, stderr, code }) => {
           if (!condition(stdout)) throw new Error(`it ended with ${code}: ${stdout}${stderr}`);
+        }),
+      ]),
+    reported: (condition) =>
+      Promise.race([
+        stderr.when(condition),
+        result.then(({ stdout, stderr, code }) => {
+          if (!condition(stderr)) throw new Error(`it ended with ${code}: ${stdout}${stderr}`);
         }),
       ]),
     interrupt: () => {

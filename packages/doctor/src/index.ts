@@ -14,3 +14,4 @@ export {
 } from "./live/examine.ts";
 export { readMetrics } from "./live/metrics.ts";
 export { LogReader, type ReadLogs } from "./log-reader.ts";
+export { shellWord } from "./shell-word.ts";

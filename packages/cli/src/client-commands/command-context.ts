@@ -2,7 +2,6 @@
  * What a running command works with: the connection, made when first asked for, and the output.
  */
 
-import { bytesOfArgument } from "../raw-arguments.ts";
 import { CommandFailure, clientExitCode, messageOf } from "./command-failure.ts";
 import type { CommandIo } from "./command-io.ts";
 import type { Connection } from "./connection.ts";
@@ -96,9 +95,7 @@ export function reportFailure(io: CommandIo, error: unknown): void {
   const exitCode = error instanceof CommandFailure ? error.exitCode : exitCodeOf(error);
   const isForeseen = error instanceof CommandFailure || isClientError(error) || isSystemError(error);
   const message = isForeseen || !(error instanceof Error) ? messageOf(error) : (error.stack ?? error.message);
-  // What was typed is shown as it was typed.
-  const line = `Error: ${message}\n`;
-  if (message !== "") io.stderr.write(bytesOfArgument(line) ?? line);
+  if (message !== "") io.stderr.write(`Error: ${message}\n`);
   if (error instanceof CommandFailure) for (const detail of error.details) io.stderr.write(`${detail}\n`);
   io.setExitCode(exitCode);
 }

@@ -2,7 +2,8 @@
  * What a command reads from and writes to. Tests give streams of their own, so that commands run in their process.
  */
 
-import type { Readable, Writable } from "node:stream";
+import { type Readable, Writable } from "node:stream";
+import { encodeLines } from "../terminal-text.ts";
 
 /** The outside of a command. */
 export type CommandIo = {
@@ -13,12 +14,10 @@ export type CommandIo = {
   /** Aborted by the first SIGINT or SIGTERM that arrives while somebody listens; see {@link onInterrupt}. */
   onInterrupt(listener: () => void): () => void;
   setExitCode(code: number): void;
-  /** Called before a command runs: from then on a reader that went away ends the process quietly, as in any pipe. */
+  /** Called before a command runs. */
   prepare(): void;
 };
 
-/** 128 + SIGPIPE: what a shell sees of a process that the system ended for it. */
-const brokenPipeCode = 141;
 const signals = ["SIGINT", "SIGTERM"] as const;
 
 /** This process. A signal that nobody listens for ends it at once, as the system does. */
@@ -47,12 +46,28 @@ export function processIo(): CommandIo {
     prepare() {
       // They tell developers about libraries, not the person at the keyboard about the cluster.
       process.noDeprecation = true;
-      process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-        if (error.code === "EPIPE") process.exit(brokenPipeCode);
-        throw error;
-      });
     },
   };
+}
+
+/**
+ * The same streams, but strings written to standard error have their control characters escaped. Bytes pass unchanged: the output
+ * of a child process, and the cursor movements of a progress bar. Standard output is escaped by `Output`.
+ */
+export function withEscapedStderr(io: CommandIo): CommandIo {
+  const stderr = new Writable({
+    decodeStrings: false,
+    write(chunk: string | Uint8Array, _encoding, done) {
+      io.stderr.write(typeof chunk === "string" ? encodeLines(chunk, io.stderr.isTTY === true) : chunk);
+      done();
+    },
+  });
+  Object.defineProperties(stderr, {
+    isTTY: { get: () => io.stderr.isTTY },
+    columns: { get: () => io.stderr.columns },
+  });
+  // Not a spread: that would open standard input.
+  return Object.create(io, { stderr: { value: stderr } }) as CommandIo;
 }
 
 /** A signal that is aborted by an interrupt; `dispose` when it is no longer waited for. */

@@ -4,7 +4,7 @@
 
 import type { Command } from "commander";
 import { prepareProgram } from "./command-definition.ts";
-import { type CommandIo, processIo } from "./command-io.ts";
+import { type CommandIo, processIo, withEscapedStderr } from "./command-io.ts";
 import { addDoctorCommand } from "./doctor/doctor-command.ts";
 import { addEncryptionCommands } from "./encryption/encryption-commands.ts";
 import { addKvCommands } from "./keys/kv-commands.ts";
@@ -36,7 +36,8 @@ import { addUserCommands } from "./users/user-commands.ts";
  *
  * It turns on the program's positional options, so that flags behind a command's name belong to that command alone.
  */
-export function registerClientCommands(program: Command, io: CommandIo = processIo()): void {
+export function registerClientCommands(program: Command, streams: CommandIo = processIo()): void {
+  const io = withEscapedStderr(streams);
   prepareProgram(program);
   program.commandsGroup("Client commands:");
   addKvCommands(program, io);

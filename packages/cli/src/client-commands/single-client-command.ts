@@ -5,7 +5,7 @@
 import type { Command } from "commander";
 import { makeProgram } from "../program.ts";
 import { prepareProgram } from "./command-definition.ts";
-import { type CommandIo, processIo } from "./command-io.ts";
+import { type CommandIo, processIo, withEscapedStderr } from "./command-io.ts";
 import { connectionFlags } from "./connection-flags.ts";
 import type { Flag } from "./flags.ts";
 
@@ -55,7 +55,7 @@ export async function makeSingleClientCommand(args: readonly string[]): Promise<
   if (loadClient === undefined) return null;
   const program = makeProgram();
   prepareProgram(program);
-  (await loadClient())(program, processIo());
+  (await loadClient())(program, withEscapedStderr(processIo()));
   return program;
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { stripVTControlCharacters } from "node:util";
+import { escapeText } from "../terminal-text.ts";
 
 const hideCursor = "\u001b[?25l";
 const showCursor = "\u001b[?25h";
@@ -30,7 +31,8 @@ export class Screen {
   }
 
   /** Prints a line that stays. */
-  say(line: string): void {
+  say(text: string): void {
+    const line = text.split("\n").map(escapeText).join("\n");
     if (this.drawn.length === 0) {
       this.output.write(`${line}\n`);
       return;

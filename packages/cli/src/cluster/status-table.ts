@@ -3,6 +3,7 @@
  */
 
 import { alignColumns } from "../client-commands/output/column-table.ts";
+import { escapeText } from "../terminal-text.ts";
 import type { MemberStatus } from "./member-status.ts";
 
 /** A member as the table sees it. */
@@ -86,7 +87,7 @@ export function statusTable(rows: readonly MemberRow[], style: TableStyle): read
     isWide: style.columns >= wideColumns,
   };
   const shown = columns.filter(({ from }) => style.columns >= from);
-  const cells = rows.map((row) => shown.map((column) => column.cell(row, view)));
+  const cells = rows.map((row) => shown.map((column) => escapeText(column.cell(row, view))));
   const [head = "", ...lines] = alignColumns(
     [shown.map(({ title }) => title), ...cells],
     shown.map(({ isNumber }) => isNumber),

@@ -3,6 +3,7 @@
  */
 
 import type { ScreenOutput } from "../cluster/screen.ts";
+import { escapeText } from "../terminal-text.ts";
 
 const barColumns = 24;
 const redrawMs = 100;
@@ -32,13 +33,13 @@ export class ProgressLine {
     const nowMs = performance.now();
     if (!this.isLive || nowMs - this.drawnAtMs < redrawMs) return;
     this.drawnAtMs = nowMs;
-    const line = text().slice(0, (this.output.columns ?? 80) - 1);
-    this.output.write(`\r\u001b[K${this.isColoured ? coloured(line, isBad) : line}`);
+    const line = escapeText(text()).slice(0, (this.output.columns ?? 80) - 1);
+    this.output.write(Buffer.from(`\r\u001b[K${this.isColoured ? coloured(line, isBad) : line}`));
   }
 
   /** Takes the line away. */
   clear(): void {
-    if (this.isLive) this.output.write("\r\u001b[K");
+    if (this.isLive) this.output.write(Buffer.from("\r\u001b[K"));
     this.drawnAtMs = Number.NEGATIVE_INFINITY;
   }
 }

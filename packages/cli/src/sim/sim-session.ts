@@ -15,6 +15,7 @@ import {
 } from "@quorate/sim";
 import { failure } from "../command-error.ts";
 import { sameOrderMs } from "../serve/stop-request.ts";
+import { encodeLines } from "../terminal-text.ts";
 import { CampaignTally } from "./campaign-tally.ts";
 import { commit } from "./commit.ts";
 import type { SimTask } from "./experiment.ts";
@@ -86,7 +87,7 @@ export class SimSession {
 }
 
 export function print(lines: readonly string[]): void {
-  for (const line of lines) process.stdout.write(`${line}\n`);
+  for (const line of lines) process.stdout.write(encodeLines(`${line}\n`, process.stdout.isTTY));
 }
 
 const signalNumbers = { SIGINT: 2, SIGTERM: 15 } as const;

@@ -3,6 +3,7 @@
  */
 
 import type { LogEvent } from "../event.ts";
+import { shellWord } from "../shell-word.ts";
 
 /** `info`: normal, and told so that nobody takes it for a fault. */
 export type Severity = "info" | "warning" | "critical";
@@ -109,6 +110,6 @@ export function replaceMember(name: string): readonly string[] {
     "quorate endpoint hashkv --cluster",
     "quorate member list",
     `quorate member remove ID   # the ID of ${name}`,
-    `quorate member add ${name} --peer-urls URL   # then start it with an empty data directory`,
+    `quorate member add ${shellWord(name)} --peer-urls URL   # then start it with an empty data directory`,
   ];
 }

@@ -3,6 +3,7 @@
  */
 
 import type { History } from "../history/history.ts";
+import { shellWord } from "../shell-word.ts";
 import { groupsWithin } from "./elections.ts";
 import { type Finding, listOf, makeFinding, spanOf } from "./finding.ts";
 
@@ -147,7 +148,7 @@ export function isolatedMember(history: History): readonly (Finding | null)[] {
       title: `${event.member} was isolated by an administrator`,
       members: [event.member],
       cause: "somebody asked for it",
-      remedy: [`quorate member reinstate ${event.member}   # if it is to take part again`],
+      remedy: [`quorate member reinstate ${shellWord(event.member)}   # if it is to take part again`],
       evidence: [event],
     }),
   );

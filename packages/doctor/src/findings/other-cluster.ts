@@ -4,6 +4,7 @@
 
 import type { LogEvent } from "../event.ts";
 import type { History } from "../history/history.ts";
+import { shellWord } from "../shell-word.ts";
 import { type Finding, makeFinding } from "./finding.ts";
 
 /** A list that a member was started with. */
@@ -59,7 +60,9 @@ export function wrongCluster(history: History): readonly (Finding | null)[] {
         "quorate member list   # what --initial-cluster must say",
         ...(leads === undefined
           ? []
-          : [`quorate export ${name}.jsonl --endpoints ADDRESS   # what only ${name} was told`]),
+          : [
+              `quorate export ${shellWord(`${name.replaceAll(/^-|\//g, "_")}.jsonl`)} --endpoints ADDRESS   # what only ${name} was told`,
+            ]),
         `start ${name} with that list and an empty data directory; if it was added later, with --initial-cluster-state existing`,
       ],
       evidence: [

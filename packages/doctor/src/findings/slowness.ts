@@ -4,6 +4,7 @@
 
 import type { LogEvent } from "../event.ts";
 import type { History, HistoryMember } from "../history/history.ts";
+import { shellWord } from "../shell-word.ts";
 import { groupsWithin } from "./elections.ts";
 import { type Finding, listOf, makeFinding, spanOf } from "./finding.ts";
 
@@ -173,7 +174,8 @@ function whatIsAsked(request: string): string {
 }
 
 function prefixIn(what: string): string {
-  return what.startsWith('"') ? what : "KEY";
+  // A key with escapes is in the log's notation, which is not the shell's.
+  return /^"[^-\\][^\\]*"$/.test(what) ? shellWord(what.slice(1, -1)) : "KEY";
 }
 
 /** Offsets that the rest of the program is made for; etcd complains from a second on. */

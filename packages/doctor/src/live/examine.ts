@@ -4,6 +4,7 @@
 
 import { type Diagnosis, judge, sortFindings } from "../diagnosis.ts";
 import { type Finding, listOf, replaceMember, type Severity, spanOf } from "../findings/finding.ts";
+import { shellWord } from "../shell-word.ts";
 import { type Metrics, shareAbove, sumOf } from "./metrics.ts";
 
 /** What a member says of itself. IDs are texts; an empty leader is none. */
@@ -123,7 +124,7 @@ const rules: Readonly<Record<string, Rule>> = {
       title: `${one.name} is isolated by an operator: it takes no requests, and its vote does not count`,
       members: [one],
       cause: "somebody asked for it",
-      remedy: [`quorate member reinstate ${one.name}   # when it is to take part again`],
+      remedy: [`quorate member reinstate ${shellWord(one.name)}   # when it is to take part again`],
       evidence: [[one, isolatedMetric, "1"]],
     })),
   "two-leaders": (readings) => {
@@ -143,7 +144,7 @@ const rules: Readonly<Record<string, Rule>> = {
           cause: "its --initial-cluster differs from the others'",
           remedy: [
             "quorate member list   # what --initial-cluster must say",
-            `quorate export FILE --endpoints ${apart[0]?.endpoint}   # what only ${apart[0]?.name} was told`,
+            `quorate export FILE --endpoints ${shellWord(apart[0]?.endpoint ?? "ADDRESS")}   # what only ${apart[0]?.name} was told`,
             `start ${nameList(apart)} with that list and an empty data directory`,
           ],
           evidence: leaders.map(

@@ -3,6 +3,7 @@
  */
 
 import type { Diagnosis, Evidence, Examination, Finding, Reading, Stretch, TermRow } from "@quorate/doctor";
+import { escapeText } from "../../terminal-text.ts";
 import type { CommandIo } from "../command-io.ts";
 import { type Column, columnTable, paint, styleOf, type TableStyle } from "../output/column-table.ts";
 import type { GoJson } from "../output/go-json.ts";
@@ -86,7 +87,7 @@ function findingsLines({ findings }: Judged, width: number, style: TableStyle): 
 function wrap(text: string, width: number, mark: string, indent: number): readonly string[] {
   const lines: string[] = [];
   let line = "";
-  for (const word of text.split(" ")) {
+  for (const word of escapeText(text).split(" ")) {
     if (line !== "" && indent + line.length + 1 + word.length > width) {
       lines.push(line);
       line = word;
@@ -113,7 +114,7 @@ function timelineLines(
   style: TableStyle,
 ): readonly string[] {
   if (members.length === 0) return ["there are no lines of members in these logs", ""];
-  const nameWidth = Math.max(...members.map(({ name }) => name.length), 4);
+  const nameWidth = Math.max(...members.map(({ name }) => escapeText(name).length), 4);
   const columns = Math.max(20, width - nameWidth - 4);
   const stepMs = Math.max(1, toMs - fromMs) / columns;
   const rows = members.map(({ name }) => {
@@ -121,7 +122,7 @@ function timelineLines(
     const cells = Array.from({ length: columns }, (_, column) =>
       cellOf(own, fromMs + column * stepMs, stepMs),
     );
-    return `  ${name.padEnd(nameWidth)}  ${withTerms(cells, own, fromMs, stepMs)}`;
+    return `  ${escapeText(name).padEnd(nameWidth)}  ${withTerms(cells, own, fromMs, stepMs)}`;
   });
   const from = timeText(fromMs, toMs - fromMs);
   const to = timeText(toMs, toMs - fromMs);
@@ -238,18 +239,13 @@ function evidenceLines(
 ): readonly string[] {
   const head = `${place}  ${atMs === null ? "" : `${timeText(atMs, 1)} `}${member}: `;
   const room = width - labelWidth - head.length;
-  const shown = visible(text);
+  const shown = escapeText(text.replaceAll(/[\t\r\n]+/g, " "));
   if (room >= Math.min(shown.length, textWidthMin))
     return [labelText(label, style) + paint(head, "dim", style) + shown.slice(0, room)];
   return [
     labelText(label, style) + paint(head.trimEnd(), "dim", style),
     `${" ".repeat(labelWidth)}${shown.slice(0, width - labelWidth)}`,
   ];
-}
-
-/** What a client sent must not reach a terminal as commands. */
-function visible(text: string): string {
-  return text.replaceAll(/\p{Cc}+/gu, " ");
 }
 
 /** The time of day; with its fraction where the whole is short. */

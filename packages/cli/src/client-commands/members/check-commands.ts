@@ -3,6 +3,7 @@
  */
 
 import { randomBytes } from "node:crypto";
+import { shellWord } from "@quorate/doctor";
 import {
   CompactionRequest,
   DefragmentRequest,
@@ -217,7 +218,11 @@ async function refuseKeys(connection: Connection, prefix: string): Promise<void>
   const request = RangeRequest.create({ ...prefixRange(bytesOf(prefix)), limit: 1, keysOnly: true });
   const { kvs } = await connection.call(kvService.methods.range, request);
   if (kvs.length === 0) return;
-  throw badInput(`prefix "${prefix}" has keys. Delete them with 'quorate del --prefix ${prefix}' first`);
+  throw badInput(`prefix "${prefix}" has keys. Delete them with '${deleteCommand(prefix)}' first`);
+}
+
+function deleteCommand(prefix: string): string {
+  return `quorate del --prefix ${prefix.startsWith("-") ? "-- " : ""}${shellWord(prefix)}`;
 }
 
 async function cleanUp(context: CommandContext, connection: Connection, flags: CheckFlags): Promise<void> {

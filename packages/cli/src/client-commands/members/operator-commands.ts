@@ -2,6 +2,7 @@
  * `member isolate|reinstate` and `step-down`: safe ways to take a member, or the leader, out of the way.
  */
 
+import { shellWord } from "@quorate/doctor";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, refuseSurplus } from "../command-definition.ts";
@@ -79,7 +80,9 @@ async function setStatus(
     simple() {
       if (status === "active") output.line(`Member ${nameOf(node)} takes part again`);
       else
-        output.line(`Member ${nameOf(node)} is isolated; end it by: quorate member reinstate ${name || id}`);
+        output.line(
+          `Member ${nameOf(node)} is isolated; end it by: quorate member reinstate ${/^[^-]/.test(name) ? shellWord(name) : id}`,
+        );
     },
     json: () => ({ id, name, status }),
     table: () => ({ headings: ["ID", "Name", "Status"], rows: [[id, name, status]] }),

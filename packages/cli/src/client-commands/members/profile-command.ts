@@ -5,6 +5,7 @@
 
 import { writeFileSync } from "node:fs";
 import { gunzipSync } from "node:zlib";
+import { shellWord } from "@quorate/doctor";
 import type { Command } from "commander";
 import { Profile } from "pprof-format";
 import { defineCommand } from "../command-definition.ts";
@@ -48,7 +49,7 @@ go tool pprof, speedscope and others; the functions that used most are printed.`
       const target = flags.output.replace("KIND", kind);
       writeFileSync(target, file);
       for (const line of summarize(file, flags.top)) output.line(line);
-      output.line(`The whole is in ${target}: go tool pprof -http=: ${target}`);
+      output.line(`The whole is in ${target}: go tool pprof -http=: ${shellWord(target)}`);
     },
   });
 }

@@ -2,6 +2,7 @@
  * Where the time of a write and of an election goes, by what the members measured: who is waited for, for what, and what to do.
  */
 
+import { shellWord } from "@quorate/doctor";
 import type { MemberFigures, Spread } from "./member-figures.ts";
 
 /** A part of a write's or an election's time. */
@@ -141,11 +142,11 @@ function moveLeader(members: readonly MemberFigures[], leader: MemberFigures): s
     .filter((member) => member.isVoter && member !== leader)
     .toSorted((one, other) => (one.disk?.medianMs ?? 0) - (other.disk?.medianMs ?? 0))[0];
   if (quickest === undefined) return `a faster disk for the log of ${leader.name} (--wal-dir)`;
-  return `quorate move-leader ${quickest.id.toString(16)} --endpoints ${leader.endpoint}`;
+  return `quorate move-leader ${quickest.id.toString(16)} --endpoints ${shellWord(leader.endpoint)}`;
 }
 
 function profile({ endpoint }: MemberFigures): string {
-  return `quorate profile cpu --endpoints ${endpoint}`;
+  return `quorate profile cpu --endpoints ${shellWord(endpoint)}`;
 }
 
 function sorted(shares: readonly Share[]): readonly Share[] {

@@ -3,6 +3,7 @@
  * is too narrow gets fewer columns instead of broken lines.
  */
 
+import { escapeText, colour as inColour } from "../../terminal-text.ts";
 import type { CommandIo } from "../command-io.ts";
 
 /** One column; `cell` gives one line. */
@@ -29,9 +30,9 @@ export function styleOf(io: CommandIo, stream: "stdout" | "stderr" = "stdout"): 
   return { columns: isTTY ? columns : Number.POSITIVE_INFINITY, isColoured };
 }
 
-/** A text in a colour, if there are any. */
+/** A text in a colour, if there are any. Print it with `Output.line` or on `io.stderr`. */
 export function paint(text: string, colour: keyof typeof colours | null, { isColoured }: TableStyle): string {
-  return isColoured && colour !== null && text !== "" ? `\u001b[${colours[colour]}m${text}\u001b[0m` : text;
+  return isColoured && colour !== null && text !== "" ? inColour(text, colours[colour]) : text;
 }
 
 /** The lines of a table. */
@@ -56,9 +57,9 @@ export function columnTable<Row>(
 }
 
 function linesOf<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): readonly string[] {
-  const cells = rows.map((row) => columns.map((column) => column.cell(row)));
+  const cells = rows.map((row) => columns.map((column) => escapeText(column.cell(row))));
   return alignColumns(
-    [columns.map(({ title }) => title), ...cells],
+    [columns.map(({ title }) => escapeText(title)), ...cells],
     columns.map(({ isNumber }) => isNumber === true),
   );
 }

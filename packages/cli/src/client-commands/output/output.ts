@@ -1,12 +1,12 @@
 /**
- * Where a command prints: the format that was asked for, and bytes as they are.
+ * Where a command prints: the format that was asked for, with text escaped, and bytes as they are unless they go to a terminal.
  */
 
 import { once } from "node:events";
 import type { Writable } from "node:stream";
 import { encode, type MessageType } from "@quorate/etcd-api";
+import { encodeLine, escapeBytes } from "../../terminal-text.ts";
 import { badFeature } from "../command-failure.ts";
-import { bytesOf } from "../keys/key-range.ts";
 import { type GoJson, stringify, toGoJson } from "./go-json.ts";
 import { hexEscape } from "./go-text.ts";
 import { drawTable } from "./text-table.ts";
@@ -42,18 +42,22 @@ export class Output {
   /** Whether byte strings are shown in hex. */
   readonly hex: boolean;
   private readonly stream: Writable;
+  private readonly isTerminal: boolean;
 
-  constructor(stream: Writable, format: OutputFormat, hex: boolean) {
+  constructor(stream: Writable & { readonly isTTY?: boolean }, format: OutputFormat, hex: boolean) {
     this.stream = stream;
+    this.isTerminal = stream.isTTY === true;
     this.format = format;
     this.hex = hex;
   }
 
-  /** A line of texts and bytes. */
+  /** One line of texts and bytes. Control characters in the texts are escaped, newlines included. */
   line(...parts: readonly (string | Uint8Array)[]): void {
     this.stream.write(
       Buffer.concat([
-        ...parts.map((part) => (typeof part === "string" ? bytesOf(part) : part)),
+        ...parts.map((part) =>
+          typeof part === "string" ? encodeLine(part, this.isTerminal) : this.shown(part),
+        ),
         Buffer.from("\n"),
       ]),
     );
@@ -70,7 +74,11 @@ export class Output {
   }
 
   raw(bytes: Uint8Array): void {
-    this.stream.write(bytes);
+    this.stream.write(this.shown(bytes));
+  }
+
+  private shown(bytes: Uint8Array): Uint8Array {
+    return this.isTerminal ? escapeBytes(bytes) : bytes;
   }
 
   /** Resolves when what was written has gone out of this process's memory, or nearly. */
@@ -87,7 +95,7 @@ export class Output {
     else if (this.format === "protobuf" && protobuf !== undefined) this.raw(protobuf());
     else if (this.format === "table" && table !== undefined) {
       const { headings, rows } = table();
-      this.line(drawTable(headings, rows));
+      for (const line of drawTable(headings, rows).split("\n")) this.line(line);
     } else throw badFeature(`${this.format} not supported as output format`);
   }
 

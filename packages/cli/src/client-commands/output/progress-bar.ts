@@ -4,6 +4,7 @@
  */
 
 import { formatDuration } from "@quorate/bytes";
+import { escapeText } from "../../terminal-text.ts";
 import type { CommandIo } from "../command-io.ts";
 
 /** Milliseconds between two drawings. */
@@ -42,14 +43,14 @@ export class ProgressBar {
 
   /** Takes the bar away, so that results stand by themselves. */
   finish(): void {
-    if (this.isShown) this.io.stderr.write("\r\u001b[K");
+    if (this.isShown) this.io.stderr.write(Buffer.from("\r\u001b[K"));
   }
 
   private draw(): void {
     const columns = this.io.stderr.columns ?? 80;
     const line = this.total > 0 ? this.lineOfTotal() : `${this.label} ${this.show(this.done)}`;
-    const plain = line.slice(0, Math.max(10, columns - 1));
-    this.io.stderr.write(`\r${this.coloured(plain)}\u001b[K`);
+    const plain = escapeText(line).slice(0, Math.max(10, columns - 1));
+    this.io.stderr.write(Buffer.from(`\r${this.coloured(plain)}\u001b[K`));
   }
 
   private lineOfTotal(): string {

@@ -3,12 +3,14 @@
  * broken at spaces.
  */
 
+import { escapeText } from "../../terminal-text.ts";
+
 /** Columns beyond which a cell is broken. */
 const cellColumnsMax = 30;
 
 /** The lines of a table, without the last line's end. */
 export function drawTable(headings: readonly string[], rows: readonly (readonly string[])[]): string {
-  const cells = rows.map((row) => row.map(wrap));
+  const cells = rows.map((row) => row.map((cell) => wrap(escapeText(cell))));
   const widths = headings.map((heading, column) => {
     return Math.max(columnsOf(heading), ...cells.map((row) => row[column]?.columns ?? 0));
   });

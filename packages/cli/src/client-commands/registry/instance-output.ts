@@ -36,12 +36,13 @@ export function ageText(ms: number): string {
   return text;
 }
 
-/** A text from outside on one line: clients and instances send what they like, and terminals obey control characters. */
+/** A text on one line. Other control characters are escaped when it is printed. */
 export function plain(text: string): string {
   return text
-    .trim()
-    .replaceAll(/\s*\n\s*/g, " ")
-    .replaceAll(/\p{Cc}/gu, "\u{fffd}");
+    .split("\n")
+    .map((line) => line.trim())
+    .filter((line) => line !== "")
+    .join(" ");
 }
 
 /** Where an instance is: `host:port`; empty if nobody said. */

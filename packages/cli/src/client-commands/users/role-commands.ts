@@ -174,7 +174,7 @@ function addRevoke(group: Command, io: CommandIo): void {
       const request = AuthRoleRevokePermissionRequest.create({ role, ...range });
       const response = await (await connect()).call(service.roleRevokePermission, request);
       // The key as it was given, even where an empty one stands for another.
-      const [key = ""] = keys;
+      const key = bytesOf(keys[0] ?? "");
       const what = {
         key: ["key ", key],
         open: ["range [", key, ", <open ended>"],

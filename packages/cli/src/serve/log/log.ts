@@ -2,6 +2,7 @@ import { mkdirSync } from "node:fs";
 import { dirname } from "node:path";
 import pino from "pino";
 import { failure } from "../../command-error.ts";
+import { escapeText } from "../../terminal-text.ts";
 import type { LogLevel, LogSettings, LogTarget } from "../settings/log-settings.ts";
 import { LogSink } from "./log-sink.ts";
 
@@ -142,21 +143,16 @@ export function consoleLine(line: Readonly<Record<string, unknown>>, isColoured:
   const head = [
     paint(time, 90),
     paint(level.toUpperCase().padEnd(5), colours[level] ?? 0),
-    visible(String(line["node"])),
+    escapeText(String(line["node"])),
     paint(`t${String(line["term"])} i${String(line["index"])}`.padEnd(8), 90),
   ].join(" ");
-  const message = visible(String(line["msg"]));
+  const message = escapeText(String(line["msg"]));
   return `${head} ${fields.length === 0 ? message : `${message.padEnd(messageWidth)} ${fields.join(" ")}`}`;
 }
 
 function valueText(value: unknown): string {
   const text = typeof value === "string" ? value : JSON.stringify(value);
-  return /^[^\s"=]+$/.test(text) || typeof value !== "string" ? visible(text) : JSON.stringify(text);
-}
-
-function visible(text: string): string {
-  return text.replaceAll(
-    /\p{Cc}/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-  );
+  return /^[^\s"=]+$/.test(text) || typeof value !== "string"
+    ? escapeText(text)
+    : escapeText(JSON.stringify(text));
 }
