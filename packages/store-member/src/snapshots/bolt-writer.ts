@@ -25,6 +25,10 @@ const flushBytes = 1024 * 1024;
 type Entry = { readonly key: Uint8Array; readonly value: Uint8Array };
 /** What a page has for a key: a value, or, in a branch, the number of the page that begins with it. */
 type Element = { readonly key: Uint8Array; readonly value: Uint8Array | number };
+type Level = { readonly elements: Element[]; bytes: number };
+
+/** bbolt's `MaxKeySize`. */
+export const boltKeyBytesMax = 32768;
 
 /** Makes one file. */
 export class BoltWriter {
@@ -72,40 +76,39 @@ export class BoltWriter {
   /** Writes a tree from its leaves to its root; returns the root's page. */
   private async tree(entries: Iterable<Entry>, elementFlags: number): Promise<number> {
     /** What waits on each level to become a page, leaves first. */
-    const levels: { elements: Element[]; bytes: number }[] = [{ elements: [], bytes: headerBytes }];
-    const close = async (level: number): Promise<number> => {
-      const { elements } = levels[level] as (typeof levels)[number];
-      levels[level] = { elements: [], bytes: headerBytes };
-      return this.page(elements, level === 0 ? leafPage : branchPage, elementFlags);
-    };
+    const levels: Level[] = [{ elements: [], bytes: headerBytes }];
+    const write = (level: number, elements: readonly Element[]): Promise<number> =>
+      this.page(elements, level === 0 ? leafPage : branchPage, elementFlags);
+    const promote = async (level: number, elements: readonly Element[]): Promise<void> =>
+      add(level + 1, { key: (elements[0] as Element).key, value: await write(level, elements) });
     const add = async (level: number, element: Element): Promise<void> => {
       levels[level] ??= { elements: [], bytes: headerBytes };
-      const valueBytes = typeof element.value === "number" ? 0 : element.value.length;
-      const bytes = elementBytes + element.key.length + valueBytes;
-      const { elements, bytes: before } = levels[level];
-      const first = elements[0]?.key;
-      if (first !== undefined && before + bytes > pageBytes)
-        await add(level + 1, { key: first, value: await close(level) });
       const open = levels[level];
       open.elements.push(element);
-      open.bytes += bytes;
+      open.bytes += bytesOf(element);
+      // bbolt panics when it rebalances below a branch with one child, so a branch is split only if each half has two.
+      const least = level === 0 ? 1 : 2;
+      if (open.bytes <= pageBytes || open.elements.length < 2 * least) return;
+      const rest = open.elements.splice(-least);
+      levels[level] = { elements: rest, bytes: pageBytesOf(rest) };
+      await promote(level, open.elements);
     };
-    for (const { key, value } of entries) await add(0, { key, value });
+    let previous: Uint8Array = new Uint8Array();
+    for (const { key, value } of entries) {
+      if (Buffer.compare(previous, key) >= 0) throw new Error("the keys of a bucket must ascend");
+      previous = key;
+      await add(0, { key, value });
+    }
     for (let level = 0; ; level++) {
-      const first = levels[level]?.elements[0]?.key;
-      const page = await close(level);
-      if (first === undefined || level === levels.length - 1) return page;
-      await add(level + 1, { key: first, value: page });
+      const { elements } = levels[level] as Level;
+      if (level === levels.length - 1) return write(level, elements);
+      await promote(level, elements);
     }
   }
 
   private async page(elements: readonly Element[], kind: number, elementFlags: number): Promise<number> {
     const id = this.nextPage;
-    const bytes = elements.reduce(
-      (sum, { key, value }) =>
-        sum + elementBytes + key.length + (typeof value === "number" ? 0 : value.length),
-      headerBytes,
-    );
+    const bytes = pageBytesOf(elements);
     const page = pageOf(id, kind, elements.length, Math.ceil(bytes / pageBytes));
     let end = headerBytes + elements.length * elementBytes;
     for (const [index, { key, value }] of elements.entries()) {
@@ -143,6 +146,14 @@ export class BoltWriter {
     this.waiting = [];
     this.waitingBytes = 0;
   }
+}
+
+function bytesOf({ key, value }: Element): number {
+  return elementBytes + key.length + (typeof value === "number" ? 0 : value.length);
+}
+
+function pageBytesOf(elements: readonly Element[]): number {
+  return elements.reduce((sum, element) => sum + bytesOf(element), headerBytes);
 }
 
 function pageOf(id: number, kind: number, count: number, pages: number): Buffer {

@@ -3,7 +3,7 @@
  */
 
 import { definitely } from "@quorate/member";
-import { type DiskFile, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
+import { type DiskFile, joinPath, NodeDisk, nodeSha256, replaceFile } from "@quorate/storage";
 import { HistoryExport } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { BoltWriter } from "./bolt-writer.ts";
@@ -25,36 +25,36 @@ export type ConvertSettings = ProgressSettings & {
 
 /**
  * Writes keys with their history, leases, users, roles and alarms; `etcdctl snapshot restore` takes the file. Returns its revision.
- * @throws MemberError `invalid` if it is etcd's already; StorageError; StoreError: then there is no new file
+ * @throws MemberError `invalid` if it is etcd's already; StorageError; StoreError; an error of `node:fs`: then there is no new file
  */
 export async function convertToEtcd(settings: ConvertSettings): Promise<number> {
   const { file, target } = settings;
   const disk = new NodeDisk();
-  const draftDir = `${target}.draft`;
   const snapshot = await SnapshotFile.open(file);
   try {
     if (snapshot.kind === "etcd") throw definitely("invalid", `${file} is a snapshot of etcd already`);
-    await disk.removeTree(draftDir);
-    await disk.createDirectory(draftDir);
-    const progress = new Progress(settings, snapshot.contentBytes);
-    await snapshot.digest(true, (bytes) => progress.add(bytes));
-    const statePath = joinPath(draftDir, "data.mdb");
-    const { revision } = await makeState(statePath, snapshot, 0, progress);
-    const made = joinPath(draftDir, "etcd.db");
-    await write(disk, statePath, made, () => settings.signal?.throwIfAborted());
-    await disk.rename(made, target);
-    const folder = target.includes("/") ? target.slice(0, target.lastIndexOf("/")) || "/" : ".";
-    await disk.syncDirectory(folder);
-    return revision;
+    return await replaceFile(target, async (_file, temporaryPath) => {
+      const progress = new Progress(settings, snapshot.contentBytes);
+      await snapshot.digest(true, (bytes) => progress.add(bytes));
+      const draftDir = `${temporaryPath}.draft`;
+      await disk.createDirectory(draftDir);
+      try {
+        const statePath = joinPath(draftDir, "data.mdb");
+        const { revision } = await makeState(statePath, snapshot, 0, progress);
+        await write(disk, statePath, temporaryPath, () => settings.signal?.throwIfAborted());
+        return revision;
+      } finally {
+        await disk.removeTree(draftDir);
+      }
+    });
   } finally {
     await snapshot.close();
-    await disk.removeTree(draftDir);
   }
 }
 
 async function write(disk: NodeDisk, statePath: string, path: string, check: () => void): Promise<void> {
   const backend = new LmdbBackend({ path: statePath });
-  const file = await disk.open(path, "create");
+  const file = await disk.open(path, "write");
   try {
     const target = new BoltWriter(file);
     let versions = 0;
@@ -63,7 +63,6 @@ async function write(disk: NodeDisk, statePath: string, path: string, check: () 
     });
     const sizeBytes = await target.finish();
     await file.write(await digestOf(file, sizeBytes), sizeBytes);
-    await file.datasync();
   } finally {
     await file.close();
     await backend.close();

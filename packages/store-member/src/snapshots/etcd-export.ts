@@ -5,7 +5,7 @@
 import { ByteWriter, encodeText, noBytes, writeU64be } from "@quorate/bytes";
 import { definitely } from "@quorate/member";
 import type { ExportedVersion, HistoryExport } from "@quorate/store";
-import type { BoltWriter } from "./bolt-writer.ts";
+import { type BoltWriter, boltKeyBytesMax } from "./bolt-writer.ts";
 
 type Entry = { readonly key: Uint8Array; readonly value: Uint8Array };
 
@@ -14,7 +14,7 @@ const deletionMark = 0x74;
 
 /**
  * Writes everything that etcd has a place for. `onVersion` is called for each version.
- * @throws MemberError `invalid` if a value is encrypted
+ * @throws MemberError `invalid` if a value is encrypted, or a name is too long for etcd
  */
 export async function exportEtcd(
   source: HistoryExport,
@@ -27,15 +27,18 @@ export async function exportEtcd(
     key: new Message().integer(1, memberId).integer(2, type).bytes(),
     value: noBytes,
   }));
-  await target.bucket(
-    "alarm",
-    alarm.toSorted((one, other) => Buffer.compare(one.key, other.key)),
-  );
+  // The store's order is not bbolt's: a negative lease ID, for one, comes last there.
+  const sorted = (name: string, entries: readonly Entry[]): Promise<void> =>
+    target.bucket(
+      name,
+      entries.toSorted((one, other) => Buffer.compare(one.key, other.key)),
+    );
+  await sorted("alarm", alarm);
   await target.bucket("auth", [
     named("authEnabled", Uint8Array.of(auth.enabled ? 1 : 0)),
     named("authRevision", numberBytes(auth.revision)),
   ]);
-  await target.bucket(
+  await sorted(
     "authRoles",
     source.roles.map(({ name, permissions }) => {
       const role = new Message().block(1, encodeText(name));
@@ -44,7 +47,7 @@ export async function exportEtcd(
       return named(name, role.bytes());
     }),
   );
-  await target.bucket(
+  await sorted(
     "authUsers",
     source.users.map(({ name, passwordHash, roles, noPassword }) => {
       const user = new Message().block(1, encodeText(name)).block(2, passwordHash);
@@ -54,7 +57,7 @@ export async function exportEtcd(
   );
   await target.bucket("cluster", []);
   await target.bucket("key", versionsOf(source, onVersion));
-  await target.bucket(
+  await sorted(
     "lease",
     source.leases.map(({ id, ttlSeconds, remainingTtlSeconds }) => {
       const lease = new Message().integer(1, id).integer(2, ttlSeconds).integer(3, remainingTtlSeconds);
@@ -102,7 +105,12 @@ function entryOf({ revision, number, isDeletion, kv }: ExportedVersion): Entry {
 }
 
 function named(name: string, value: Uint8Array): Entry {
-  return { key: encodeText(name), value };
+  const key = encodeText(name);
+  if (key.length <= boltKeyBytesMax) return { key, value };
+  throw definitely(
+    "invalid",
+    `the user or role name "${name.slice(0, 20)}…" has ${key.length} bytes, and etcd stores at most ${boltKeyBytesMax}: delete it and save a new snapshot`,
+  );
 }
 
 function numberBytes(value: number | bigint): Uint8Array {

@@ -116,8 +116,11 @@ export class SnapshotFile {
       await file.read(head, 0);
       if (equalBytes(head.subarray(0, snapshotMagic.length), snapshotMagic))
         return new SnapshotFile(file, "quorate", sizeBytes);
-      if (BoltFile.isOne(head)) return new SnapshotFile(file, "etcd", sizeBytes);
-      throw damagedSnapshot(path, "it begins neither as a snapshot of Quorate nor of etcd");
+      if (!BoltFile.isOne(head))
+        throw damagedSnapshot(path, "it begins neither as a snapshot of Quorate nor of etcd");
+      const snapshot = new SnapshotFile(file, "etcd", sizeBytes);
+      await snapshot.explain(async () => checkBuckets(snapshot.bolt()));
+      return snapshot;
     } catch (error) {
       await file.close();
       throw error;
@@ -133,8 +136,11 @@ export class SnapshotFile {
    * @throws StorageError `corrupt`
    */
   async digest(isChecked: boolean, onRead: ReadProgress = () => undefined): Promise<Uint8Array> {
-    if (!this.hasDigest && (isChecked || this.kind === "quorate"))
-      throw damagedSnapshot(this.path, "its SHA-256 is missing at the end, so it was cut short");
+    if (!this.hasDigest && (isChecked || this.kind === "quorate")) {
+      const orCopied =
+        this.kind === "etcd" ? ", or it is a copy of member/snap/db and needs --skip-hash-check" : "";
+      throw damagedSnapshot(this.path, `its SHA-256 is missing at the end, so it was cut short${orCopied}`);
+    }
     const hash = nodeSha256();
     for await (const chunk of this.read(this.contentBytes)) {
       hash.update(chunk);
@@ -196,6 +202,15 @@ export class SnapshotFile {
       yield chunk;
     }
   }
+}
+
+/** Many programs use bbolt; without this check their files would restore as an empty cluster. */
+function checkBuckets(bolt: BoltFile): void {
+  const names = new Set<string>();
+  for (const { key, isBucket } of bolt.elements()) if (isBucket) names.add(key.toString());
+  const missing = ["key", "meta"].find((name) => !names.has(name));
+  if (missing !== undefined)
+    throw new RangeError(`it is a bbolt file, but not a snapshot of etcd: it has no bucket "${missing}"`);
 }
 
 function damagedSnapshot(file: string, what: string, cause?: unknown): StorageError {
