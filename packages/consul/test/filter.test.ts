@@ -7,7 +7,7 @@ import { describe, it } from "node:test";
 import fc from "fast-check";
 import { FilterError } from "../src/filter/expression.ts";
 import { Filter, type Shape } from "../src/filter/filter.ts";
-import { Pattern, PatternError } from "../src/filter/pattern.ts";
+import { compilePattern, PatternError } from "../src/filter/pattern.ts";
 
 const shape: Shape = {
   fields: {
@@ -139,7 +139,7 @@ describe("a filter", () => {
     "a in `Tags`": /position 6: expected the name of a field/,
     "Meta[x] == 1": /expected a quoted name/,
     "ID is full": /position 7: expected "empty"/,
-    "ID matches `(`": /position 1: Failed to compile regular expression "\(": it has a \( without a \)/,
+    "ID matches `(`": /position 1: Failed to compile regular expression "\(": .*missing closing \)/,
     [`${"(".repeat(5000)}ID == a`]: /too much in each other/,
     [`${"not ".repeat(5000)}ID == a`]: /too much in each other/,
   };
@@ -152,15 +152,21 @@ describe("a filter", () => {
     });
 
   it("gives up on a pattern that costs too much for so many values", () => {
-    const filter = new Filter(`ID matches \`${"(.*a){100}".repeat(3)}b\``, shape);
-    const long = { ID: "a".repeat(4000) };
+    const filter = new Filter("ID matches `[01]*1[01]{900}[23]`", shape);
+    const long = { ID: (7n ** 1400n).toString(2) };
     assert.throws(() => filter.keep(Array.from({ length: 1000 }, () => long)), /takes too long/);
+  });
+
+  it("gives up on a pattern that costs too much to compile, and works afterwards", () => {
+    for (const source of ["a{1000}".repeat(1000), "(?i)[B-\\x{1e942}]".repeat(3000)])
+      assert.throws(() => new Filter(`ID matches \`${source}\``, shape), /takes too long|too large/);
+    assert.ok(isKept("ID matches `(?i)^\\pL+-[B-Z1]$`"));
   });
 });
 
 describe("a pattern", () => {
-  function isFound(source: string, text: string): boolean | null {
-    return new Pattern(source).matches(text, { steps: 1_000_000 });
+  function isFound(source: string, text: string): boolean {
+    return compilePattern(source)(text);
   }
 
   it("says the same as JavaScript's own engine", () => {
@@ -231,6 +237,7 @@ describe("a pattern", () => {
       ["^\\S$", "\u00a0", true],
       ["\\Aa\\z", "a", true],
       ["\\/\\-\\_", "/-_", true],
+      ["^\\Qa.\\E$", "a.", true],
       ["", "anything", true],
       ["a{,2}", "a{,2}", true],
     ];
@@ -254,18 +261,12 @@ describe("a pattern", () => {
       "a\\",
     ];
     const large = ["a{1001}", "a{3,2}", "((a{100}){100}){100}", "(((){1000}){1000}){1000}", "(".repeat(5000)];
-    for (const source of [...refused, ...large, "\\Qa\\E", "\\y", "(?#a)", "[[:nope:]]", "\\p{Nope}"])
-      assert.throws(() => new Pattern(source), PatternError, source);
+    for (const source of [...refused, ...large, "\\y", "(?#a)", "[[:nope:]]", "\\p{Nope}"])
+      assert.throws(() => compilePattern(source), PatternError, source);
   });
 
-  it("takes steps in proportion to the text where others take for ever", () => {
-    for (const source of ["(a+)+$", "(a|aa)+$", "(.*)*x", "^(a?){100}a{100}$"]) {
-      const spent = (length: number): number => {
-        const effort = { steps: 10_000_000 };
-        assert.equal(new Pattern(source).matches(`${"a".repeat(length)}!`, effort), false, source);
-        return 10_000_000 - effort.steps;
-      };
-      assert.ok(spent(4000) < 5 * spent(1000), source);
-    }
+  it("matches within the filter's limit where backtracking takes for ever", () => {
+    for (const source of ["(a+)+$", "(a|aa)+$", "(.*)*x", "^(a?){100}a{100}$"])
+      assert.equal(isKept(`ID matches \`${source}\``, { ID: `${"a".repeat(4000)}!` }), false, source);
   });
 });

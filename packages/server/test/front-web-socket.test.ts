@@ -174,6 +174,9 @@ describe("a WebSocket", () => {
       "an unknown kind": frame(0x83, "{}"),
       "the middle of no message": frame(0x80, "{}"),
       "a message within another": Buffer.concat([frame(0x01, "{"), frame(0x81, "}")]),
+      "a close code that is reserved": frame(0x88, Buffer.from([3, 237])),
+      "a close code below 1000": frame(0x88, Buffer.from([0, 1])),
+      "a close code of one byte": frame(0x88, Buffer.from([3])),
       "a ping in pieces": frame(0x09, ""),
       "a ping that is long": frame(0x89, "x".repeat(126)),
     };
@@ -188,6 +191,30 @@ describe("a WebSocket", () => {
     const raw = new RawSocket(large.url, "/v3/watch");
     raw.socket.write(frame(0x81, `{"a":"${"x".repeat(2000)}"}`));
     await raw.until("larger than 1000 bytes");
+  });
+
+  test("charges incomplete messages to the listener's budget, and returns the bytes", async () => {
+    const { url, front } = await serveHttp({}, { front: { limits: { bufferedRequestBytesMax: 50_000 } } });
+    const begin = frame(0x01, `{"ID":1,"${"x".repeat(30_000)}":0`);
+    const first = new RawSocket(url, "/v3/lease/keepalive");
+    first.socket.write(Buffer.concat([begin, frame(0x89, "read")]));
+    await first.until("read");
+    assert.ok(front.bufferedRequestBytes > 30_000);
+    const second = new RawSocket(url, "/v3/lease/keepalive");
+    second.socket.write(begin);
+    await second.until("unfinished requests");
+    first.socket.destroy();
+    await second.closed;
+    const third = new RawSocket(url, "/v3/lease/keepalive");
+    third.socket.write(Buffer.concat([begin, frame(0x80, "}")]));
+    await third.until('"TTL":"7"');
+    assert.ok(front.bufferedRequestBytes < 100);
+  });
+
+  test("rejects a malformed list of subprotocols", async () => {
+    const { url } = await serveHttp();
+    const headers = { "Sec-WebSocket-Protocol": `Bearer,a${" ".repeat(60_000)}b` };
+    assert.equal(await new RawSocket(url, "/v3/watch", headers).status(), "400");
   });
 
   test("is refused to pages of other origins, as far as --cors does not allow them", async () => {

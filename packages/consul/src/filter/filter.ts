@@ -4,8 +4,9 @@
  * What can be asked follows from the answer's shape, so a name that is wrong is told even if there is nothing to be filtered.
  */
 
+import { withinCpuLimit } from "./cpu-limit.ts";
 import { type Expression, FilterError, filterError, type Match, parseExpression } from "./expression.ts";
-import { type Effort, Pattern, PatternError } from "./pattern.ts";
+import { compilePattern, loadPatternEngine, PatternError } from "./pattern.ts";
 
 /** What a field holds. Fields that an answer leaves out are empty. */
 export type Shape =
@@ -21,23 +22,38 @@ export type Shape =
 
 type Test = (value: unknown) => boolean;
 
-/** Steps that patterns may take in one answer: some tenths of a second. */
-const stepsMax = 20_000_000;
+/** CPU time that a filter may take: so much in any case, and more for each element of the response. */
+const cpuMsBase = 100;
+const cpuMsPerItem = 0.005;
+/** An expression up to this length, without patterns, is cheap enough to run without a limit. */
+const cheapLengthMax = 256;
 
 /** An expression, ready to be used on values of one shape. */
 export class Filter {
   private readonly test: Test;
-  private readonly effort: Effort = { steps: stepsMax };
+  private readonly isCheap: boolean;
 
   /** @throws FilterError */
   constructor(source: string, shape: Shape) {
-    this.test = this.compile(parseExpression(source), shape);
+    const hasPatterns = source.includes("matches");
+    // Loading a module must not be interrupted.
+    if (hasPatterns) loadPatternEngine();
+    this.isCheap = !hasPatterns && source.length <= cheapLengthMax;
+    this.test = this.limited(0, () => this.compile(parseExpression(source), shape));
   }
 
   /** Those for which the expression is true. @throws FilterError: it takes too long */
   keep<Item>(items: readonly Item[]): readonly Item[] {
-    this.effort.steps = stepsMax;
-    return items.filter(this.test);
+    return items.length === 0 ? items : this.limited(items.length, () => items.filter(this.test));
+  }
+
+  private limited<Result extends object>(itemCount: number, work: () => Result): Result {
+    const limitMs = cpuMsBase + itemCount * cpuMsPerItem;
+    const result = this.isCheap ? work() : withinCpuLimit(limitMs, work);
+    if (result !== null) return result;
+    throw new FilterError(
+      `the filter takes too long (more than ${Math.round(limitMs)} ms of CPU time): use fewer conditions or simpler regular expressions`,
+    );
   }
 
   private compile(expression: Expression, shape: Shape): Test {
@@ -105,24 +121,16 @@ export class Filter {
   }
 
   private pattern({ value: source, position }: Match): Test {
-    let pattern: Pattern;
     try {
-      pattern = new Pattern(source);
+      const matches = compilePattern(source);
+      return (value) => matches(textOf(value));
     } catch (error) {
       if (!(error instanceof PatternError)) throw error;
       throw filterError(
         position,
-        `Failed to compile regular expression ${JSON.stringify(source)}: it ${error.message}`,
+        `Failed to compile regular expression ${JSON.stringify(source.slice(0, 200))}: ${error.message}`,
       );
     }
-    return (value) => {
-      const isMatch = pattern.matches(textOf(value), this.effort);
-      if (isMatch === null)
-        throw new FilterError(
-          `the regular expression ${JSON.stringify(source)} takes too long with so many values`,
-        );
-      return isMatch;
-    };
   }
 }
 

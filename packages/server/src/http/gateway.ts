@@ -2,21 +2,29 @@
  * The JSON gateway: every method under its paths, by POST or over a WebSocket. The calls are the same as over gRPC; the form of
  * their messages is in `json-codec.ts`.
  *
- * Metadata come from headers as with etcd's gateway: `Authorization`, and `Grpc-Metadata-Name` for `name`; `traceparent`
- * besides, for the audit log. A client certificate says nothing here: the gateway would lend it to everybody.
+ * Metadata come from headers as with etcd's gateway: `Authorization`, and `Grpc-Metadata-Name` for `name`; `traceparent` and
+ * `tracestate` besides, for traces and the audit log. A client certificate says nothing here: the gateway would lend it to everybody.
  */
 
 import type { Duplex } from "node:stream";
+import type { WebSocket } from "ws";
 import { acceptJsonCall } from "../calls/accept-call.ts";
+import { type ByteBudget, budgetSpent } from "../calls/byte-budget.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";
 import type { CallReceiver, CallWire } from "../calls/call-wire.ts";
 import type { Route, Router } from "../calls/router.ts";
 import { httpStatusOf, RpcCode } from "../calls/rpc-error.ts";
 import type { FrontLimits } from "../front-limits.ts";
 import { type HttpRequest, type HttpResponse, respondStatus, respondWrongMethod } from "./http-exchange.ts";
-import { acceptWebSocket, CloseCode, WebSocketLink } from "./web-socket.ts";
+import { CloseCode, WebSocketAcceptor, WebSocketLink } from "./web-socket.ts";
 
 const metadataPrefix = "grpc-metadata-";
+/** Headers that are metadata under their own names. */
+const plainMetadata: ReadonlySet<string> = new Set(["authorization", "traceparent", "tracestate"]);
+/** The subprotocol that is followed by a token. */
+const bearer = "Bearer";
+/** A WebSocket message may hold several requests, each within the limit of a body. */
+const bodiesPerMessageMax = 4;
 const lineFeed = 0x0a;
 /** Old names of the same paths. */
 const prefixes = ["/v3/", "/v3beta/", "/v3alpha/"];
@@ -28,6 +36,7 @@ export class Gateway {
   private readonly limits: FrontLimits;
   private readonly routes = new Map<string, Route>();
   private routeCount = -1;
+  private webSockets: WebSocketAcceptor | null = null;
 
   constructor(environment: CallEnvironment, router: Router, limits: FrontLimits) {
     const { budget } = environment.frameLimits;
@@ -58,10 +67,13 @@ export class Gateway {
     if (route.kind !== "duplex") this.limitBody(request);
   }
 
-  /** Serves a method over a WebSocket. False: the request for one is not well-formed. */
+  /** Serves a method over a WebSocket. False: the handshake is malformed. @throws Error if `ws` cannot be loaded */
   serveSocket(route: Route, request: HttpRequest, socket: Duplex): boolean {
-    const wire = GatewaySocket.accept(request, socket, this.limits.sinkBytesMax);
-    if (wire === null) return false;
+    const { gatewayBodyBytesMax, sinkBytesMax } = this.limits;
+    this.webSockets ??= new WebSocketAcceptor(bodiesPerMessageMax * gatewayBodyBytesMax, bearer);
+    const webSocket = this.webSockets.accept(request, socket);
+    if (webSocket === null) return false;
+    const wire = new GatewaySocket(webSocket, socket, this.environment.frameLimits.budget, sinkBytesMax);
     const token = tokenOf(request);
     const metadata = metadataOf(request);
     const rawHeaders = token === null ? metadata : ["authorization", token, ...metadata];
@@ -94,7 +106,7 @@ function metadataOf({ rawHeaders }: HttpRequest): readonly string[] {
   for (let at = 0; at + 1 < rawHeaders.length; at += 2) {
     const name = (rawHeaders[at] as string).toLowerCase();
     const value = rawHeaders[at + 1] as string;
-    if (name === "authorization" || name === "traceparent") metadata.push(name, value);
+    if (plainMetadata.has(name)) metadata.push(name, value);
     else if (name.startsWith(metadataPrefix)) metadata.push(name.slice(metadataPrefix.length), value);
   }
   return metadata;
@@ -189,28 +201,18 @@ class GatewaySocket implements CallWire {
   private readonly link: WebSocketLink;
   private readonly sinkBytesMax: number;
   private receiver: CallReceiver | null = null;
-  private isClosed = false;
 
-  private constructor(socket: Duplex, sinkBytesMax: number) {
+  constructor(webSocket: WebSocket, socket: Duplex, budget: ByteBudget, sinkBytesMax: number) {
     this.sinkBytesMax = sinkBytesMax;
-    this.link = new WebSocketLink(socket, {
+    this.link = new WebSocketLink(webSocket, socket, budget, {
       onBytes: (bytes) => this.receiver?.onBytes(bytes),
       onDrain: () => this.receiver?.onDrain(),
-      onClose: () => {
-        if (this.isClosed) return;
-        this.isClosed = true;
-        this.receiver?.onClose();
+      onOverflow: () => {
+        const { code, message } = budgetSpent(budget);
+        this.end(null, code, message);
       },
+      onClose: () => this.receiver?.onClose(),
     });
-  }
-
-  /** Answers the handshake; null: it was refused. */
-  static accept(request: HttpRequest, socket: Duplex, sinkBytesMax: number): GatewaySocket | null {
-    const isBearer = subprotocolOf(request).startsWith("Bearer");
-    const answer = acceptWebSocket(request, isBearer ? "Bearer" : null);
-    if (answer === null) return null;
-    socket.write(answer);
-    return new GatewaySocket(socket, sinkBytesMax);
   }
 
   /** Begins to hand out what comes. */
@@ -246,15 +248,17 @@ class GatewaySocket implements CallWire {
 }
 
 /** The value of `authorization` that a page says by its subprotocol, or by a cookie `token`; null: it says none. */
-function tokenOf(request: HttpRequest): string | null {
-  const [, token] = /^[^]*?Bearer,\s*([^]*?)\s*$/.exec(subprotocolOf(request)) ?? [];
-  if (token !== undefined) return `Bearer ${token}`;
-  const [, cookie] = /(?:^|;)\s*token=([^;]*)/.exec(String(request.headers["cookie"] ?? "")) ?? [];
-  return cookie === undefined ? null : `Bearer ${cookie}`;
-}
-
-function subprotocolOf({ headers }: HttpRequest): string {
-  return String(headers["sec-websocket-protocol"] ?? "");
+function tokenOf({ headers }: HttpRequest): string | null {
+  const protocols = String(headers["sec-websocket-protocol"] ?? "")
+    .split(",")
+    .map((name) => name.trim());
+  const cookies = String(headers["cookie"] ?? "")
+    .split(";")
+    .map((cookie) => cookie.trim());
+  const token =
+    (protocols.includes(bearer) ? protocols[protocols.indexOf(bearer) + 1] : undefined) ??
+    cookies.find((cookie) => cookie.startsWith("token="))?.slice("token=".length);
+  return token === undefined ? null : `Bearer ${token}`;
 }
 
 function withoutLineFeed(line: Uint8Array): Uint8Array {

@@ -109,11 +109,17 @@ export function clientUpgrade(parts: HttpParts): UpgradeHandler {
       return true;
     }
     if (rest.length > 0) socket.unshift(rest);
-    if (gateway.serveSocket(route, request, socket)) {
-      socket.once("close", () => note(101));
-    } else {
-      refuseUpgrade(socket, "400 Bad Request", "a WebSocket begins with a key of 16 bytes, in version 13");
+    try {
+      if (gateway.serveSocket(route, request, socket)) {
+        socket.once("close", () => note(101));
+        return true;
+      }
+      const needs = "version 13, a key of 16 bytes, and subprotocols that are tokens separated by commas";
+      refuseUpgrade(socket, "400 Bad Request", `a WebSocket handshake needs ${needs}`);
       note(400);
+    } catch (error) {
+      refuseUpgrade(socket, "503 Service Unavailable", `WebSockets are not available: ${String(error)}`);
+      note(503);
     }
     return true;
   };
@@ -129,7 +135,8 @@ function refuseUpgrade(socket: Duplex, status: string, text: string): void {
     "Content-Type: text/plain; charset=utf-8",
     `Content-Length: ${Buffer.byteLength(body)}`,
   ];
-  socket.end(`${lines.join("\r\n")}\r\n\r\n${body}`);
+  // No timeout covers an upgraded socket, so a client that never closes its side would keep it.
+  socket.end(`${lines.join("\r\n")}\r\n\r\n${body}`, () => socket.destroy());
   socket.resume();
 }
 
