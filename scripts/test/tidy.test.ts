@@ -330,3 +330,14 @@ describe("content", () => {
     assert.deepEqual(findIn({ "package-lock.json": JSON.stringify(lock) }), ["package-lock.json:1 lockfile"]);
   });
 });
+
+describe("regexp", () => {
+  test("finds patterns that backtrack, or that are retried along a run", () => {
+    for (const pattern of [/^[^]*?Bearer,\s*([^]*?)\s*$/, /\s+$/, /^(?:a+)+$/])
+      assert.deepEqual(findIn(coreSays(`${String(pattern)}.test("");`)), [`${core}:2 regexp`]);
+  });
+
+  test("accepts their linear forms", () => {
+    assert.deepEqual(findIn(coreSays(String.raw`/(?<!\s)\s+$/.test("");`)), []);
+  });
+});

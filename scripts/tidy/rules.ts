@@ -7,6 +7,7 @@ import { checkContent, checkLinks, checkLockfile } from "./content-rules.ts";
 import { checkDeadFiles } from "./dead-file-rule.ts";
 import { type Finding, sortFindings } from "./finding.ts";
 import { checkImports, checkManifests } from "./import-rules.ts";
+import { checkRegExps } from "./regexp-rule.ts";
 import { checkSeams } from "./seam-rules.ts";
 import { checkConstructs, checkNames } from "./style-rules.ts";
 import type { Tree } from "./tree.ts";
@@ -21,6 +22,7 @@ export function checkTree(tree: Tree): Finding[] {
     ...checkDeadFiles(tree),
     ...checkNames(tree),
     ...checkConstructs(tree),
+    ...checkRegExps(tree),
     ...checkContent(tree),
     ...checkLinks(tree),
     ...checkLockfile(tree),

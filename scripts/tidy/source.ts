@@ -58,6 +58,8 @@ export type SourceFacts = {
   readonly uses: readonly Fact[];
   readonly constructs: readonly ConstructFact[];
   readonly comments: readonly Fact[];
+  /** Regular expression literals, with their slashes and flags. */
+  readonly regExps: readonly Fact[];
   /** Whether the file does nothing but re-export. */
   readonly isBarrel: boolean;
 };
@@ -67,6 +69,7 @@ type Draft = {
   readonly imports: ImportFact[];
   readonly uses: Fact[];
   readonly constructs: ConstructFact[];
+  readonly regExps: Fact[];
   /** `[start, end)` of every string, template piece and regular expression. */
   readonly literals: [number, number][];
 };
@@ -107,7 +110,7 @@ export function readSources(root: string, paths: readonly string[]): Map<string,
 }
 
 function readSource(file: SourceFile): SourceFacts {
-  const draft: Draft = { file, imports: [], uses: [], constructs: [], literals: [] };
+  const draft: Draft = { file, imports: [], uses: [], constructs: [], regExps: [], literals: [] };
   visit(draft, file);
   const { literals, file: _, ...facts } = draft;
   return {
@@ -122,6 +125,8 @@ function visit(draft: Draft, node: Node): void {
   readUse(draft, node);
   readConstruct(draft, node);
   readTestMark(draft, node);
+  if (node.kind === SyntaxKind.RegularExpressionLiteral)
+    draft.regExps.push({ text: node.getText(draft.file), line: lineOf(draft, node) });
   if (isLiteral(node.kind)) draft.literals.push([node.getStart(draft.file), node.end]);
   node.forEachChild((child) => visit(draft, child));
 }

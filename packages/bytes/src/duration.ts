@@ -46,7 +46,7 @@ export function formatDuration(ns: number): string {
 /** `value` divided by ten to the power of `digits`, exactly. */
 function trimZeros(value: number, digits: number): string {
   const text = String(value).padStart(digits + 1, "0");
-  const fraction = text.slice(-digits).replace(/0+$/, "");
+  const fraction = text.slice(-digits).replace(/(?<!0)0+$/, "");
   const whole = text.slice(0, -digits);
   return fraction === "" ? whole : `${whole}.${fraction}`;
 }

@@ -132,5 +132,5 @@ export function parseEndpoint(text: string, isSecureByDefault: boolean): Endpoin
   }
   const isSecure = url.protocol === "https:";
   const port = url.port === "" ? (isSecure ? "443" : "80") : url.port;
-  return { url: full.replace(/\/+$/, ""), target: `dns:${url.hostname}:${port}`, isSecure };
+  return { url: full.replace(/(?<!\/)\/+$/, ""), target: `dns:${url.hostname}:${port}`, isSecure };
 }

@@ -177,7 +177,7 @@ function integerOf(text: string): bigint | null {
   const [, sign, whole, fraction = "", exponent = "0"] =
     /^\s*(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?\s*$/.exec(text) ?? [];
   if (sign === undefined || whole === undefined) return null;
-  const digits = `${whole}${fraction}`.replace(/0+$/, "");
+  const digits = `${whole}${fraction}`.replace(/(?<!0)0+$/, "");
   const zeros = whole.length - digits.length + Number(exponent);
   if (digits === "" || /^0+$/.test(digits)) return 0n;
   if (zeros < 0 || digits.length + zeros > numberTextMax) return null;

@@ -207,7 +207,7 @@ function speakLikeEtcdctl(command: Command, io: CommandIo): void {
 function plainError(text: string): string {
   return text
     .trim()
-    .replaceAll(/\s*\n\s*/g, " ")
+    .replaceAll(/(?<!\s)[^\S\n]*\n\s*/g, " ")
     .replace(/^error: /i, "")
     .replace(/^unknown option '(.+?)'/, "unknown flag: $1")
     .replace(

@@ -65,5 +65,5 @@ export function badInput(message: string): CommandFailure {
 /** What was thrown, on one line. */
 export function messageOf(cause: unknown): string {
   const text = cause instanceof Error ? cause.message : String(cause);
-  return text.trim().replaceAll(/\s*\n\s*/g, "; ");
+  return text.trim().replaceAll(/(?<!\s)[^\S\n]*\n\s*/g, "; ");
 }

@@ -120,5 +120,5 @@ function diskFailure(error: CodedError): CommandError {
 }
 
 function oneLine(text: string): string {
-  return text.replaceAll(/\s*\n\s*/g, " ").trim();
+  return text.replaceAll(/(?<!\s)[^\S\n]*\n\s*/g, " ").trim();
 }

@@ -45,7 +45,7 @@ export class Balancer {
 
   /** The endpoint of a URL as it was given. Throws ClientError `invalid` if there is none. */
   find(url: string): Endpoint {
-    const found = this.endpoints.find((endpoint) => endpoint.url === url.replace(/\/+$/, ""));
+    const found = this.endpoints.find((endpoint) => endpoint.url === url.replace(/(?<!\/)\/+$/, ""));
     if (found !== undefined) return found;
     throw new ClientError("invalid", `"${url}" is none of the endpoints of this client`);
   }

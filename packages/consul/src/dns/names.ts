@@ -118,7 +118,7 @@ export function hexOf(address: string): string | null {
   }
   if (!isIPv6(address)) return null;
   // The parser of URLs turns the ways to write it into one, without dots.
-  const { hostname } = new URL(`http://[${address.replace(/%.*$/, "")}]`);
+  const { hostname } = new URL(`http://[${address.replace(/%.*/s, "")}]`);
   const [head = [], tail = []] = hostname
     .slice(1, -1)
     .split("::")

@@ -80,7 +80,7 @@ function lastWords(text: string): Line {
 }
 
 const quorateColumns =
-  /^(\d\d):(\d\d):(\d\d\.\d{3}) (?:DEBUG|INFO|WARN|ERROR|FATAL) +(\S+) t(\d+) i(\d+) +(.*)$/s;
+  /^(\d\d):(\d\d):(\d\d\.\d{3}) (?:DEBUG|INFO|WARN|ERROR|FATAL) +(\S+) t(\d+) i(\d+) +(?! )(.*)$/s;
 const quorateField = / ([a-zA-Z]\w*)=("(?:[^"\\]|\\.)*"|[[{].*?[\]}](?= \w+=|$)|[^\s"]*)/g;
 
 /** `08:03:07.202 WARN  a t3 i14   message   name=value`: without a date. */
@@ -117,13 +117,15 @@ function readValue(text: string): unknown {
 }
 
 const zapColumns =
-  /^(\S+)\s+(?:debug|info|warn|error|dpanic|panic|fatal)\s+(?:[\w.-]+\s+)?[\w.-]+\/[\w.-]+\.go:\d+\s+(.*?)(?:\s+(\{.*\}))?$/is;
+  /^(\S+)\s+(?:debug|info|warn|error|dpanic|panic|fatal)\s+(?:[\w.-]+\s+)?[\w.-]+\/[\w.-]+\.go:\d+\s+(\S.*)$/is;
 
 /** `2026-12-20T00:32:20.123Z  info  raft  etcdserver/zap_raft.go:77  message  {"name": …}`. */
 function parseZapColumns(text: string): Line | null {
-  const [, time = "", message = "", json] = zapColumns.exec(text) ?? [];
-  if (message === "") return null;
-  const fields = json === undefined ? noFields : readValue(json);
+  const [, time = "", rest = ""] = zapColumns.exec(text) ?? [];
+  if (rest === "") return null;
+  const jsonAt = rest.endsWith("}") ? rest.search(/\s\{/) : -1;
+  const message = jsonAt < 0 ? rest : rest.slice(0, jsonAt).trimEnd();
+  const fields = jsonAt < 0 ? noFields : readValue(rest.slice(jsonAt + 1));
   return etcdLine(time, message, typeof fields === "object" ? (fields as LineFields) : noFields);
 }
 

@@ -9,7 +9,7 @@ export type Sample = { readonly labels: Readonly<Record<string, string>>; readon
 export type Metrics = ReadonlyMap<string, readonly Sample[]>;
 
 const line = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)/;
-const label = /(\w+)="((?:[^"\\]|\\.)*)"/g;
+const label = /\b(\w+)="((?:[^"\\]|\\.)*)"/g;
 
 /** Reads the text format; lines that are not of it are passed over. */
 export function readMetrics(text: string): Metrics {

@@ -59,7 +59,7 @@ export const quorateRows: readonly Row[] = [
   { kind: "wrong-cluster", pattern: /^membership: (?<peer>\S+) has (?<detail>data of another birth.*)$/ },
   {
     kind: "wrong-cluster",
-    pattern: /^new, and waiting: (?<peer>[^\s,]+).* (?<detail>began with another list of members)/,
+    pattern: /^new, and waiting: (?<peer>[^\s,]+)(?:[\s,].*)? (?<detail>began with another list of members)/,
   },
   {
     kind: "removed",

@@ -191,7 +191,7 @@ function isDenial(error: unknown): boolean {
 /** A token, or `name:password` of HTTP's Basic scheme; null if nothing is shown. */
 function credentialsOf(header: string | string[] | undefined): string | null {
   if (typeof header !== "string") return null;
-  const basic = /^basic +(.*)$/i.exec(header);
+  const basic = /^basic (.*)/i.exec(header);
   return basic === null
     ? header.replace(/^bearer +/i, "")
     : Buffer.from(basic[1] as string, "base64").toString();

@@ -162,7 +162,7 @@ function* apiRequests(
 
 /** Whether a handler's name is the path of a method: `/package.Service/Method`. */
 function isCall(handler: string): boolean {
-  return /^\/[^/]+\.[^/]+\/[^/]+$/.test(handler);
+  return /^\/[^/.]+\.[^/]+\/[^/]+$/.test(handler);
 }
 
 /** Open file descriptors; null where the system does not tell. */

@@ -7,7 +7,7 @@ const thinSpace = "\u2009";
 /** `1 234 567`, with thin spaces. */
 export function countText(count: number): string {
   const digits = Math.round(count).toString();
-  return digits.replaceAll(/\B(?=(?:\d{3})+$)/g, thinSpace);
+  return digits.replaceAll(/\B(?=(?:\d{3}){1,7}$)/g, thinSpace);
 }
 
 /** `0.4 ms`, `312 ms`, `3.21 s`, `2.5 min`, `3.4 h`; a dash for null. */

@@ -108,7 +108,7 @@ export function describeBroken(results: readonly ThresholdResult[]): string | nu
   const broken = results.filter(({ isBroken }) => isBroken);
   if (broken.length === 0) return null;
   const texts = broken.map(({ name, title, unit, limit, measured }) =>
-    `${title}: ${rounded(measured)} ${unit}, at most ${limit} wanted (${name})`.replaceAll(/ +,/g, ","),
+    `${title}: ${rounded(measured)} ${unit}, at most ${limit} wanted (${name})`.replaceAll(/(?<! ) +,/g, ","),
   );
   return `above its threshold: ${texts.join("; ")}`;
 }

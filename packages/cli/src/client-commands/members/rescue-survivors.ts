@@ -75,7 +75,7 @@ async function rescueFrom(
   { io, output }: CommandContext,
 ): Promise<void> {
   const { rescueSurvivors } = await import("@quorate/store-member/node");
-  const newDataDir = flags["new-data-dir"] || `${places[0]?.dataDir.replace(/\/+$/, "")}-rescued`;
+  const newDataDir = flags["new-data-dir"] || `${places[0]?.dataDir.replace(/(?<!\/)\/+$/, "")}-rescued`;
   const cluster = { ...newClusterOf(flags), newDataDir };
   let chosen: StoreSurvey | null = null;
   const settings = {

@@ -29,7 +29,7 @@ export function decodeConfig(bytes: Uint8Array, path: string): string {
   }
   if (text.includes("\0"))
     throw usageError(`--config-file ${path}: it is no text in UTF-8; save it in that encoding`);
-  if (/^(?:\s*(?:#.*)?(?:\r\n?|\n|$))*$/.test(text)) {
+  if (text.split(/[\r\n]/).every((line) => /^\s*(?:#|$)/.test(line))) {
     throw usageError(
       `--config-file ${path}: it sets nothing, and the member would be called "default" and keep its data in ./default.etcd; write at least its name, or leave --config-file out`,
     );
