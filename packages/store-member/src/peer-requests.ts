@@ -99,18 +99,29 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
 }
 
 /** What a member says about encryption. */
-export type EncryptionAnswer = { readonly hasKey: boolean; readonly agreed: EncryptionAgreement | null };
+export type EncryptionAnswer = {
+  readonly hasKey: boolean;
+  readonly agreed: EncryptionAgreement | null;
+  /** The earlier keys that it can restart and read all of its data without. Older members do not send this, and ignore it. */
+  readonly spare?: readonly string[];
+};
 
-export function encodeEncryptionAnswer({ hasKey, agreed }: EncryptionAnswer): Uint8Array {
+export function encodeEncryptionAnswer({ hasKey, agreed, spare = [] }: EncryptionAnswer): Uint8Array {
   const writer = new ByteWriter().flag(hasKey).flag(agreed !== null);
   if (agreed !== null) writeAgreement(writer, agreed);
+  writer.varint(spare.length);
+  for (const id of spare) writer.text(id);
   return writer.copy();
 }
 
 /** @throws FormatError */
 export function decodeEncryptionAnswer(bytes: Uint8Array): EncryptionAnswer {
   const reader = new ByteReader(bytes);
-  return { hasKey: reader.flag(), agreed: reader.flag() ? readAgreement(reader) : null };
+  const answer = { hasKey: reader.flag(), agreed: reader.flag() ? readAgreement(reader) : null };
+  if (reader.remaining === 0) return answer;
+  const spare: string[] = [];
+  for (let left = reader.varint(); left > 0; left--) spare.push(reader.exactText());
+  return { ...answer, spare };
 }
 
 /** "Not here": the receiver does not lead, or has nothing to say about it. */

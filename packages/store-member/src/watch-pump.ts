@@ -6,7 +6,7 @@
  */
 
 import type { MemberClock } from "@quorate/member";
-import type { Store, WatchBatch, Watcher, WatchRequest } from "@quorate/store";
+import { type Store, StoreError, type WatchBatch, type Watcher, type WatchRequest } from "@quorate/store";
 
 /** An open watch. Its owner polls when told that something is there. */
 export type OpenWatch = {
@@ -56,17 +56,25 @@ export class WatchPump {
     if (!begun.ok) return null;
     const { watcher } = begun;
     this.owners.set(watcher, onReady);
+    const cancel = (): void => {
+      this.owners.delete(watcher);
+      watches.cancel(watcher);
+    };
     return {
       poll: () => {
         const batch = watches.poll(watcher);
         if (batch?.kind === "canceled") this.owners.delete(watcher);
-        return batch === null ? null : this.store.openedBatch(batch);
+        try {
+          return batch === null ? null : this.store.openedBatch(batch);
+        } catch (error) {
+          // Owners poll in this pump's own callback, where an exception would end the process.
+          if (!(error instanceof StoreError)) throw error;
+          cancel();
+          return { kind: "canceled", compactRevision: 0, error };
+        }
       },
       progress: () => watches.progress(watcher),
-      cancel: () => {
-        this.owners.delete(watcher);
-        watches.cancel(watcher);
-      },
+      cancel,
     };
   }
 

@@ -31,8 +31,9 @@ import { checkRange, checkTxn, isReadOnlyTxn } from "./commands/request-check.ts
 import { type EncryptionState, missingKey } from "./encryption/encryption-state.ts";
 import { openBatch, openOutcome } from "./encryption/open-answers.ts";
 import { keyMissing, makeOpener, type Opener, type ValueKeys } from "./encryption/sealed-value.ts";
-import { findUnswept, type SweepPortion } from "./encryption/sweep.ts";
+import { findUnswept, isStale, type SweepPortion } from "./encryption/sweep.ts";
 import { generationPointerKey, sidecarKey } from "./keys/key-layout.ts";
+import type { KeyValue } from "./keys/key-value.ts";
 import { type LessorView, leaseKeysJob } from "./keys/lessor.ts";
 import { newest } from "./keys/version-reader.ts";
 import { type KvHash, kvHashJob, liveShaJob } from "./state/digest.ts";
@@ -306,15 +307,33 @@ export class Store {
   }
 
   /**
-   * Looks through some of the versions that are kept for those that are not sealed as was agreed on, from a place on (null: the
-   * first). They are opened, and have about `bytesMax` bytes in all, or are one.
+   * Does one step of a scan for stale versions (`encryption/sweep.ts`), from a place on (null: the first). All are counted. Those
+   * that `selects` chooses by the name of their key (null: plaintext) are returned decrypted: about `bytesMax` bytes, or one version.
    */
-  findUnswept(from: Uint8Array | null, bytesMax: number): SweepPortion {
+  findUnswept(
+    from: Uint8Array | null,
+    bytesMax: number,
+    selects: (id: string | null) => boolean = () => true,
+  ): SweepPortion {
     this.assertUsable();
     const { keys, generation, meta } = this.state;
     const { encryption } = meta;
     invariant(encryption !== null && this.open !== null, "nothing is encrypted here");
-    return findUnswept(keys.reader.view, generation, encryption, this.open, from, bytesMax);
+    return findUnswept(keys.reader.view, generation, encryption, this.open, { from, bytesMax, selects });
+  }
+
+  /** The live version of a key, decrypted, if it must be encrypted again and can be; otherwise null. */
+  staleVersion(key: Uint8Array): KeyValue | null {
+    this.assertUsable();
+    const { encryption, open } = this;
+    const kv = this.state.keys.reader.current(key);
+    if (encryption === null || open === null || kv === null || !isStale(encryption, kv)) return null;
+    try {
+      return open(kv);
+    } catch (error) {
+      if (error instanceof StoreError) return null;
+      throw error;
+    }
   }
 
   /**
@@ -611,6 +630,8 @@ export class Store {
         writer.finish();
         this.switchTo(generation, sidecars ?? new Map());
         this.restoring = false;
+        // Now, before the snapshot is acknowledged: a learner that has caught up is promoted, and its exit could cost the quorum.
+        this.assertUsable();
       },
       abort: () =>
         writer.leave(() => {

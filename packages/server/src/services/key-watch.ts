@@ -46,6 +46,7 @@ export class KeyWatch {
         this.demandPermission();
         for (const watch of this.watches) {
           const batch = watch.poll();
+          if (batch?.kind === "canceled" && batch.error !== undefined) throw batch.error;
           if (batch !== null) return batch;
         }
         await new Promise<void>((resolve) => {

@@ -313,6 +313,8 @@ class WatchStream {
     // Nothing now: the watch reports again.
     if (batch === null) return true;
     if (batch.kind === "canceled") {
+      // The stream fails, so that the client tries another member, which may have the key.
+      if (batch.error !== undefined) throw batch.error;
       this.forget(watch);
       const { compactRevision } = batch;
       return this.send(controlResponse(this.core.header(0), watch.id, { canceled: true, compactRevision }));

@@ -2,15 +2,23 @@
  * How the members of a cluster agree on what is encrypted, and by which key.
  *
  * Each member is told prefixes and keys by whoever runs it. What one of them is told and the cluster does not do yet, it proposes:
- * more prefixes, or a key that stands before those that were used. Before that it asks the others whether they have the key. Nobody
- * who answers may lack it; who does not answer finds out when it starts, and does not serve.
+ * more prefixes, or a key that stands before those that were used. A member without a needed key exits, so a new key is proposed
+ * only after every member, learners included, has responded that it has the key. No response counts as "no".
  */
 
 import { equalBytes } from "@quorate/bytes";
-import { FormatError, type Member, type MemberClock, MemberError } from "@quorate/member";
+import {
+  type CallOptions,
+  FormatError,
+  type Member,
+  type MemberClock,
+  MemberError,
+  type MemberInfo,
+} from "@quorate/member";
 import {
   type Command,
   type EncryptionKeyName,
+  type EncryptionState,
   isEncryptedKey,
   keyMissing,
   missingKey,
@@ -24,6 +32,15 @@ import { decodeEncryptionAnswer, type EncryptionAnswer, encodeStoreRequest } fro
 /** How long another member may take to answer. */
 const askTimeoutMs = 2000;
 
+/** For a request that is about no key in particular. */
+export const noKey: EncryptionKeyName = { id: "", check: new Uint8Array(0) };
+
+/** A member's response. `unsupported`: it is of an older version, or still starting. */
+type PollResponse = {
+  readonly peer: MemberInfo;
+  readonly answer: EncryptionAnswer | "silent" | "unsupported";
+};
+
 /** What a member does about encrypted values is made of this. */
 export type EncryptionParts = {
   readonly member: Member<Outcome>;
@@ -33,7 +50,9 @@ export type EncryptionParts = {
   /** What this member was told to encrypt. */
   readonly prefixes: readonly Uint8Array[];
   /** Proposes a command of the cluster's own. */
-  readonly propose: (command: Command) => Promise<Outcome>;
+  readonly propose: (command: Command, options?: CallOptions) => Promise<Outcome>;
+  /** Resolves when the versions that were compacted so far are deleted from this member's store. */
+  readonly compacted: () => Promise<void>;
   /** Told what people should know, in one line. */
   readonly onNotice: (text: string) => void;
 };
@@ -79,8 +98,9 @@ export class EncryptionAgreementKeeper {
   async checkAgainstLeader(): Promise<void> {
     const { member, store, keys } = this.parts;
     if (store.encryption !== null || member.lead === 0 || member.isLeader) return;
-    const answer = await this.ask(member.lead, { id: "", check: new Uint8Array(0) });
-    if (answer === null || answer === "unknown" || answer.agreed === null) return;
+    const answer = await ask(member, member.lead, noKey);
+    // Only for an early, clear error: the store checks again when the leader's state arrives.
+    if (typeof answer === "string" || answer.agreed === null) return;
     const missing = missingKey({ ...nothing, ...answer.agreed }, keys.names);
     if (missing !== null) throw keyMissing(missing.id, missing.isOther);
   }
@@ -93,15 +113,17 @@ export class EncryptionAgreementKeeper {
       );
       return;
     }
-    const candidates = this.candidates();
+    // The proposal is for this state, so that apply rejects it if another member changes the state during the poll.
+    const agreed = this.parts.store.encryption;
     let obstacle: string | null = null;
-    for (const key of candidates) {
-      const lacking = await this.lacking(key);
-      if (lacking.length === 0) {
-        await this.propose(key);
+    for (const key of this.candidates(agreed)) {
+      // More prefixes for the current key make no member need anything new.
+      const objection = agreed !== null && key === sealingKey(agreed) ? null : await this.objection(key);
+      if (objection === null) {
+        await this.propose(agreed, key);
         break;
       }
-      obstacle ??= `the encryption key "${key.id}" is not used yet: ${lacking.join(", ")} must have it, too`;
+      obstacle ??= `the encryption key "${key.id}" is not used yet: ${objection}`;
     }
     if (obstacle === null) this.obstacle = null;
     else this.hinder(obstacle);
@@ -111,9 +133,8 @@ export class EncryptionAgreementKeeper {
    * Keys to seal with, the most wanted first; none if all is as this member was told. A key is taken into use once: members whose
    * files are not all changed yet do not turn it back.
    */
-  private candidates(): readonly EncryptionKeyName[] {
-    const { store, keys } = this.parts;
-    const { encryption: agreed } = store;
+  private candidates(agreed: EncryptionState | null): readonly EncryptionKeyName[] {
+    const { keys } = this.parts;
     const isWanted = this.openPrefixes.length > 0;
     if (agreed === null) return isWanted ? keys.names : [];
     const used = keys.names.findIndex((name) => agreed.keys.some(({ id }) => id === name.id));
@@ -122,8 +143,7 @@ export class EncryptionAgreementKeeper {
   }
 
   /** Agrees on a key, and on the prefixes that this member was told. */
-  private async propose({ id, check }: EncryptionKeyName): Promise<void> {
-    const agreed = this.parts.store.encryption;
+  private async propose(agreed: EncryptionState | null, { id, check }: EncryptionKeyName): Promise<void> {
     const known = agreed?.keys ?? [];
     try {
       // If another member was quicker, the next look tells what is left to do.
@@ -152,30 +172,67 @@ export class EncryptionAgreementKeeper {
     this.obstacle = text;
   }
 
-  /** Other members that answer and do not have a key, by name. */
-  private async lacking(key: EncryptionKeyName): Promise<readonly string[]> {
-    const { member } = this.parts;
-    const others = member.members().filter(({ id }) => id !== member.id);
-    const answers = await Promise.all(
-      others.map(async ({ id, name }) => {
-        const answer = await this.ask(id, key);
-        if (answer === "unknown") return `${name} (of an older version)`;
-        return answer === null || answer.hasKey ? null : name;
-      }),
-    );
-    return answers.filter((name) => name !== null);
-  }
-
-  /** Null: no answer. `unknown`: it does not know what is asked. */
-  private async ask(peer: number, key: EncryptionKeyName): Promise<EncryptionAnswer | "unknown" | null> {
-    const bytes = encodeStoreRequest({ kind: "encryption", key });
+  /** Why a key cannot be used yet; null: every member has it. */
+  private async objection(key: EncryptionKeyName): Promise<string | null> {
+    let responses: readonly PollResponse[];
     try {
-      return decodeEncryptionAnswer(await this.parts.member.request(peer, bytes, askTimeoutMs));
+      responses = await pollMembers(this.parts.member, key);
     } catch (error) {
-      if (error instanceof MemberError) return error.code === "refused" ? "unknown" : null;
-      if (error instanceof FormatError) return "unknown";
-      throw error;
+      if (!(error instanceof MemberError)) throw error;
+      return `the members cannot be polled (${error.code})`;
     }
+    const names = (matches: (answer: PollResponse["answer"]) => boolean): string =>
+      responses.flatMap(({ peer, answer }) => (matches(answer) ? [nameOf(peer)] : [])).join(", ");
+    const lacking = names((answer) => typeof answer !== "string" && !answer.hasKey);
+    const silent = names((answer) => answer === "silent");
+    const unsupported = names((answer) => answer === "unsupported");
+    const reasons = [
+      lacking && `${lacking} must have it, too`,
+      silent &&
+        `no response from ${silent} (every member must confirm the key: start it, or remove it from the cluster)`,
+      unsupported && `${unsupported} is still starting, or of a version without encryption`,
+    ];
+    return reasons.filter((reason) => reason !== "").join("; ") || null;
+  }
+}
+
+/**
+ * Asks every other member about a key. If all respond, the list of members is confirmed with a quorum afterwards, since this
+ * member may lag; one that was not in the list counts as silent.
+ * @throws MemberError
+ */
+export async function pollMembers(
+  member: Member<Outcome>,
+  key: EncryptionKeyName,
+): Promise<readonly PollResponse[]> {
+  const others = (): readonly MemberInfo[] => member.members().filter(({ id }) => id !== member.id);
+  const responses = await Promise.all(
+    others().map(async (peer) => ({ peer, answer: await ask(member, peer.id, key) })),
+  );
+  if (responses.some(({ answer }) => typeof answer === "string")) return responses;
+  const confirmed = await member.read(others, { timeoutMs: askTimeoutMs });
+  return confirmed.map(
+    (peer) => responses.find((one) => one.peer.id === peer.id) ?? { peer, answer: "silent" },
+  );
+}
+
+/** A member's name; its ID as `member list` prints it if it has never run. */
+export function nameOf({ id, name }: MemberInfo): string {
+  return name === "" ? `member ${id.toString(16)}` : name;
+}
+
+async function ask(
+  member: Member<Outcome>,
+  peer: number,
+  key: EncryptionKeyName,
+): Promise<PollResponse["answer"]> {
+  const bytes = encodeStoreRequest({ kind: "encryption", key });
+  try {
+    return decodeEncryptionAnswer(await member.request(peer, bytes, askTimeoutMs));
+  } catch (error) {
+    if (error instanceof MemberError) return error.code === "refused" ? "unsupported" : "silent";
+    if (error instanceof FormatError) return "unsupported";
+    throw error;
   }
 }
 

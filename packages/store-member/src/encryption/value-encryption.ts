@@ -1,6 +1,6 @@
 /**
- * Encrypted values, as a member sees to them: commands are sealed before they go into the log, what was agreed on is kept up, and the
- * leader seals old values anew.
+ * Encrypted values, as a member sees to them: commands are sealed before they go into the log, what was agreed on is kept up, stale
+ * versions are re-encrypted, and earlier keys are retired.
  */
 
 import { equalBytes } from "@quorate/bytes";
@@ -21,6 +21,8 @@ import type { StoreCallOptions } from "../auth-calls.ts";
 import { sleep } from "../call-deadline.ts";
 import type { EncryptionAnswer } from "../peer-requests.ts";
 import { EncryptionAgreementKeeper, type EncryptionParts } from "./agreement.ts";
+import { KeyRetirement } from "./key-retirement.ts";
+import { Reencryption } from "./reencryption.ts";
 import { finishTxn, sealPut, sealTxn, writesUnder } from "./sealed-commands.ts";
 
 /** What a member is told about encrypted values. */
@@ -36,27 +38,21 @@ export type EncryptionSettings = {
 /** What a member knows about encrypted values. */
 export type EncryptionStatus = {
   readonly prefixes: readonly Uint8Array[];
-  /** All that were ever used; the last one seals. One that is not needed can be taken away. */
+  /** All that were ever used; the last one seals. One that is not needed can be removed: every member has confirmed that. */
   readonly keys: readonly (KnownKey & {
     /** Whether this member was given it. */
     readonly isHere: boolean;
   })[];
-  /** Whether no value is left that an earlier key sealed, or none. */
+  /** Whether this member has counted its stored versions, and all are encrypted with the last key. */
   readonly isSwept: boolean;
   /** Values that this member has sealed anew since it started. */
   readonly resealed: number;
-  /** Why what this member was told is not in force; null: it is, or will be at once. */
+  /** What keeps a new key or prefix from being used, or a rotation from ending; null: nothing does. */
   readonly obstacle: string | null;
 };
 
 /** How often a member looks whether there is something to do. */
 const lookEveryMs = 1000;
-/** The same after something was in the way that does not go by itself. */
-const lookWhenStuckMs = 60_000;
-/** Between two portions of old values: leaves most of the time to requests. */
-const sweepPauseMs = 5;
-/** Values that are sealed anew by one command, in bytes; less where commands must be short. */
-const sweepBytesMax = 256 * 1024;
 /** How long a write waits before it looks again whether its prefix is in force. */
 const retryMs = 50;
 
@@ -77,14 +73,15 @@ export class ValueEncryption {
   private readonly requestTimeoutMs: number;
   private isArmed = false;
   private isStopped = false;
-  private resealed = 0;
-  /** What is in the way of sealing old values; empty: nothing is known to be. */
-  private trouble = "";
+  private readonly reencryption: Reencryption;
+  private readonly retirement: KeyRetirement;
 
   constructor(parts: EncryptionParts, requestTimeoutMs: number) {
     this.parts = parts;
     this.requestTimeoutMs = requestTimeoutMs;
     this.agreement = new EncryptionAgreementKeeper(parts);
+    this.reencryption = new Reencryption(parts);
+    this.retirement = new KeyRetirement(parts, (id) => this.reencryption.isUnused(id));
     if (!this.isIdle) this.arm();
   }
 
@@ -95,10 +92,13 @@ export class ValueEncryption {
 
   stop(): void {
     this.isStopped = true;
+    this.reencryption.stop();
   }
 
   /** Called inside of apply: only takes note. */
   note({ kind }: StoreEvent): void {
+    if (kind === "encryption-changed") this.retirement.noteChange();
+    if (kind === "restored") this.reencryption.noteRestore();
     if ((kind === "encryption-changed" || kind === "restored") && !this.isIdle) this.arm();
   }
 
@@ -106,12 +106,18 @@ export class ValueEncryption {
   status(): EncryptionStatus | null {
     if (this.isIdle) return null;
     const { store, keys: own } = this.parts;
-    const { obstacle } = this.agreement;
+    const { agreement, reencryption, retirement } = this;
+    const obstacle =
+      [agreement, reencryption, retirement].flatMap((part) => part.obstacle ?? []).join("; ") || null;
     const { encryption } = store;
     if (encryption === null) return { prefixes: [], keys: [], isSwept: true, resealed: 0, obstacle };
-    const keys = encryption.keys.map((key) => ({ ...key, isHere: isAmong(own.names, key) }));
-    const { prefixes, isSwept } = encryption;
-    return { prefixes, keys, isSwept, resealed: this.resealed, obstacle };
+    const keys = encryption.keys.map((key) => ({
+      ...key,
+      isNeeded: !retirement.isRetired(key.id),
+      isHere: isAmong(own.names, key),
+    }));
+    const isSwept = encryption.isSwept && reencryption.isClean;
+    return { prefixes: encryption.prefixes, keys, isSwept, resealed: reencryption.resealed, obstacle };
   }
 
   /** Encrypts a value for a file outside of the cluster. @throws StoreError `encryption-key` if nothing is encrypted here */
@@ -137,7 +143,7 @@ export class ValueEncryption {
 
   /** What this member tells others. */
   answer(key: EncryptionKeyName): EncryptionAnswer {
-    return this.agreement.answer(key);
+    return { ...this.agreement.answer(key), spare: this.retirement.spareKeys() };
   }
 
   /** See {@link EncryptionAgreementKeeper.checkAgainstLeader}. @throws StoreError `encryption-key` */
@@ -158,6 +164,15 @@ export class ValueEncryption {
     const { store, clock } = this.parts;
     const deadlineMs = clock.now() + (options.timeoutMs ?? this.requestTimeoutMs);
     let left = options;
+    const { reencryption } = this;
+    const isPermitted = (): boolean => store.auth.authorize(options.principal ?? null, command) === null;
+    if (!reencryption.isClean && isPermitted() && reencryption.copiesStale(command)) {
+      await reencryption.refreshKept(command, deadlineMs).catch((error: unknown) => {
+        // Whatever became of the re-encryption, the command itself was not proposed.
+        throw error instanceof MemberError ? definitely(error.code, error.message) : error;
+      });
+      left = { ...options, timeoutMs: Math.max(1, deadlineMs - clock.now()) };
+    }
     for (;;) {
       if (writesUnder(this.agreement.openPrefixes, command)) await this.untilAgreed(command, deadlineMs);
       const outcome = await propose(this.sealed(command), left);
@@ -195,57 +210,24 @@ export class ValueEncryption {
   private arm(): void {
     if (this.isArmed || this.isStopped) return;
     this.isArmed = true;
-    this.parts.clock.setTimer(
-      () => {
-        void this.look().finally(() => {
-          this.isArmed = false;
-          if (!this.isIdle) this.arm();
-        });
-      },
-      this.trouble === "" ? lookEveryMs : lookWhenStuckMs,
-    );
+    this.parts.clock.setTimer(() => {
+      void this.maintain().finally(() => {
+        this.isArmed = false;
+        if (!this.isIdle) this.arm();
+      });
+    }, lookEveryMs);
   }
 
-  private async look(): Promise<void> {
+  private async maintain(): Promise<void> {
     try {
+      if (this.isStopped) return;
       await this.agreement.settle();
-      await this.sweep();
-      this.trouble = "";
+      await this.reencryption.run();
+      await this.retirement.confirm();
     } catch (error) {
+      // No quorum, a leader change, a member that stops: the next round tries again.
       if (!(error instanceof MemberError || error instanceof StoreError)) throw error;
-      // Most pass: no quorum, a leader that was deposed. A value that does not open stays as it is until somebody writes it.
-      if (error.code !== "corrupt" && error.code !== "too-large") return;
-      if (this.trouble !== error.message)
-        this.parts.onNotice(
-          `old values are not all encrypted anew, and the old key is needed: ${error.message}`,
-        );
-      this.trouble = error.message;
     }
-  }
-
-  /** As leader: brings all values that are kept into the sealed form that was agreed on, and then says which keys are needed. */
-  private async sweep(): Promise<void> {
-    const { member, store, keys, clock, propose } = this.parts;
-    const agreed = store.encryption;
-    if (agreed === null || agreed.isSwept) return;
-    const { id } = sealingKey(agreed);
-    const bytesMax = Math.min(sweepBytesMax, member.limits.commandBytesMax / 2);
-    for (let from: Uint8Array | null = null; ; ) {
-      if (this.isStopped || !member.isLeader || store.encryption?.version !== agreed.version) return;
-      const { versions, next } = store.findUnswept(from, bytesMax);
-      const values = versions.map(({ key, modRevision, value }) => ({
-        ...{ key, modRevision },
-        value: sealValue(keys, id, key, value),
-      }));
-      if (values.length > 0 && !(await propose({ kind: "reseal", values })).ok) return;
-      this.resealed += values.length;
-      if (next === null) break;
-      from = next;
-      await sleep(clock, sweepPauseMs);
-    }
-    const { version, prefixes } = agreed;
-    const needed = agreed.keys.map((key) => ({ ...key, isNeeded: key.id === id }));
-    await propose({ kind: "encryption-set", version, prefixes, keys: needed, isSwept: true });
   }
 }
 

@@ -363,11 +363,14 @@ export class OperationExecutor {
     let holds = false;
     const range = keyRange(key, rangeEnd);
     const walk = this.keys.reader.walk(range, newest);
-    while ((last === null || holds) && walk.next()) {
-      last = walk.kv;
-      holds = holdsFor(condition, this.legible(condition, last, path));
+    try {
+      while ((last === null || holds) && walk.next()) {
+        last = walk.kv;
+        holds = holdsFor(condition, this.legible(condition, last, path));
+      }
+    } finally {
+      walk.close();
     }
-    walk.close();
     if (last === null) return { holds, guards: [isNone] };
     if (!holds) return { holds, guards: [unchanged(last)] };
     const isOld = { ...isNone, target: CompareTarget.mod, result: less, number: this.keys.revision + 1 };

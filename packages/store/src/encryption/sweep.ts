@@ -1,79 +1,118 @@
 /**
- * Finds the versions that are kept and not sealed as was agreed on: plain ones from before their prefix was, and those that an earlier
- * key sealed.
+ * Finds stale versions: stored versions under an encrypted prefix that are plaintext, or encrypted with an earlier key.
  *
- * Living keys come first, and superseded versions behind them: what is superseded meanwhile goes where it is still to be looked
- * for, and nothing comes back from there.
+ * Apply creates a stale version in one way only: a put with `ignoreValue` copies the live version of its key. A scan visits live
+ * keys first and superseded versions afterwards. So if a whole scan finds no version of some encryption key (or no plaintext), no live
+ * key had one when the history was scanned, none is stored, and none can appear again. That holds whatever is applied during the scan.
+ * A scan that finds some proves nothing, even if it re-encrypts all of them: a copy may have been made behind it.
  */
 
+import { compareBytes, prefixEnd, startsWith } from "@quorate/bytes";
 import type { BackendView } from "../backend/backend.ts";
-import { historyUserKey, plainPart, Table, tableEnd, tableStart } from "../keys/key-layout.ts";
+import { historyKeyPrefix, historyUserKey, plainKey, plainPart, Table } from "../keys/key-layout.ts";
 import { decodeRecord, isTombstone, type KeyValue } from "../keys/key-value.ts";
+import { costOfBytes } from "../steps.ts";
+import { StoreError } from "../store-error.ts";
 import { type EncryptionState, isEncryptedKey, sealingKey } from "./encryption-state.ts";
 import { type Opener, sealedBy } from "./sealed-value.ts";
 
-/** What one look has found. */
+/** What one step of a scan has found. */
 export type SweepPortion = {
-  /** Opened. */
+  /** The stale versions that were selected and could be decrypted, in plaintext. */
   readonly versions: readonly KeyValue[];
-  /** Where to look on; null: everything was looked at. */
+  /** The number of all stale versions, by the name of their encryption key; null stands for plaintext. */
+  readonly counts: ReadonlyMap<string | null, number>;
+  /** Why a selected version could not be decrypted (`encryption-key`, `corrupt`); null: all could. */
+  readonly failure: StoreError | null;
+  /** Where the next step begins; null: the scan is complete. */
   readonly next: Uint8Array | null;
 };
 
-/** Records that are looked at in one go: a few milliseconds. */
+/** One step of a scan. */
+export type SweepStep = {
+  /** The `next` of the step before; null: the beginning. */
+  readonly from: Uint8Array | null;
+  /** The versions of a portion have this many bytes at most, or are one. */
+  readonly bytesMax: number;
+  /** Whether the versions of an encryption key (null: plaintext) are returned, or only counted. */
+  readonly selects: (id: string | null) => boolean;
+};
+
+/** Records that are read in one step, fewer if they are long: a few milliseconds. */
 const recordsMax = 2000;
-/** What a version counts besides its key and value: to open and to write it takes time. */
+/** What a version counts besides its key and value: decrypting and writing it takes time. */
 const versionBytes = 512;
 
-/**
- * Looks at the records from a stored key on, which is the first that was not looked at; null: from the beginning. What is found has
- * `bytesMax` bytes, or is one version.
- */
+/** Whether a version must be encrypted again. */
+export function isStale(agreed: EncryptionState, kv: KeyValue): boolean {
+  return isEncryptedKey(agreed.prefixes, kv.key) && keyIdOf(kv) !== sealingKey(agreed).id;
+}
+
+/** Does one step of a scan. */
 export function findUnswept(
   view: BackendView,
   generation: number,
   agreed: EncryptionState,
   open: Opener,
-  from: Uint8Array | null,
-  bytesMax: number,
+  { from, bytesMax, selects }: SweepStep,
 ): SweepPortion {
-  const { id } = sealingKey(agreed);
   const versions: KeyValue[] = [];
-  let bytes = 0;
-  // The two tables lie side by side.
-  const cursor = view.cursor(
-    from ?? tableStart(generation, Table.current),
-    tableEnd(generation, Table.history),
-    false,
-  );
-  const stopAt = (key: Uint8Array): SweepPortion => {
-    const next = key.slice();
-    cursor.close();
-    return { versions, next };
-  };
-  for (let records = 0; ; records++) {
-    const deleted = cursor.skipDeleted?.();
-    if (deleted) return stopAt(deleted);
-    if (!cursor.next()) return { versions, next: null };
-    const { key: stored, value: record } = cursor;
-    const found = unsweptVersion(agreed, id, stored, record);
-    if (found !== null) bytes += versionBytes + found.key.length + found.value.length;
-    if (records === recordsMax || (found !== null && versions.length > 0 && bytes > bytesMax))
-      return stopAt(stored);
-    if (found !== null) versions.push({ ...open(found), key: found.key.slice() });
+  const counts = new Map<string | null, number>();
+  let failure: StoreError | null = null;
+  let [bytes, cost] = [0, 0];
+  const portion = (next: Uint8Array | null): SweepPortion => ({ versions, counts, failure, next });
+  for (const { low, high } of encryptedRanges(generation, agreed.prefixes)) {
+    if (from !== null && compareBytes(from, high) >= 0) continue;
+    const cursor = view.cursor(from !== null && compareBytes(from, low) > 0 ? from : low, high, false);
+    try {
+      for (;;) {
+        const deleted = cursor.skipDeleted?.();
+        if (deleted) return portion(deleted.slice());
+        if (!cursor.next()) break;
+        const { key: stored, value: record } = cursor;
+        if (cost >= recordsMax) return portion(stored.slice());
+        cost += 1 + costOfBytes(record.length);
+        if (isTombstone(record)) continue;
+        const key = stored[1] === Table.current ? plainPart(stored) : historyUserKey(stored);
+        const kv = decodeRecord(key, record);
+        if (!isStale(agreed, kv)) continue;
+        const id = keyIdOf(kv);
+        if (selects(id)) {
+          bytes += versionBytes + key.length + kv.value.length;
+          if (versions.length > 0 && bytes > bytesMax) return portion(stored.slice());
+          try {
+            versions.push({ ...open(kv), key: key.slice() });
+          } catch (error) {
+            if (!(error instanceof StoreError)) throw error;
+            failure ??= error;
+          }
+        }
+        counts.set(id, (counts.get(id) ?? 0) + 1);
+      }
+    } finally {
+      cursor.close();
+    }
   }
+  return portion(null);
 }
 
-/** The version in a record, still sealed, if it is to be sealed anew. */
-function unsweptVersion(
-  { prefixes }: EncryptionState,
-  id: string,
-  stored: Uint8Array,
-  record: Uint8Array,
-): KeyValue | null {
-  if (isTombstone(record)) return null;
-  const key = stored[1] === Table.current ? plainPart(stored) : historyUserKey(stored);
-  if (!isEncryptedKey(prefixes, key)) return null;
-  const kv = decodeRecord(key, record);
-  return kv.sealed === true && sealedBy(kv.value) === id ? null : kv;
+function keyIdOf({ sealed, value }: KeyValue): string | null {
+  return sealed === true ? sealedBy(value) : null;
+}
+
+/** Where the versions under the prefixes are stored: disjoint ranges in ascending order, which puts live keys first. */
+function encryptedRanges(
+  generation: number,
+  prefixes: readonly Uint8Array[],
+): readonly { readonly low: Uint8Array; readonly high: Uint8Array }[] {
+  const disjoint: Uint8Array[] = [];
+  for (const prefix of prefixes.toSorted(compareBytes)) {
+    const last = disjoint.at(-1);
+    if (last === undefined || !startsWith(prefix, last)) disjoint.push(prefix);
+  }
+  return [
+    ...disjoint.map((prefix) => plainKey(generation, Table.current, prefix)),
+    ...disjoint.map((prefix) => historyKeyPrefix(generation, prefix)),
+    // A stored key begins with its generation, which is below 0xff: its prefix has an end.
+  ].map((low) => ({ low, high: prefixEnd(low) as Uint8Array }));
 }

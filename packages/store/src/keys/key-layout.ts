@@ -143,6 +143,11 @@ export function historyStart(generation: number, key: Uint8Array): Uint8Array {
   return historyKey(generation, key, 0).subarray(0, -revisionBytes);
 }
 
+/** What the history keys of all user's keys with a prefix begin with. */
+export function historyKeyPrefix(generation: number, prefix: Uint8Array): Uint8Array {
+  return historyStart(generation, prefix).subarray(0, -2);
+}
+
 /** modRevision of a {@link historyKey}. */
 export function historyRevision(stored: Uint8Array): number {
   if (stored.length < 4 + revisionBytes) throw misshapen("history");

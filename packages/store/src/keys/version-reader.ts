@@ -175,14 +175,16 @@ export class VersionReader {
       let cost = 0;
       // A cursor does not outlive a turn: what it stands on may be committed meanwhile.
       const walk = this.walk(rest, revision, reverse);
-      while (cost < portionKeys) {
-        const spent = walk.step();
-        cost += spent;
-        if (spent > 0 && (!walk.isLiving || take(walk.kv))) continue;
+      try {
+        while (cost < portionKeys) {
+          const spent = walk.step();
+          cost += spent;
+          if (spent === 0 || (walk.isLiving && !take(walk.kv))) return;
+        }
+      } finally {
+        // Also when `take` throws: an open cursor keeps one of the backend's readers.
         walk.close();
-        return;
       }
-      walk.close();
       rest = restBehind(rest, walk.key, reverse);
       if (pace.spend(cost)) yield;
     }

@@ -32,6 +32,8 @@ export type WatchBatch =
       readonly kind: "canceled";
       /** The watch needs revisions below this one, which are forgotten. The watcher is closed. */
       readonly compactRevision: number;
+      /** If present, the reason instead: the next event has a value that cannot be decrypted. `compactRevision` is 0 then. */
+      readonly error?: Error;
     };
 
 /** Bounds of the watches of a store. */

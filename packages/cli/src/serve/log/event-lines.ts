@@ -228,7 +228,7 @@ const storeLines: Table<StoreEvent> = {
       const under = prefixes.map((prefix) => Buffer.from(prefix).toString()).join(", ");
       const id = keys.at(-1)?.id ?? "";
       return isSwept
-        ? `all values under ${under} are encrypted with the key "${id}"; other keys are not needed any more`
+        ? `all values under ${under} are encrypted with the key "${id}"; quorate encryption status shows when older keys can be removed`
         : `values under ${under} are encrypted with the key "${id}" from now on; older ones follow`;
     },
   },

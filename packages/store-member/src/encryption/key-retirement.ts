@@ -1,0 +1,70 @@
+/**
+ * Decides when an earlier encryption key may be removed from the members' key files: when every member has confirmed that it can
+ * restart and read all of its data without it. A member that is down or lags still needs the key.
+ */
+
+import type { KnownKey } from "@quorate/store";
+import type { EncryptionAnswer } from "../peer-requests.ts";
+import { type EncryptionParts, nameOf, noKey, pollMembers } from "./agreement.ts";
+
+/** Tracks which earlier keys no member needs. */
+export class KeyRetirement {
+  /** Which member has not responded; null: all have. */
+  obstacle: string | null = null;
+  private readonly parts: EncryptionParts;
+  private readonly isUnused: (id: string) => boolean;
+  /** Final: a member that is added later begins from a snapshot that was made after its addition. */
+  private readonly retired = new Set<string>();
+  /** The applied index before the last change of the encryption state. */
+  private changedAfter = -1;
+
+  /** `isUnused`: whether this member stores no version of a key. */
+  constructor(parts: EncryptionParts, isUnused: (id: string) => boolean) {
+    this.parts = parts;
+    this.isUnused = isUnused;
+  }
+
+  /** The encryption state changes with the entry that is being applied. */
+  noteChange(): void {
+    this.changedAfter = this.parts.store.appliedIndex;
+  }
+
+  /** Whether no member needs a key. */
+  isRetired(id: string): boolean {
+    return this.retired.has(id);
+  }
+
+  /** The keys that this member can do without. After a crash it checks its keys against the state on its disk, so that counts. */
+  spareKeys(): readonly string[] {
+    const { store } = this.parts;
+    if (store.durableIndex() <= this.changedAfter) return [];
+    const isSpare = ({ id, isNeeded }: KnownKey): boolean => !isNeeded && this.isUnused(id);
+    return (store.encryption?.keys ?? []).filter(isSpare).map(({ id }) => id);
+  }
+
+  /** Asks the other members about the keys that this one can do without. @throws MemberError */
+  async confirm(): Promise<void> {
+    const open = this.spareKeys().filter((id) => !this.retired.has(id));
+    if (open.length === 0) {
+      this.obstacle = null;
+      return;
+    }
+    const responses = await pollMembers(this.parts.member, noKey);
+    for (const id of open) if (responses.every(({ answer }) => canSpare(answer, id))) this.retired.add(id);
+    const silent = responses.filter(({ answer }) => typeof answer === "string");
+    const names = silent.map(({ peer }) => nameOf(peer)).join(", ");
+    const keys = open.map((id) => `"${id}"`).join(", ");
+    this.obstacle =
+      silent.length === 0
+        ? null
+        : `keep the encryption key ${keys}: no response from ${names}, which may still need it`;
+  }
+}
+
+function canSpare(answer: EncryptionAnswer | string, id: string): boolean {
+  if (typeof answer === "string") return false;
+  // An older member reports only its state. Its versions are the same as this member's, which were counted.
+  return (
+    answer.spare?.includes(id) ?? answer.agreed?.keys.some((key) => key.id === id && !key.isNeeded) ?? false
+  );
+}
