@@ -140,3 +140,21 @@ test("a member that was removed while it was away learns it when it comes back",
   await members.stop(again);
   await assert.rejects(members.start("c", peers, "empty"), { code: "removed", definite: true });
 });
+
+for (const role of ["leader", "follower"]) {
+  test(`the ${role} whose address is updated before it moves goes on, and is found there afterwards`, async (context) => {
+    const members = new Members(context);
+    const [a, b, c] = await freeAddresses();
+    const [moved] = await freeAddresses();
+    const peers = { a, b, c };
+    const all = await Promise.all(["a", "b", "c"].map((name) => members.start(name, peers)));
+    for (const member of all) await written(member);
+    const mover = all.find(({ isLeader }) => isLeader === (role === "leader"));
+    assert.ok(mover);
+    await mover.updateMember({ id: mover.id, addresses: [moved] });
+    // Twice: by the second round every member has applied the update.
+    for (const member of [...all, ...all]) await member.propose(text("nobody listens there yet"));
+    await members.stop(mover);
+    await written(await members.start(mover.name, { ...peers, [mover.name]: moved }));
+  });
+}

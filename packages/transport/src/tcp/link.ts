@@ -56,7 +56,10 @@ export class Link {
     return this.active;
   }
 
-  /** Sets where the peer is. A connection or a dial to an address that is still among them goes on. */
+  /**
+   * Sets where the peer is. A connection to an address that is not among them stays until one to a new address is open: an
+   * address is often changed before the member moves, and the member must not drop out meanwhile.
+   */
   setAddresses(addresses: readonly string[]): void {
     const current = this.active?.identity.address ?? null;
     const same =
@@ -66,8 +69,8 @@ export class Link {
     this.addresses = addresses;
     if (addresses.length === 0) this.stop("the peer has no address");
     else if (this.state === "idle") this.dial();
-    else if (current !== null && !addresses.includes(current)) this.active?.close("local", "the peer moved");
-    else if (this.state !== "open") this.redial();
+    else if (current !== null && addresses.includes(current)) this.cancelDialing();
+    else this.redial();
   }
 
   /** Queues something, or refuses it while the peer is known to be away. */
@@ -84,8 +87,7 @@ export class Link {
 
   /** Ends the link until addresses are set again. */
   stop(text: string): void {
-    this.cancelDial();
-    this.cancelTimer();
+    this.cancelDialing();
     this.state = "idle";
     this.failures = 0;
     const connection = this.active;
@@ -93,16 +95,20 @@ export class Link {
     else connection.close("local", text);
   }
 
-  private redial(): void {
+  private cancelDialing(): void {
     this.cancelDial();
     this.cancelTimer();
+  }
+
+  private redial(): void {
+    this.cancelDialing();
     this.dial();
   }
 
   private dial(): void {
     const address = this.addresses[this.attempt % this.addresses.length] as string;
     this.attempt++;
-    this.state = "dialing";
+    if (this.active === null) this.state = "dialing";
     const target = { peer: this.peer, address, lane: this.lane };
     this.cancelDial = dial(this.environment, target, (outcome) => this.onOutcome(address, outcome));
   }
@@ -125,6 +131,9 @@ export class Link {
       return;
     }
     const { connection } = outcome;
+    this.cancelDial = () => {};
+    this.active?.close("local", "the peer moved");
+    this.cancelTimer();
     // The address that works is tried first the next time.
     this.attempt--;
     this.active = connection;
@@ -145,6 +154,7 @@ export class Link {
   private onClosed(connection: Connection, cause: DisconnectCause, text: string): void {
     const { clock, limits, emit } = this.environment;
     this.active = null;
+    this.cancelDialing();
     const { peer, lane, direction } = connection.identity;
     emit({ kind: "disconnected", peer, lane: laneName(lane), direction, cause, text });
     if (clock.now() - connection.openedAtMs >= limits.stableMs) this.failures = 0;
@@ -157,9 +167,11 @@ export class Link {
     const { clock, limits, random } = this.environment;
     const retryMs = longest ? limits.backoffMaxMs : backoffMs(this.failures, limits, random);
     this.failures++;
-    this.state = "waiting";
     this.cancelTimer = clock.setTimer(() => this.dial(), retryMs);
-    this.writer.detach();
+    if (this.active === null) {
+      this.state = "waiting";
+      this.writer.detach();
+    }
     onDelay(retryMs);
   }
 }
