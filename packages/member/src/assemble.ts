@@ -110,8 +110,6 @@ export async function assembleMember<Result>(
   const token = settings.token ?? "quorate";
   const derivedId = memberIdOf(token, settings.name);
   const id = seams.id ?? settings.id ?? derivedId;
-  const limits = completeLimits(settings.limits ?? {});
-  const timing = resolveTiming(settings.profile ?? "default", settings.timing);
   const listeners = new Set<(event: SourcedEvent) => void>();
   if (settings.onEvent !== undefined) listeners.add(settings.onEvent);
   const { tracer = null } = settings;
@@ -124,6 +122,8 @@ export async function assembleMember<Result>(
   seams.transport.start(gate.handlers());
   let log: MemberLog | null = null;
   try {
+    const limits = completeLimits(settings.limits ?? {});
+    const timing = resolveTiming(settings.profile ?? "default", settings.timing);
     const infos = initialMembers(settings, token, id);
     const mark = seams.isolationMark ?? forgetfulMark();
     const isIsolated = await mark.isSet();
@@ -261,7 +261,6 @@ class Gate {
         // What a member knows that opens its log is not known yet: the asker must ask again.
         if (kind === requestKind.freshness && this.birth !== null)
           return encodeBirthAnswer(this.birth.answer(peer, decodeBirthQuestion(bytes)));
-        if (kind === requestKind.probe) return new Uint8Array(0);
         throw starting();
       },
       onInquiry: async (bytes) => {

@@ -42,6 +42,7 @@ export {
   type ChangeOptions,
   Member,
   type ReadOptions,
+  type ReadyOptions,
   type SetStatusOptions,
 } from "./member.ts";
 export { definitely, MemberError, type MemberErrorCode, perhaps } from "./member-error.ts";

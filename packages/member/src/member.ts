@@ -16,6 +16,7 @@ import {
 import type { MembershipRequest } from "./cluster/membership-change.ts";
 import type { AddedAs } from "./cluster/membership-checks.ts";
 import type { PeerServer } from "./cluster/peer-server.ts";
+import { waitUntilReady } from "./cluster/readiness.ts";
 import { Session } from "./cluster/session.ts";
 import { type StepDownOptions, type StepDownPlan, transferLeadership } from "./cluster/step-down.ts";
 import type { SourcedEvent } from "./event.ts";
@@ -39,6 +40,12 @@ export type CallOptions = {
 export type ReadOptions = CallOptions & {
   /** Default `linearizable`. */
   readonly consistency?: Consistency;
+};
+
+/** Options of {@link Member.ready}. */
+export type ReadyOptions = {
+  /** How long to wait without any response from a leader, in milliseconds. Default `quorumLossMs`. */
+  readonly quorumWaitMs?: number;
 };
 
 /** Options of a membership change. */
@@ -93,6 +100,16 @@ export class Member<Result> {
     this.id = parts.engine.id;
     this.name = parts.name;
     this.failed = parts.failed;
+  }
+
+  /**
+   * Waits until this member may serve clients after its start. Resolves to true when it has applied everything that was
+   * committed before the call, however long that takes while the leader responds. Resolves to false when no leader has responded
+   * for `quorumWaitMs` and the local log is replayed, so that only stale reads work; a joining member that has no data yet goes on
+   * waiting. Also false when the member is isolated, removed or stopped.
+   */
+  ready({ quorumWaitMs = this.limits.quorumLossMs }: ReadyOptions = {}): Promise<boolean> {
+    return waitUntilReady(this.engine, this.parts.server, quorumWaitMs);
   }
 
   // --- data

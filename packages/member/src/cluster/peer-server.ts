@@ -116,6 +116,7 @@ export class PeerServer {
       case requestKind.probe:
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
+        if (!this.engine.isRunning) throw new TransportError("refused", "this member is stopping", false);
         return new Uint8Array(0);
       case requestKind.freshness:
         return this.answerFreshness(peer, decodeBirthQuestion(bytes));

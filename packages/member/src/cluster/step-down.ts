@@ -29,27 +29,43 @@ export type StepDownPlan = {
   readonly canForce: boolean;
 };
 
-/** Who answers from now on: a member that has just died passes for alive until its silence is long enough. */
-class RollCall {
+/** Which peers respond now. The failure detector takes a member that has just died for alive, up to an election timeout. */
+class LivenessPoll {
   private readonly engine: Engine;
-  private readonly called = new Map<NodeId, "asked" | "present">();
+  /** Whether the latest probe that has ended was answered. */
+  private readonly answered = new Map<NodeId, boolean>();
+  private readonly inFlight = new Set<NodeId>();
 
   constructor(engine: Engine) {
     this.engine = engine;
   }
 
-  /** Whether a peer has answered. One that has not is asked, one question at a time. */
-  readonly isPresent = (peer: NodeId): boolean => {
-    const { engine, called } = this;
-    if (called.has(peer)) return called.get(peer) === "present" && engine.conditions.health(peer) === "alive";
-    called.set(peer, "asked");
-    engine.transport.request(peer, requestKind.probe, new Uint8Array(0)).then(
-      () => called.set(peer, "present"),
-      () => called.delete(peer),
-    );
-    return false;
-  };
+  /** Whether a peer has responded to its latest probe. Sends the next one, one at a time. */
+  readonly isPresent = (peer: NodeId): boolean =>
+    this.probe(peer) === true && this.engine.conditions.health(peer) === "alive";
+
+  /** Whether the latest probe of a peer has failed. Sends the next one, one at a time. */
+  readonly isGone = (peer: NodeId): boolean => this.probe(peer) === false;
+
+  private probe(peer: NodeId): boolean | undefined {
+    const { engine, answered, inFlight } = this;
+    if (!inFlight.has(peer)) {
+      inFlight.add(peer);
+      const end = (isAnswered: boolean) => (): void => {
+        inFlight.delete(peer);
+        answered.set(peer, isAnswered);
+      };
+      const options = { timeoutMs: Math.max(probeMsMin, 4 * (engine.transport.stats(peer)?.srttMs ?? 0)) };
+      engine.transport
+        .request(peer, requestKind.probe, new Uint8Array(0), options)
+        .then(end(true), end(false));
+    }
+    return answered.get(peer);
+  }
 }
+
+/** The shortest time that a peer is given to respond to a probe. */
+const probeMsMin = 1000;
 
 type Presence = (peer: NodeId) => boolean;
 
@@ -84,12 +100,25 @@ function objections(engine: Engine, to: NodeId, commit: number, isPresent: Prese
  */
 export async function planStepDown(engine: Engine, wanted: NodeId | undefined): Promise<StepDownPlan> {
   const { commit } = engine.status();
-  const { isPresent } = new RollCall(engine);
+  const { isPresent } = new LivenessPoll(engine);
   const unopposed = (): StepDownPlan | null => {
     const plan = planNow(engine, wanted, commit, isPresent);
     return plan.objections.length === 0 ? plan : null;
   };
   return (await waitFor(engine, unopposed, patienceMs(engine))) ?? planNow(engine, wanted, commit, isPresent);
+}
+
+/** The plan of a forced step-down. Unless the successor is named, it is one that responds now. */
+async function planForced(engine: Engine, wanted: NodeId = none): Promise<StepDownPlan> {
+  const { isPresent, isGone } = new LivenessPoll(engine);
+  const { node, conditions } = engine;
+  const isDecided = (): true | null =>
+    node.role !== Role.leader ||
+    conditions.bestSuccessor(isPresent) !== none ||
+    conditions.bestSuccessor((peer) => !isGone(peer)) === none ||
+    null;
+  if (wanted === none) await waitFor(engine, isDecided, patienceMs(engine));
+  return planNow(engine, wanted, engine.status().commit, isPresent);
 }
 
 function planNow(
@@ -119,16 +148,16 @@ function isAble({ node }: Engine, to: NodeId): boolean {
  * @throws MemberError `refused` with every objection; `timeout` if the successor did not take over in time.
  */
 export async function stepDown(engine: Engine, options: StepDownOptions): Promise<NodeId> {
-  const plan =
-    options.force === true
-      ? planNow(engine, options.to, engine.status().commit, (id) => engine.conditions.health(id) === "alive")
-      : await planStepDown(engine, options.to);
+  const isAny = options.to === undefined || options.to === none;
+  const plan = await (options.force === true
+    ? planForced(engine, options.to)
+    : planStepDown(engine, options.to));
   const { to, objections: reasons, canForce } = plan;
   if (to === engine.id) return to;
   if (reasons.length > 0 && (!canForce || options.force !== true)) {
     throw definitely("refused", `leadership is not handed over: ${reasons.join("; ")}`, { reasons });
   }
-  return handOver(engine, to);
+  return handOver(engine, to, isAny);
 }
 
 /**
@@ -143,13 +172,13 @@ export async function transferLeadership(engine: Engine, to: NodeId): Promise<No
     throw definitely("bad-transferee", `leadership cannot go to ${to}, which is ${what}`);
   }
   if (to === engine.id) return to;
-  const { isPresent } = new RollCall(engine);
+  const { isPresent } = new LivenessPoll(engine);
   const hasAnswered = await waitFor(engine, () => isPresent(to) || null, patienceMs(engine));
   checkLeading(engine);
   if (hasAnswered === null) {
     throw definitely("unhealthy", `leadership is not handed to member ${to}, which does not answer`);
   }
-  const lead = await handOver(engine, to);
+  const lead = await handOver(engine, to, false);
   if (lead === to) return lead;
   throw perhaps("timeout", `member ${lead} became the leader instead of ${to}; ask it to hand over`);
 }
@@ -162,8 +191,11 @@ function checkLeading(engine: Engine): void {
   throw definitely("not-leader", `this member does not lead; ${text}`);
 }
 
-async function handOver(engine: Engine, to: NodeId): Promise<NodeId> {
-  const { node } = engine;
+/** Transfers leadership. `isAny`: should the successor go away meanwhile, another one will do. */
+async function handOver(engine: Engine, successor: NodeId, isAny: boolean): Promise<NodeId> {
+  const { node, conditions } = engine;
+  const { isPresent, isGone } = new LivenessPoll(engine);
+  let to = successor;
   const ask = (): Outcome => {
     engine.catchUp();
     return node.transferLeadership(to);
@@ -175,8 +207,16 @@ async function handOver(engine: Engine, to: NodeId): Promise<NodeId> {
   const timeoutMs = 2 * (electionTicks + electionSpreadTicks) * tickMs + 500;
   const look = (): NodeId | null => {
     if (node.lead !== none && node.lead !== engine.id) return node.lead;
+    if (node.role !== Role.leader) return null;
+    if (isGone(to)) {
+      // Writes are rejected during a transfer, so none is started again for a member that is gone.
+      const other = isAny ? conditions.bestSuccessor(isPresent) : none;
+      if (other === none) return null;
+      to = other;
+      if (ask().ok) engine.wake();
+    }
     // A successor that had not applied the last membership change refused; the core gave up, but it may be able now.
-    if (node.role === Role.leader && node.status().transferee === none && ask().ok) engine.wake();
+    if (node.status().transferee === none && ask().ok) engine.wake();
     return null;
   };
   const lead = await waitFor(engine, look, timeoutMs);

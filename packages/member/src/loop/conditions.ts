@@ -217,10 +217,18 @@ export class Conditions {
     const { node } = this.loop;
     if (node.role !== Role.leader) return;
     // First the polite way; if nobody has taken over by the next look but one, without a successor.
-    const successor = this.hasHandedOver ? none : this.bestSuccessor();
+    const successor = this.hasHandedOver
+      ? none
+      : this.bestSuccessor((peer) => this.isResponding(peer, nowMs));
     this.hasHandedOver = true;
     if (successor !== none && node.transferLeadership(successor).ok) return;
     if (node.status().transferee === none) node.resign();
+  }
+
+  /** Stricter than `alive`, which tolerates the silence of an election timeout: the peer has missed no three heartbeats. */
+  private isResponding(peer: NodeId, nowMs: number): boolean {
+    const stats = this.loop.transport.stats(peer);
+    return stats?.connected === true && this.detector.isCurrent(stats, nowMs);
   }
 
   /** The live voter with the longest log. */

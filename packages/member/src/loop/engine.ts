@@ -37,6 +37,7 @@ import type { MemberLog } from "./member-log.ts";
 import { PeerLinks } from "./peer-links.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
+import { Recovery } from "./recovery.ts";
 import { Snapshotter } from "./snapshotter.ts";
 import { StateKeeper } from "./state-keeper.ts";
 import { Ticker } from "./ticker.ts";
@@ -70,6 +71,7 @@ export class Engine implements LoopContext {
   private readonly applier: Applier;
   private readonly keeper: StateKeeper;
   private readonly reads: Reads;
+  private readonly recovery: Recovery;
   private readonly snapshotter: Snapshotter;
   private readonly leadership: LeadershipWatch;
   private readonly heartbeats: HeartbeatWatch;
@@ -122,6 +124,7 @@ export class Engine implements LoopContext {
     const { keeper, links, proposals } = this;
     this.applier = new Applier(this, { keeper, links, proposals, conditions });
     this.reads = new Reads(this);
+    this.recovery = new Recovery(this);
     this.writer = new LogWriter(log, () => clock.now(), {
       onDurable: (responses, report) => this.writeFinished(responses, report),
       onSnapshot: (snapshot, hardState) => this.snapshotter.restore(snapshot, hardState),
@@ -166,11 +169,17 @@ export class Engine implements LoopContext {
     this.notices.release();
     this.proposals.end(makeError);
     this.reads.rejectAll(makeError);
+    this.recovery.rejectAll(makeError);
     this.leadership.tell();
   }
 
   get isRunning(): boolean {
     return this.state === "running";
+  }
+
+  /** Whether the local log has been replayed since the start; see {@link Recovery}. */
+  get isRecovered(): boolean {
+    return this.recovery.isDone;
   }
 
   /** Refuses while the member cannot take requests. */
@@ -201,12 +210,10 @@ export class Engine implements LoopContext {
    * `requestTimeoutMs`, and the time does not count in which a long command is applied here: it holds up what is behind it.
    */
   read<Value>(run: () => Value, consistency: Consistency, timeoutMs?: number): Promise<Value> {
-    if (consistency === "stale") {
-      this.checkRunning();
-      return Promise.resolve(run());
-    }
     this.checkRunning();
-    const refusal = this.conditions.refusal();
+    const isStale = consistency === "stale";
+    if (isStale && this.recovery.isDone) return Promise.resolve(run());
+    const refusal = isStale ? null : this.conditions.refusal();
     if (refusal !== null) throw refusal;
     return new Promise((resolve, reject) => {
       const read = {
@@ -221,7 +228,8 @@ export class Engine implements LoopContext {
         },
         reject,
       };
-      this.reads.add(this.tracer === null ? read : this.tracer.read(read), consistency === "lease");
+      if (isStale) this.recovery.hold(read);
+      else this.reads.add(this.tracer === null ? read : this.tracer.read(read), consistency === "lease");
       this.wake();
     });
   }
@@ -384,6 +392,7 @@ export class Engine implements LoopContext {
     const longWorkMs = this.applier.takeLongWorkMs();
     this.proposals.expire(nowMs, longWorkMs);
     this.reads.look(nowMs, longWorkMs);
+    this.recovery.expire(nowMs);
     this.conditions.look(nowMs, this.writer.busySinceMs);
     this.keeper.look();
     this.snapshotter.look(nowMs);
@@ -404,6 +413,7 @@ export class Engine implements LoopContext {
     }
     this.send(outgoing);
     this.reads.release(this.replica.applied);
+    this.recovery.release();
     this.snapshotter.serve();
   }
 

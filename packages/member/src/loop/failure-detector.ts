@@ -46,6 +46,11 @@ export class FailureDetector {
     return this.peers.get(peer)?.health ?? "suspect";
   }
 
+  /** Whether a peer's silence is explained by three heartbeats and its round trip alone. */
+  isCurrent(signs: PeerSigns, nowMs: number): boolean {
+    return signs.lastHeardAtMs !== null && nowMs - signs.lastHeardAtMs <= this.explainedSilenceMs(signs);
+  }
+
   /** Forgets peers that are not in `present`. */
   keep(present: ReadonlySet<NodeId>): void {
     for (const peer of this.peers.keys()) if (!present.has(peer)) this.peers.delete(peer);
@@ -90,8 +95,11 @@ export class FailureDetector {
     return { peer, health, silentMs };
   }
 
-  private silenceLimitMs({ srttMs, rttvarMs }: PeerSigns): number {
-    if (srttMs === null || rttvarMs === null) return this.toleranceMs;
-    return Math.max(this.toleranceMs, 3 * this.beatMs + srttMs + 4 * rttvarMs);
+  private silenceLimitMs(signs: PeerSigns): number {
+    return Math.max(this.toleranceMs, this.explainedSilenceMs(signs));
+  }
+
+  private explainedSilenceMs({ srttMs, rttvarMs }: PeerSigns): number {
+    return srttMs === null || rttvarMs === null ? this.toleranceMs : 3 * this.beatMs + srttMs + 4 * rttvarMs;
   }
 }

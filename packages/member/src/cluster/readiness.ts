@@ -1,0 +1,39 @@
+/**
+ * Waits until a member that has just started may serve clients.
+ */
+
+import type { Engine } from "../loop/engine.ts";
+import { MemberError } from "../member-error.ts";
+import type { PeerServer } from "./peer-server.ts";
+import { pause } from "./waiting.ts";
+
+const retryMs = 50;
+
+/** See `Member.ready`. */
+export async function waitUntilReady(
+  engine: Engine,
+  server: PeerServer,
+  quorumWaitMs: number,
+): Promise<boolean> {
+  const { clock, conditions, limits } = engine;
+  const timeoutMs = Math.min(Math.max(quorumWaitMs, retryMs), limits.requestTimeoutMs);
+  let contactAtMs = clock.now();
+  while (engine.isRunning && !conditions.isIsolated && !conditions.isRemoved) {
+    if (await succeeds(() => engine.read(() => undefined, "linearizable", timeoutMs))) return true;
+    // A read also times out while a long log or a snapshot is on its way, and that is worth the wait.
+    if (await succeeds(() => server.admin({ kind: "lags" }, timeoutMs))) contactAtMs = clock.now();
+    else if (engine.isRecovered && clock.now() - contactAtMs >= quorumWaitMs) break;
+    await pause(engine, retryMs);
+  }
+  return false;
+}
+
+async function succeeds(call: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await call();
+    return true;
+  } catch (error) {
+    if (error instanceof MemberError) return false;
+    throw error;
+  }
+}
