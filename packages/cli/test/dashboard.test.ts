@@ -176,7 +176,8 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       await browser.open(`${first.clientUrl}/dashboard`);
       await browser.sees(/One voter may fail/, ".verdict");
       await cluster.signal(first, "SIGKILL");
-      await browser.sees(/m1 does not answer this page\s+No answer since/, ".lost");
+      await browser.sees(/m1 does not answer this page\s+No response for/, ".lost");
+      assert.doesNotMatch(await browser.text("main"), /All is well|may fail|finds nothing/);
       await browser.press(/^m2$/, ".lost");
       await browser.sees(/as m2 sees it/, "header");
       await browser.sees(/m1 does not answer/, ".verdict");

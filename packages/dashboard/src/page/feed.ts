@@ -17,6 +17,8 @@ const pollMs = 1000;
 /** Histories and findings change slowly. */
 const slowPolls = 5;
 const keptMs = 3_600_000;
+/** A member responds within milliseconds; data older than this are stale. */
+export const staleAfterMs = 3500;
 /** Clocks that differ by less are the same. */
 const clockStepMs = 500;
 
@@ -48,6 +50,11 @@ export class Feed {
   constructor(api: Api, onNews: () => void) {
     this.api = api;
     this.onNews = onNews;
+  }
+
+  /** Whether {@link cluster} may be out of date. Nothing may then be concluded from it. */
+  get isStale(): boolean {
+    return this.contact.kind !== "live" || Date.now() - this.answeredAtMs > staleAfterMs;
   }
 
   /** Begins. */
@@ -109,7 +116,9 @@ export class Feed {
         (findings) => {
           this.findings = findings;
         },
-        () => undefined,
+        () => {
+          this.findings = null;
+        },
       ),
     ]);
   }

@@ -6,15 +6,13 @@ import { judge, nameOf, spanText } from "../assessment.ts";
 import { Actions } from "./actions.ts";
 import { Api, messageOf } from "./api.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
-import { Feed } from "./feed.ts";
+import { Feed, staleAfterMs } from "./feed.ts";
 import { Keys } from "./keys.ts";
 import { Overview } from "./overview.ts";
 import { Configurations, Leases, Services } from "./tables.ts";
 import { Timelines } from "./timelines.ts";
 import { levelSign } from "./words.ts";
 
-/** A member answers within milliseconds: silence that is longer is worth a word. */
-const silenceMs = 3500;
 const themeName = "quorate-theme";
 const themes = ["auto", "light", "dark"] as const;
 type Theme = (typeof themes)[number];
@@ -76,7 +74,10 @@ class Page {
     const { cluster, contact } = this.feed;
     const self = cluster?.members.find(({ id }) => id === cluster.self);
     const isIn = contact.kind !== "login" && cluster !== null;
-    const sign = cluster === null ? "" : { good: "", warning: "! ", critical: "✕ " }[judge(cluster).level];
+    const sign =
+      cluster === null || this.feed.isStale
+        ? "? "
+        : { good: "", warning: "! ", critical: "✕ " }[judge(cluster).level];
     document.title = isIn ? `${sign}${self?.name || "?"} · Quorate` : "Quorate";
     return h(
       "header",
@@ -136,10 +137,7 @@ class Page {
 
   /** Whether what is shown is of this moment. */
   private contact(): Child {
-    const { contact, answeredAtMs } = this.feed;
-    const silentMs = Date.now() - answeredAtMs;
-    if (contact.kind === "live" && silentMs < silenceMs) return h("span", { class: "contact live" }, "live");
-    return null;
+    return !this.feed.isStale && h("span", { class: "contact live" }, "live");
   }
 
   private content(): Child {
@@ -153,7 +151,7 @@ class Page {
         h("div", {}, h("h1", { role: "status" }, "This member is starting"), h("p", {}, contact.message)),
       );
     const silentMs = Date.now() - answeredAtMs;
-    const isLost = contact.kind === "lost" || silentMs > silenceMs;
+    const isLost = contact.kind === "first-look" ? silentMs > staleAfterMs : this.feed.isStale;
     if (cluster === null)
       return isLost
         ? this.lost(silentMs)
@@ -188,7 +186,7 @@ class Page {
           {},
           `${cluster === null ? location.host : nameOf(cluster, cluster.self)} does not answer this page`,
         ),
-        h("p", { "aria-live": "off" }, `No answer since ${spanText(silentMs)}: what is below is as old.`),
+        h("p", { "aria-live": "off" }, `No response for ${spanText(silentMs)}. The data below are stale.`),
         addresses.length > 0 &&
           h(
             "p",

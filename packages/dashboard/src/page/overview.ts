@@ -45,11 +45,13 @@ export class Overview {
   }
 
   view(cluster: ClusterView): Child {
+    // Stale data never show a verdict: neither the summary, nor the doctor's, nor which links work.
+    const { isStale } = this.feed;
     return [
-      this.verdict(cluster),
-      this.findings(cluster),
+      !isStale && this.verdict(cluster),
+      !isStale && this.findings(cluster),
       this.members(cluster),
-      h("div", { class: "columns", key: "columns" }, links(cluster), limits(cluster)),
+      !isStale && h("div", { class: "columns", key: "columns" }, links(cluster), limits(cluster)),
       this.timelines.view(),
       this.moments(cluster),
     ];
@@ -162,14 +164,15 @@ export class Overview {
   private member(cluster: ClusterView, member: KnownMember): View {
     const { id, view, ageMs, error, via, role, awaitsVote, clientUrls } = member;
     const isOld = ageMs === null || ageMs > greyMs;
+    const isCurrent = !isOld && !this.feed.isStale;
     const isCutOff = isIsolated(member);
     const highest = Math.max(...cluster.members.map(({ view }) => view?.commit ?? 0));
     const behind = view === null ? null : Math.max(0, highest - view.applied);
     const kind = [
-      view?.lead === id && !isOld ? "leader" : role === "voter" ? null : awaitsVote ? "catches up" : role,
+      view?.lead === id && isCurrent ? "leader" : role === "voter" ? null : awaitsVote ? "catches up" : role,
       isCutOff ? "isolated" : null,
       view?.isDiskStalled ? "disk stalled" : null,
-      view !== null && /candidate/.test(view.role) && !isOld ? "wants to lead" : null,
+      view !== null && /candidate/.test(view.role) && isCurrent ? "wants to lead" : null,
     ].filter((word) => word !== null);
     const cell = (label: string, content: Child, extra = ""): View =>
       h("td", { "data-label": label, class: extra }, content);
@@ -181,7 +184,7 @@ export class Overview {
           : `no answer since ${spanText(ageMs)}`;
     return h(
       "tr",
-      { key: id, class: isOld ? "old" : "" },
+      { key: id, class: isCurrent ? "" : "old" },
       h(
         "th",
         { scope: "row" },
