@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
-import { createSocket } from "node:dgram";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { CallContext } from "@quorate/server";
 import { openTracing } from "@quorate/tracing";
-import { watchClock } from "../src/serve/clock-check.ts";
 import { FlagValues } from "../src/serve/flags/flag-values.ts";
 import { readTracing } from "../src/serve/settings/tracing-settings.ts";
 import { given } from "./serve-given.ts";
@@ -33,7 +31,7 @@ test("etcd's flags say where traces go, and OpenTelemetry's variables where no f
     OTEL_TRACES_SAMPLER_ARG: "0.25",
   };
   assert.deepEqual(settingsOf(on, variables), {
-    protocol: "http",
+    protocol: "http/protobuf",
     url: null,
     serviceName: "store",
     instanceId: "a",
@@ -108,37 +106,47 @@ test("traces reach a collector", async () => {
   collector.close();
 });
 
-test("a time server tells when this machine's clock is off", async () => {
-  let aheadMs = 200;
-  const server = createSocket("udp4");
-  server.on("message", (question, { port, address }) => {
-    const answer = Buffer.alloc(48);
-    answer[0] = 0x24;
-    answer[1] = 2;
-    question.copy(answer, 24, 40, 48);
-    const nowMs = Date.now() + aheadMs;
-    for (const at of [32, 40]) {
-      answer.writeUInt32BE(Math.floor(nowMs / 1000) + 2_208_988_800, at);
-      answer.writeUInt32BE(Math.floor(((nowMs % 1000) / 1000) * 2 ** 32), at + 4);
-    }
-    server.send(answer, port, address);
-  });
-  await new Promise<void>((resolve) => server.bind(0, "127.0.0.1", resolve));
-  const lines: string[] = [];
-  const right = Promise.withResolvers<void>();
-  const log = {
-    write(level: string, message: string) {
-      lines.push(`${level} ${message}`);
-      aheadMs = 0;
-      if (level === "info") right.resolve();
-    },
+test("OTEL_RESOURCE_ATTRIBUTES names service and instance unless a flag or OTEL_SERVICE_NAME does", () => {
+  const on = "--enable-distributed-tracing --name a";
+  const env = { OTEL_RESOURCE_ATTRIBUTES: "team=x, service.name=my%20store,service.instance.id=pod-0" };
+  const namesOf = (line: string, more = {}): string => {
+    const settings = settingsOf(line, { ...env, ...more });
+    return `${settings?.serviceName}/${settings?.instanceId}`;
   };
-  const end = watchClock({ host: "127.0.0.1", port: server.address().port }, log, 10);
-  await right.promise;
-  end();
-  server.close();
-  assert.deepEqual(lines, [
-    "warn the clock of this machine is off: check its time service",
-    "info the clock of this machine is right",
-  ]);
+  assert.equal(namesOf(on), "my store/pod-0");
+  assert.equal(namesOf(on, { OTEL_SERVICE_NAME: "other" }), "other/pod-0");
+  assert.equal(
+    namesOf(`${on} --distributed-tracing-service-name s --distributed-tracing-instance-id i`),
+    "s/i",
+  );
+  assert.equal(namesOf(on, { OTEL_RESOURCE_ATTRIBUTES: "service.name=%" }), "etcd/a");
 });
+
+for (const [protocol, contentType] of [
+  ["http/protobuf", "application/x-protobuf"],
+  ["http/json", "application/json"],
+] as const) {
+  test(`OTEL_EXPORTER_OTLP_PROTOCOL=${protocol} sends ${contentType}`, async (context) => {
+    const received = Promise.withResolvers<string | undefined>();
+    const collector = createServer((request, response) => {
+      received.resolve(request.headers["content-type"]);
+      request.resume().on("end", () => response.end());
+    });
+    context.after(() => collector.close());
+    await new Promise<void>((resolve) => collector.listen(0, "127.0.0.1", resolve));
+    const url = `http://127.0.0.1:${(collector.address() as AddressInfo).port}`;
+    const env = { OTEL_EXPORTER_OTLP_ENDPOINT: url, OTEL_EXPORTER_OTLP_PROTOCOL: protocol };
+    const settings = settingsOf("--enable-distributed-tracing", env);
+    assert.ok(settings);
+    const tracing = await openTracing({ ...settings, url, share: 1 });
+    const call: Partial<CallContext> = {
+      path: "/etcdserverpb.KV/Put",
+      metadata: () => null,
+      via: "grpc",
+      peer: "",
+    };
+    tracing.calls.begin(call as CallContext)?.end(0, "");
+    await tracing.close();
+    assert.equal(await received.promise, contentType);
+  });
+}

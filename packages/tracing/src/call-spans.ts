@@ -4,7 +4,7 @@
 
 import { SpanKind, SpanStatusCode } from "@opentelemetry/api";
 import type { CallContext, CallTracer, RpcCode, TracedCall } from "@quorate/server";
-import { nowMs, type SpanMaker } from "./span-maker.ts";
+import { endSpan, type SpanMaker } from "./span-maker.ts";
 import { readTraceparent } from "./trace-context.ts";
 
 /** The spans of the calls of one server. */
@@ -35,7 +35,7 @@ export class CallSpans implements CallTracer {
       end(code: RpcCode, message: string) {
         span.setAttribute("rpc.grpc.status_code", code);
         if (code !== 0) span.setStatus({ code: SpanStatusCode.ERROR, message });
-        span.end(nowMs());
+        endSpan(traced);
       },
     };
   }

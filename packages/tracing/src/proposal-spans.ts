@@ -136,7 +136,7 @@ export class ProposalSpans {
     for (const [index, logged] of this.logged) {
       if (index > lastIndex) break;
       if (logged.append === null || index <= lastIndex - entries) continue;
-      logged.append.span.end(endMs - durationMs);
+      endSpan(logged.append, null, endMs - durationMs);
       logged.append = null;
       this.spans.add("fsync", logged.parent, endMs - durationMs, endMs, { entries });
       this.forget(index, logged);

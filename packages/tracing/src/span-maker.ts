@@ -6,6 +6,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import {
   type Attributes,
   type Context,
+  diag,
   ROOT_CONTEXT,
   type Span,
   SpanKind,
@@ -58,18 +59,28 @@ export class SpanMaker {
   start(name: string, parent: Context | null, details: SpanDetails = {}): Traced | null {
     const { attributes = {}, kind = SpanKind.INTERNAL, startMs = nowMs() } = details;
     const outer = parent ?? ROOT_CONTEXT;
-    const span = this.tracer.startSpan(name, { attributes, kind, startTime: startMs }, outer);
-    return span.isRecording() ? { span, context: trace.setSpan(outer, span) } : null;
+    try {
+      const span = this.tracer.startSpan(name, { attributes, kind, startTime: startMs }, outer);
+      return span.isRecording() ? { span, context: trace.setSpan(outer, span) } : null;
+    } catch (error) {
+      diag.error(`the span ${name} could not be started`, error);
+      return null;
+    }
   }
 
   /** A span that is over already. */
   add(name: string, parent: Context, startMs: number, endMs: number, attributes: Attributes = {}): void {
-    this.start(name, parent, { startMs, attributes })?.span.end(endMs);
+    const traced = this.start(name, parent, { startMs, attributes });
+    if (traced !== null) endSpan(traced, null, endMs);
   }
 }
 
-/** Ends a span with what went wrong; null: nothing. */
-export function endSpan({ span }: Traced, error: Error | null = null): void {
+/** Ends a span with what went wrong; null: nothing. Span processors run here, inside the member's loop, and must not stop it. */
+export function endSpan({ span }: Traced, error: Error | null = null, endMs = nowMs()): void {
   if (error !== null) span.setStatus({ code: SpanStatusCode.ERROR, message: error.message });
-  span.end(nowMs());
+  try {
+    span.end(endMs);
+  } catch (thrown) {
+    diag.error("a span could not be ended", thrown);
+  }
 }

@@ -11,8 +11,8 @@ import { SpanMaker } from "./span-maker.ts";
 
 /** Where traces go, and which. */
 export type TracingSettings = {
-  /** OTLP over gRPC, or over HTTP with JSON. */
-  readonly protocol: "grpc" | "http";
+  /** OTLP over gRPC, or over HTTP with protobuf; `http` is HTTP with JSON. */
+  readonly protocol: "grpc" | "http/protobuf" | "http";
   /** URL of the collector; null: what `OTEL_EXPORTER_OTLP_ENDPOINT` and its kin say. */
   readonly url: string | null;
   readonly serviceName: string;
@@ -39,7 +39,10 @@ const alwaysMade: ReadonlySet<string> = new Set([
   "quorate.membership",
 ]);
 
-/** Has spans made by a tracer of OpenTelemetry's API; one for each server or member. */
+/**
+ * Has spans made by a tracer of OpenTelemetry's API; one for each server or member. What the tracer throws goes to OpenTelemetry's
+ * `diag` logger and costs only the span.
+ */
 export function tracingWith(tracer: Tracer): Tracing {
   return tracingBy(new SpanMaker(tracer));
 }
@@ -97,7 +100,9 @@ async function makeExporter({ protocol, url }: TracingSettings): Promise<SpanExp
     const { OTLPTraceExporter } = await import("@opentelemetry/exporter-trace-otlp-grpc");
     return new OTLPTraceExporter(config);
   }
-  const { OTLPTraceExporter } = await import("@opentelemetry/exporter-trace-otlp-http");
+  const { OTLPTraceExporter } = await (protocol === "http"
+    ? import("@opentelemetry/exporter-trace-otlp-http")
+    : import("@opentelemetry/exporter-trace-otlp-proto"));
   return new OTLPTraceExporter(config);
 }
 
@@ -133,8 +138,15 @@ function rareAlways(usual: Sampler, always: Sampler): Sampler {
 function explain(error: unknown): Error {
   const isMissing = error instanceof Error && "code" in error && error.code === "ERR_MODULE_NOT_FOUND";
   if (!isMissing) return error instanceof Error ? error : new Error(String(error));
-  const packages =
-    "@opentelemetry/sdk-trace @opentelemetry/exporter-trace-otlp-grpc @opentelemetry/exporter-trace-otlp-http";
+  const packages = [
+    "sdk-trace",
+    "resources",
+    "exporter-trace-otlp-grpc",
+    "exporter-trace-otlp-http",
+    "exporter-trace-otlp-proto",
+  ]
+    .map((name) => `@opentelemetry/${name}`)
+    .join(" ");
   return new Error(`OpenTelemetry is not installed; to have traces: npm install ${packages}`, {
     cause: error,
   });

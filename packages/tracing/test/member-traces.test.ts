@@ -145,3 +145,31 @@ test("a membership change is a trace, and so is a snapshot for the new member", 
   assert.ok(tree.includes(`membership.change @${lead} > quorate.proposal @${lead}`), tree.join("\n"));
   assert.deepEqual(treeOf(only("snapshot.send").spanContext().traceId), [` > snapshot.send @${lead}`]);
 });
+
+for (const hook of ["onStart", "onEnd"] as const) {
+  test(`a span processor whose ${hook} throws stops no member`, async () => {
+    const own = new VirtualCluster();
+    let thrown = 0;
+    const processor = {
+      onStart: () => undefined,
+      onEnd: () => undefined,
+      forceFlush: () => Promise.resolve(),
+      shutdown: () => Promise.resolve(),
+      [hook]: () => {
+        thrown++;
+        throw new Error("the processor is broken");
+      },
+    };
+    for (const host of own.hosts.values()) {
+      const tracer = new TracerProvider({ spanProcessors: [processor] }).getTracer("test");
+      host.settings = { ...host.settings, tracer: tracingWith(tracer).member };
+    }
+    own.startAll();
+    await own.ready();
+    await own.propose("a", "written");
+    await own.run(own.member("a").read(() => 0));
+    await own.run(own.member("a").snapshot());
+    assert.deepEqual(await own.converged(), ["written"]);
+    assert.ok(thrown > 0 && own.up().length === 3);
+  });
+}

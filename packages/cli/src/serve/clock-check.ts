@@ -5,6 +5,7 @@
 
 import { randomBytes } from "node:crypto";
 import { createSocket } from "node:dgram";
+import { lookup } from "node:dns/promises";
 import type { ServerLog } from "@quorate/server";
 
 /** A time server. */
@@ -19,18 +20,27 @@ const clientHead = 0x23;
 const serverMode = 4;
 /** Servers that are synchronised themselves; 0 refuses, 16 and above do not know the time. */
 const stratumMax = 15;
+/** The leap indicator of a server whose clock is not synchronised. */
+const leapAlarm = 3;
+/** A server that may be further from its reference than this is unfit (MAXDIST, RFC 5905 §7.2). */
+const rootDistanceMsMax = 1000;
 /** Seconds from 1900, where NTP begins, to 1970. */
 const eraSeconds = 2_208_988_800;
 const timeoutMs = 5000;
 /** So often a server may be asked by everybody (RFC 4330 §10 has 15 s as the least). */
 const everyMs = 10 * 60_000;
+const retryMs = 60_000;
 const offsetMsMax = 50;
 
 /** Asks once. @throws Error if there is no answer, or one of a server that does not know the time itself */
-export function askTime({ host, port }: TimeServer): Promise<TimeAnswer> {
+export async function askTime({ host, port }: TimeServer): Promise<TimeAnswer> {
+  const { address, family } = await lookup(host, { order: "ipv4first" });
   return new Promise((resolve, reject) => {
-    const socket = createSocket(host.includes(":") ? "udp6" : "udp4");
+    const socket = createSocket(family === 6 ? "udp6" : "udp4");
+    let hasEnded = false;
     const end = (settle: () => void): void => {
+      if (hasEnded) return;
+      hasEnded = true;
       clearTimeout(timer);
       socket.close();
       settle();
@@ -49,9 +59,8 @@ export function askTime({ host, port }: TimeServer): Promise<TimeAnswer> {
     socket.on("message", (answer) => {
       if (answer.length < packetBytes || !answer.subarray(24, 32).equals(mark)) return;
       const elapsedMs = performance.now() - sentAtMs;
-      const stratum = answer[1] as number;
-      if (((answer[0] as number) & 7) !== serverMode || stratum === 0 || stratum > stratumMax) {
-        end(() => reject(new Error("it does not know the time itself")));
+      if (!isSynchronised(answer)) {
+        end(() => reject(new Error("its clock is not synchronised, or it rejects this client")));
         return;
       }
       const receivedMs = readTime(answer, 32);
@@ -61,7 +70,9 @@ export function askTime({ host, port }: TimeServer): Promise<TimeAnswer> {
       end(() => resolve({ offsetMs, uncertaintyMs }));
     });
     socket.on("error", (error) => end(() => reject(error)));
-    socket.connect(port, host, () => {
+    // With a callback, a failure to connect would go there and not to the error event.
+    socket.connect(port, address);
+    socket.once("connect", () => {
       sentMs = Date.now();
       sentAtMs = performance.now();
       socket.send(question);
@@ -69,16 +80,36 @@ export function askTime({ host, port }: TimeServer): Promise<TimeAnswer> {
   });
 }
 
-/** Milliseconds since 1970, from seconds since 1900 and a fraction of one in 32 bits each. */
+/** The checks of RFC 4330 §5 on a response. */
+function isSynchronised(packet: Buffer): boolean {
+  const [head = 0, stratum = 0] = packet;
+  const rootDistanceMs = ((packet.readUInt32BE(4) / 2 + packet.readUInt32BE(8)) * 1000) / 2 ** 16;
+  return (
+    (head & 7) === serverMode &&
+    head >> 6 !== leapAlarm &&
+    stratum > 0 &&
+    stratum <= stratumMax &&
+    packet.readBigUInt64BE(40) !== 0n &&
+    rootDistanceMs <= rootDistanceMsMax
+  );
+}
+
+/** Milliseconds since 1970, from seconds since 1900 and a fraction of one in 32 bits each. The seconds wrap in 2036. */
 function readTime(packet: Buffer, at: number): number {
-  return (packet.readUInt32BE(at) - eraSeconds) * 1000 + (packet.readUInt32BE(at + 4) * 1000) / 2 ** 32;
+  return (
+    ((packet.readUInt32BE(at) - eraSeconds) >>> 0) * 1000 + (packet.readUInt32BE(at + 4) * 1000) / 2 ** 32
+  );
 }
 
 /** Asks now and again, and tells the log when the clock is off, and when it is right again. Returns how to end that. */
 export function watchClock(server: TimeServer, log: ServerLog, periodMs = everyMs): () => void {
   const name = `${server.host}:${server.port}`;
   let standing = "";
+  let isEnded = false;
+  let timer: NodeJS.Timeout | undefined;
   const tell = (next: string, level: "info" | "warn", message: string, fields: object): void => {
+    if (isEnded) return;
+    timer = setTimeout(look, next === "unknown" ? Math.min(retryMs, periodMs) : periodMs).unref();
     if (next !== standing) log.write(level, message, { timeServer: name, ...fields });
     standing = next;
   };
@@ -95,7 +126,8 @@ export function watchClock(server: TimeServer, log: ServerLog, periodMs = everyM
     );
   };
   look();
-  const timer = setInterval(look, periodMs);
-  timer.unref();
-  return () => clearInterval(timer);
+  return () => {
+    isEnded = true;
+    clearTimeout(timer);
+  };
 }

@@ -5,7 +5,7 @@
  * counted: a reader that does not keep up must cost neither memory nor time.
  */
 
-import { close, closeSync, openSync, write, writeSync } from "node:fs";
+import { close, openSync, write, writeSync } from "node:fs";
 
 /** Bytes that wait for one sink at most. */
 const queuedBytesMax = 8 * 1024 * 1024;
@@ -78,8 +78,8 @@ export class LogSink {
     const old = this.fd;
     this.fd = fd;
     // The write that is on its way has the old one.
-    if (this.current === null) closeSync(old);
-    else void this.drain().then(() => close(old));
+    // A network file system may report a failed write only at the close; the member goes on.
+    void this.drain().then(() => close(old, () => undefined));
   }
 
   private writeNext(): void {
