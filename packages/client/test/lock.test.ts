@@ -37,6 +37,56 @@ suite("locks and elections", { skip: noEtcd }, () => {
     }
   }
 
+  test("tasks that share a lease hold a lock one after the other, with growing tokens", async () => {
+    await using lease = await client.lease({ ttlSeconds: 30 });
+    const log: string[] = [];
+    const task = (at: Client, name: string): Promise<number> =>
+      at.withLock(
+        "shared",
+        async (lock) => {
+          log.push(`${name} enters`);
+          await at.put("shared-work", name);
+          log.push(`${name} leaves`);
+          return lock.fencingToken;
+        },
+        { lease },
+      );
+    const [a, b, c] = await Promise.all([task(client, "a"), task(client, "b"), task(other, "c")]);
+    assert.deepEqual(
+      log,
+      ["a", "b", "c"].flatMap((name) => [`${name} enters`, `${name} leaves`]),
+    );
+    assert.ok(a < b && b < c);
+  });
+
+  test("a task that gives up waiting does not take the lock from the holder that shares its lease", async () => {
+    await using lease = await client.lease({ ttlSeconds: 30 });
+    const held = await client.campaign("gives-up", "first", { lease });
+    await assert.rejects(client.campaign("gives-up", "second", { lease, waitMs: 0 }), {
+      code: "lock-timeout",
+    });
+    await assert.rejects(client.lock("gives-up", { lease, waitMs: 20 }), { code: "lock-timeout" });
+    const abort = new AbortController();
+    const canceled = client.lock("gives-up", { lease, signal: abort.signal });
+    const next = client.lock("gives-up", { lease });
+    abort.abort();
+    await assert.rejects(canceled, { code: "canceled" });
+    assert.equal((await client.get(held.key))?.text(), "first");
+    await held.resign();
+    await using lock = await next;
+    assert.ok(lock.fencingToken > held.fencingToken);
+  });
+
+  test("a key that a failed release left under a shared lease is not taken for a new hold", async () => {
+    await using lease = await client.lease({ ttlSeconds: 30 });
+    const third = await connect({ endpoints: etcd.endpoints });
+    const first = await third.lock("left", { lease });
+    await third.close();
+    await assert.rejects(first.release(), { code: "closed" });
+    await using second = await client.lock("left", { lease });
+    assert.ok(second.fencingToken > first.fencingToken);
+  });
+
   test("everybody gets it in the order of asking, with a growing token", async () => {
     const order: number[] = [];
     const tokens: number[] = [];

@@ -8,7 +8,7 @@
 
 import { joinBytes } from "@quorate/bytes";
 import type { Compare } from "@quorate/etcd-api";
-import type { Caller } from "../calls/caller.ts";
+import type { Caller, CallOptions } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { get } from "../keys/kv.ts";
@@ -18,6 +18,7 @@ import { beginTxn, compare, type Txn } from "../keys/txn.ts";
 import type { Lease, LeaseHub } from "../leases/lease.ts";
 import { Watch } from "../watches/watch.ts";
 import type { WatchHub } from "../watches/watch-hub.ts";
+import { type Place, takePlace } from "./lease-queue.ts";
 
 /** What queueing needs of a client. */
 export type Grounds = {
@@ -30,7 +31,10 @@ export type Grounds = {
 export type TurnOptions = {
   /** How long the place is kept when this process is gone; default 15. */
   readonly ttlSeconds?: number;
-  /** A lease to use instead of an own one. It is not given back in the end. */
+  /**
+   * A lease to use instead of an own one. It is not given back in the end. Tasks that share it take their turns one after the
+   * other, so a task that asks again for what it holds waits for itself.
+   */
   readonly lease?: Lease;
   /** How long to wait at most; 0: do not wait. Default: for ever. */
   readonly waitMs?: number;
@@ -90,8 +94,17 @@ export async function takeTurn(
   }
   const isOwn = options.lease === undefined;
   const key = joinBytes(queuePrefix(name), toBytes(lease.id.toString(16)));
+  const place = takePlace(lease, key);
+  let isKeyLeft: boolean;
+  try {
+    isKeyLeft = await reach(place, lease, wait);
+  } catch (error) {
+    place.leave();
+    wait.stop();
+    throw error;
+  }
   let fencingToken = 0;
-  const leave = async (): Promise<void> => {
+  const giveBack = async (): Promise<void> => {
     if (isOwn) return lease.revoke();
     if (grounds.caller.lifetime.aborted) throw closedError();
     await beginTxn(grounds.caller)
@@ -100,15 +113,47 @@ export async function takeTurn(
       .commit({ repeatable: true });
   };
   try {
+    if (isKeyLeft)
+      await deleteLeftKey(grounds.caller, key, { signal: wait.signal }).catch((error: unknown) => {
+        wait.check(lease);
+        throw error;
+      });
     fencingToken = await enqueue(grounds.caller, key, value, lease, isOwn, wait);
     await waitForTurn(grounds, queuePrefix(name), key, fencingToken, lease, wait);
   } catch (error) {
-    await tidy(isOwn, lease, grounds.caller, key);
+    place.leave(!(await tidy(isOwn, lease, grounds.caller, key)));
     throw error;
   } finally {
     wait.stop();
   }
-  return holdTurn(grounds, key, fencingToken, lease, leave);
+  return holdTurn(grounds, key, fencingToken, lease, place, giveBack);
+}
+
+/** Waits for the other tasks that use the same lease; see `Place.reached`. */
+async function reach(place: Place, lease: Lease, wait: Wait): Promise<boolean> {
+  if (!place.isBehind) return place.reached;
+  if (wait.isImpatient) throw wait.lateError();
+  const signal = AbortSignal.any([wait.signal, lease.signal]);
+  const aborted = Promise.withResolvers<boolean>();
+  const abort = (): void => aborted.resolve(false);
+  signal.addEventListener("abort", abort);
+  const isKeyLeft = !signal.aborted && (await Promise.race([place.reached, aborted.promise]));
+  signal.removeEventListener("abort", abort);
+  wait.check(lease);
+  return isKeyLeft;
+}
+
+/**
+ * Deletes a key that a task of this process has left behind. By its create revision: a late copy of the request must not delete
+ * the key of the next task.
+ */
+async function deleteLeftKey(caller: Caller, key: Uint8Array, options: CallOptions): Promise<void> {
+  const left = await get(caller, key, options);
+  if (left === null) return;
+  await beginTxn(caller)
+    .if(compare.createRevision(key).equals(left.createRevision))
+    .do(op.delete(key))
+    .commit({ ...options, repeatable: true });
 }
 
 /** The limits of a wait, as one signal, and which of them it was. */
@@ -227,6 +272,7 @@ function holdTurn(
   key: Uint8Array,
   fencingToken: number,
   lease: Lease,
+  place: Place,
   giveBack: () => Promise<void>,
 ): TakenTurn {
   const ended = new AbortController();
@@ -237,14 +283,22 @@ function holdTurn(
   lease.signal.addEventListener("abort", end);
   if (lease.signal.aborted) end();
   void watchOwnKey(caller, watches, key, fencingToken, signal).then((isGone) => {
-    if (isGone && !signal.aborted) ended.abort(goneError(key));
+    if (!isGone || signal.aborted) return;
+    ended.abort(goneError(key));
+    place.leave(false);
   });
   const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
   const held = compare.createRevision(key).equals(fencingToken);
   const leave = async (): Promise<void> => {
     lease.signal.removeEventListener("abort", end);
     if (!signal.aborted) ended.abort(new ClientError("lease-lost", `${text(key)} was given back`));
-    await giveBack();
+    try {
+      await giveBack();
+      place.leave(false);
+    } catch (error) {
+      place.leave(true);
+      throw error;
+    }
   };
   const turn: Turn = {
     key,
@@ -284,14 +338,13 @@ async function watchOwnKey(
   return false;
 }
 
-/** Leaves the queue after a wait that came to nothing. What fails here, the end of the lease mends. */
-async function tidy(isOwn: boolean, lease: Lease, caller: Caller, key: Uint8Array): Promise<void> {
-  if (isOwn) {
-    await lease.revoke({ timeoutMs: tidyMs }).catch(() => {});
-    return;
-  }
-  const txn = beginTxn(caller).if(compare.lease(key).equals(lease.id)).do(op.delete(key));
-  await txn.commit({ timeoutMs: tidyMs, repeatable: true }).catch(() => {});
+/** Leaves the queue after a wait that came to nothing; false if that failed. Then the key goes when the lease ends. */
+function tidy(isOwn: boolean, lease: Lease, caller: Caller, key: Uint8Array): Promise<boolean> {
+  const options = { timeoutMs: tidyMs };
+  return (isOwn ? lease.revoke(options) : deleteLeftKey(caller, key, options)).then(
+    () => true,
+    () => false,
+  );
 }
 
 function goneError(key: Uint8Array): ClientError {
