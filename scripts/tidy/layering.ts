@@ -24,6 +24,7 @@ const layer = (imports: readonly string[], rules: Partial<Layer> = {}): Layer =>
 
 const everythingBelowCli = [
   "bytes",
+  "options",
   "raft",
   "store",
   "etcd-api",
@@ -47,30 +48,36 @@ const everythingBelowCli = [
 export const house: ReadonlyMap<string, Layer> = new Map([
   ["bytes", layer([], { isPure: true, isSeamed: true })],
   ["raft", layer([], { isPure: true, isSeamed: true })],
+  ["options", layer([])],
   ["store", layer(["bytes"], { isSeamed: true })],
   ["etcd-api", layer([])],
   ["storage", layer(["bytes", "raft"])],
   ["transport", layer(["bytes", "raft"])],
-  ["member", layer(["bytes", "raft", "storage", "transport"], { testImports: ["store"], isSeamed: true })],
+  [
+    "member",
+    layer(["bytes", "options", "raft", "storage", "transport"], { testImports: ["store"], isSeamed: true }),
+  ],
   [
     "registry",
     layer(["bytes", "raft", "transport"], { testImports: ["member"], isPure: true, isSeamed: true }),
   ],
   [
     "store-member",
-    layer(["bytes", "raft", "store", "storage", "transport", "member", "registry"], { isSeamed: true }),
+    layer(["bytes", "options", "raft", "store", "storage", "transport", "member", "registry"], {
+      isSeamed: true,
+    }),
   ],
   [
     "server",
-    layer(["member", "store-member", "store", "registry", "etcd-api", "doctor", "dashboard"], {
+    layer(["options", "member", "store-member", "store", "registry", "etcd-api", "doctor", "dashboard"], {
       testImports: ["storage", "transport"],
     }),
   ],
   ["tracing", layer(["bytes", "raft", "member", "server"])],
   ["consul", layer(["bytes", "store", "member", "store-member", "registry", "server"])],
-  ["client", layer(["bytes", "etcd-api"])],
+  ["client", layer(["bytes", "options", "etcd-api"])],
   ["sim", layer(["bytes", "raft", "store", "storage", "transport", "member", "store-member", "registry"])],
-  ["discovery", layer(["etcd-api", "registry", "client"], { testImports: ["member", "server"] })],
+  ["discovery", layer(["options", "etcd-api", "registry", "client"], { testImports: ["member", "server"] })],
   ["doctor", layer([], { isPure: true })],
   ["dashboard", layer(["raft", "transport", "sim"])],
   ["lab", layer(["raft", "transport", "client", "sim"])],

@@ -6,9 +6,10 @@
 import type { Client, ClientOptions } from "@quorate/client";
 import type { Member } from "@quorate/member";
 import type { StartSettings } from "@quorate/member/node";
-import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+import type { Server, ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
+import type { StartServerSettings } from "./serve/settings/complete-settings.ts";
 
 export type { Client, ClientOptions } from "@quorate/client";
 export type { Command, Member, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
@@ -16,6 +17,7 @@ export type { StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
+export type { StartServerSettings };
 
 /**
  * Starts a member that replicates a state machine of your own; see `startMember` of `quorate/member/node`.
@@ -37,11 +39,12 @@ export async function startStoreMember(settings: StartStoreSettings): Promise<St
 
 /**
  * Starts a server that any etcd client can talk to, as `quorate serve` does. What is left out has the value that the flag of
- * the same meaning has by default: without any settings, one member on ports 2379 and 2380 of this machine.
+ * the same meaning has by default: without any settings, one member on ports 2379 and 2380 of this machine. `peers` names the
+ * members of a cluster. An unknown setting causes a process warning that names the nearest valid one.
  * @throws Error that names what was given and what to do: nothing is running then
  */
 export async function startServer(
-  settings: Partial<ServerSettings> = {},
+  settings: StartServerSettings = {},
   options: ServerOptions = {},
 ): Promise<Server> {
   const [{ startServer: start }, { completeSettings }] = await Promise.all([

@@ -48,6 +48,7 @@ export {
 export { type Comparison, compare, type Txn, type TxnResult } from "./keys/txn.ts";
 export type { Lease, LeaseOptions } from "./leases/lease.ts";
 export type { ClientEvent, ClientOptions, Credentials, TlsOptions } from "./settings.ts";
+export { clientOptionNames } from "./settings.ts";
 export type { CampaignOptions, Leadership, ObserveOptions } from "./turns/election.ts";
 export type { Lock, LockOptions } from "./turns/lock.ts";
 export type { TurnOptions } from "./turns/turn.ts";

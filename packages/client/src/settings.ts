@@ -2,6 +2,7 @@
  * What a client is told when it is made.
  */
 
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
 import { type Clock, type Random, systemClock } from "./clock.ts";
@@ -63,6 +64,23 @@ export type ClientOptions = {
   readonly random?: Random;
 };
 
+/** The names of {@link ClientOptions}, by which misspelled ones are found. */
+export const clientOptionNames: OptionNames<ClientOptions> = {
+  endpoints: true,
+  tls: { ca: true, certificate: true, key: true, serverName: true, isServerUnchecked: true },
+  credentials: { username: true, password: true },
+  dialTimeoutMs: true,
+  requestTimeoutMs: true,
+  keepaliveTimeMs: true,
+  keepaliveTimeoutMs: true,
+  watchRequiresLeader: true,
+  watchBufferEventsMax: true,
+  watchBufferBytesMax: true,
+  onEvent: true,
+  clock: true,
+  random: true,
+};
+
 /** Where an endpoint is, in the words of the gRPC library. */
 export type EndpointAddress = { readonly url: string; readonly target: string; readonly isSecure: boolean };
 
@@ -85,10 +103,12 @@ export type Settings = {
 
 /** Fills in the defaults. Throws ClientError `invalid`. */
 export function resolveSettings(options: ClientOptions): Settings {
-  if (options.endpoints.length === 0) throw invalid("no endpoints were given");
+  warnOfUnknownOptions("the client", options, clientOptionNames);
+  if (!Array.isArray(options.endpoints) || options.endpoints.length === 0)
+    throw invalid('no endpoints were given; pass a list, such as endpoints: ["127.0.0.1:2379"]');
   const { onEvent } = options;
   const settings: Settings = {
-    addresses: options.endpoints.map((url) => parseEndpoint(url, options.tls !== undefined)),
+    addresses: options.endpoints.map((url: string) => parseEndpoint(url, options.tls !== undefined)),
     tls: options.tls ?? null,
     credentials: options.credentials ?? null,
     dialTimeoutMs: positive("dialTimeoutMs", options.dialTimeoutMs ?? 5_000),

@@ -9,9 +9,11 @@ import {
   type ClientEvent,
   type ClientOptions,
   type Clock,
+  clientOptionNames,
   createClient,
   type Random,
 } from "@quorate/client";
+import { warnOfUnknownOptions } from "@quorate/options";
 
 /** `ap`: always available, in every partition. `cp`: consistent, and without a quorum nothing changes. */
 export type NamespaceMode = "ap" | "cp";
@@ -96,6 +98,8 @@ const keepaliveTimeoutMs = 2_000;
 
 /** Makes the client, and fills in the defaults. Throws ClientError `invalid`. */
 export function makeContext(options: RegistryOptions): Context {
+  const ownNames = { namespace: true, mode: true, zone: true, name: true, cacheDir: true } as const;
+  warnOfUnknownOptions<RegistryOptions>("openRegistry", options, { ...clientOptionNames, ...ownNames });
   const { namespace = "default", mode = null, zone = "", name = `${hostname()}/${process.pid}` } = options;
   const { cacheDir = cacheDirDefault(), clock = idleClock, random = Math.random, onEvent } = options;
   const listeners = new Set<(event: DiscoveryEvent) => void>();
@@ -112,7 +116,8 @@ export function makeContext(options: RegistryOptions): Context {
     return () => void listeners.delete(listener);
   };
   const times = { dialTimeoutMs, requestTimeoutMs, keepaliveTimeMs, keepaliveTimeoutMs };
-  const client = createClient({ ...times, clock, ...options, onEvent: emit });
+  const forClient = Object.fromEntries(Object.entries(options).filter(([key]) => key in clientOptionNames));
+  const client = createClient({ ...times, clock, ...forClient, endpoints: options.endpoints, onEvent: emit });
   return { client, namespace, mode, zone, name, cacheDir, clock, random, emit, hear };
 }
 

@@ -2,7 +2,13 @@
  * The public interface of `@quorate/member`. See README.md.
  */
 
-export { assembleMember, type MemberSeams, type MemberSettings, type PeerSpec } from "./assemble.ts";
+export {
+  assembleMember,
+  type MemberSeams,
+  type MemberSettings,
+  type PeerSpec,
+  peerSpecs,
+} from "./assemble.ts";
 export { type MemberClock, ownTurn } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-desk.ts";
 export { drawBirth } from "./cluster/birth.ts";

@@ -2,6 +2,7 @@
  * Members on Node: real disks, real sockets, real time. The entry point `@quorate/member/node`.
  */
 
+import { warnOfUnknownOptions } from "@quorate/options";
 import type { NodeId } from "@quorate/raft";
 import {
   DiskError,
@@ -33,6 +34,7 @@ import type { Member } from "./member.ts";
 import { definitely } from "./member-error.ts";
 import { memberLimitsDefault } from "./options.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
+import { nodeSettingNames } from "./setting-names.ts";
 
 /** Durable file operations on every platform, for files that are kept beside a member's log. */
 export { renameFile, replaceFile, syncDirectory } from "@quorate/storage";
@@ -50,6 +52,7 @@ export {
   refusedCertificate,
   subjectOf,
 } from "@quorate/transport";
+export { nodeSettingNames };
 
 /** Certificates of a member, for mutual TLS; files are read again when they change. See the transport's `TlsOptions`. */
 export type TlsFiles = Omit<TlsOptions, "requireClientCert" | "pollMs">;
@@ -88,6 +91,10 @@ export type StartSettings<Result> = MemberSettings<Result> & {
  * @throws MemberError, StorageError, TransportError: nothing is running then
  */
 export async function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>> {
+  warnOfUnknownOptions<StartSettings<Result>>("startMember", settings, {
+    ...nodeSettingNames,
+    stateMachine: true,
+  });
   const member = await assembleMember<Result>(settings, await openNodeSeams(settings));
   if (settings.exitOnFailure ?? true) exitWith(member);
   return member;

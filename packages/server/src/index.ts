@@ -47,5 +47,6 @@ export {
 export type { RegistryServerSettings } from "./registry/registry-host.ts";
 export { type AdmittedCaller, type Caller, Callers, type OutsideRequest } from "./services/callers.ts";
 export { serverVersion } from "./services/version.ts";
+export { serverSettingNames } from "./setting-names.ts";
 export type { InitialMember, ServerSettings, TlsSettings } from "./settings.ts";
 export { Server, type ServerOptions, startServer, type Tracing } from "./start-server.ts";

@@ -2,12 +2,13 @@
  * A running server: a member, the services in front of it, and the listeners.
  *
  * The listeners are there first, so that a port that is in use is known before anything is written, and so that probes
- * are answered while a new cluster's members wait for each other. Calls wait until the member takes part and
- * knows a leader, or has waited for one long enough.
+ * are answered while a new cluster's members wait for each other. Calls wait until the member has caught up with the leader or,
+ * without a quorum, has replayed its own log.
  */
 
 import { clusterIdOf, type MemberTracer, type SourcedEvent } from "@quorate/member";
 import { makeNodeClock, nodeRandom } from "@quorate/member/node";
+import { warnOfUnknownOptions } from "@quorate/options";
 import type { StoreEvent } from "@quorate/store";
 import type { EncryptionSettings, StoreMember } from "@quorate/store-member";
 import { allowNewCluster, forceNewCluster, startStoreMember } from "@quorate/store-member/node";
@@ -27,6 +28,7 @@ import { logFrontEvents, type ServerLog } from "./listen/front-log.ts";
 import { memberSettings, withRealPorts } from "./member-settings.ts";
 import { Farewell } from "./operator/farewell.ts";
 import { OperatorDesk } from "./operator/operator-desk.ts";
+import { checkNetworks } from "./registry/probes/address-policy.ts";
 import type { RegistryDesk } from "./registry/registry-desk.ts";
 import { type RegistryHost, type RegistryServerSettings, startRegistry } from "./registry/registry-host.ts";
 import { logRegistryEvents } from "./registry/registry-log.ts";
@@ -36,14 +38,19 @@ import { ServerCore } from "./services/core.ts";
 import { makeGatekeeper, outlivesIsolation } from "./services/gatekeeper.ts";
 import { registerAudited, registerServices } from "./services/register.ts";
 import { clusterVersion, serverVersion } from "./services/version.ts";
+import { serverSettingNames } from "./setting-names.ts";
 import { effectiveQuotaBytes, type ServerSettings } from "./settings.ts";
+import { Teardown } from "./teardown.ts";
 
 /** Around a request's data in its message: etcd's number. */
 const messageOverheadBytes = 512 * 1024;
-/** A server serves when it knows a leader, but a minority waits no longer than so many election timeouts. */
+/** A member that hears from no leader waits for so many election timeouts, then serves stale reads. */
 const electionsToWait = 10;
 /** How long calls may still run when the server stops. */
 const stopGraceMs = 5000;
+
+/** How often the log says that a member is still catching up. */
+const catchUpLogEveryMs = 10_000;
 
 const registryDefault: RegistryServerSettings = { checkNetworks: [] };
 
@@ -121,37 +128,42 @@ export class Server {
   }
 
   private async stopOnce(): Promise<void> {
-    const { front, http, health, core, registry, backups, keyring } = this.parts;
+    const { front, health, teardown } = this.parts;
     health.refusal = "the server is stopping";
     // Before anybody is sent away: whoever leads next serves them at once.
     const { member } = this.storeMember;
     if (member.isLeader) await member.stepDown({ force: true }).catch(() => undefined);
     await front.stop(stopGraceMs, etcdError("serverStopped"));
-    core.login.close();
-    await registry.stop();
-    await backups?.stop();
-    await this.storeMember.stop();
-    keyring?.close();
-    http.close();
+    await teardown.run();
   }
 }
 
 type ServerParts = {
   readonly front: Front;
-  readonly http: ServerHttp;
   readonly health: MemberHealth;
-  readonly core: ServerCore;
   readonly callers: Callers;
   readonly registry: RegistryHost;
-  readonly backups: Backups | null;
   readonly keyring: Keyring | null;
+  /** Stops everything behind the listeners. */
+  readonly teardown: Teardown;
 };
 
 /**
- * Starts a server; resolves when it serves clients. A new cluster's members wait for each other.
+ * Starts a server; resolves when it serves clients. A new cluster's members wait for each other, and a joining member waits
+ * until it has the cluster's data. Unknown settings and options cause a process warning.
  * @throws Error that names what was given and what to do: nothing is running then
  */
 export async function startServer(settings: ServerSettings, options: ServerOptions = {}): Promise<Server> {
+  warnOfUnknownOptions("startServer", settings, serverSettingNames);
+  warnOfUnknownOptions<ServerOptions>("startServer", options, {
+    log: true,
+    onEvent: true,
+    onStoreEvent: true,
+    onAudit: true,
+    tracing: true,
+    exitOnFailure: true,
+  });
+  checkNetworks((settings.registry ?? registryDefault).checkNetworks);
   const router = new Router();
   const emit = options.log === undefined ? () => undefined : logFrontEvents(options.log);
   const health = new MemberHealth();
@@ -173,13 +185,17 @@ export async function startServer(settings: ServerSettings, options: ServerOptio
     http.close();
     throw error;
   });
-  http.attach(front);
-  let keyring: Keyring | null = null;
+  const teardown = new Teardown();
+  teardown.add(() => http.close());
   try {
-    keyring = await openKeyring(settings, options);
+    http.attach(front);
+    const keyring = await openKeyring(settings, options);
+    teardown.add(() => keyring?.close());
     const { storeMember, clusterId } = await startMember(settings, front.urls, options, http, keyring);
+    teardown.add(() => storeMember.stop());
     keyring?.attach(storeMember);
     const core = makeCore(settings, storeMember, clusterId, options.onAudit ?? null);
+    teardown.add(() => core.login.close());
     http.member.attach(storeMember, {
       memberId: storeMember.member.id,
       version: serverVersion,
@@ -197,13 +213,10 @@ export async function startServer(settings: ServerSettings, options: ServerOptio
       metrics: http.registry,
       onWarning: (message) => options.log?.write("warn", message),
     });
+    teardown.add(() => registry.stop());
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.desk));
-    await leaderKnown(storeMember, electionsToWait * settings.electionMaxMs);
-    await storeMember.encryption.checkAgainstLeader().catch(async (error: unknown) => {
-      await storeMember.stop();
-      throw error;
-    });
+    await catchUp(storeMember, electionsToWait * settings.electionMaxMs, options.log);
     health.attach(storeMember, core.requestTimeoutMs);
     front.open(makeGatekeeper(core));
     core.login.prepare();
@@ -224,12 +237,12 @@ export async function startServer(settings: ServerSettings, options: ServerOptio
       core.clock.defer(() => front.endStreams(etcdError("noLeader"), outlivesIsolation));
     });
     const backups = beginBackups(settings, core, http, options.log);
-    const parts = { front, http, health, core, callers, registry, backups, keyring };
-    return new Server(parts, storeMember);
+    teardown.add(() => backups?.stop());
+    return new Server({ front, health, callers, registry, keyring, teardown }, storeMember);
   } catch (error) {
-    keyring?.close();
     await front.stop(0, etcdError("serverStopped"));
-    http.close();
+    // The reason for the failed start matters more than a failure to clean up after it.
+    await teardown.run().catch(() => undefined);
     throw error;
   }
 }
@@ -337,8 +350,32 @@ function memberEncryption(
   };
 }
 
-/** Resolves when a leader is known, or none is found for so long. */
-async function leaderKnown({ member }: StoreMember, limitMs: number): Promise<void> {
+/**
+ * Resolves when the member may serve clients: see `Member.ready`.
+ * @throws StoreError if it lacks an encryption key that the cluster uses
+ */
+async function catchUp(
+  storeMember: StoreMember,
+  quorumWaitMs: number,
+  log: ServerLog | undefined,
+): Promise<void> {
+  const { member } = storeMember;
+  const progress = setInterval(() => {
+    const { lead, appliedIndex, commitIndex } = member;
+    const what = lead === 0 ? "waiting for a leader" : "catching up with the leader";
+    log?.write("info", `not serving clients yet: ${what}`, { appliedIndex, commitIndex });
+  }, catchUpLogEveryMs);
+  try {
+    const hasLeader = await leaderKnown(storeMember, quorumWaitMs);
+    await storeMember.encryption.checkAgainstLeader();
+    await member.ready({ quorumWaitMs: hasLeader ? quorumWaitMs : 0 });
+  } finally {
+    clearInterval(progress);
+  }
+}
+
+/** Resolves to true when a leader is known, and to false when none is found for so long. */
+async function leaderKnown({ member }: StoreMember, limitMs: number): Promise<boolean> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const unsubscribe = member.subscribe(({ source, event }) => {
     if (source === "member" && event.kind === "leader-changed" && event.lead !== 0) resolve();
@@ -348,6 +385,7 @@ async function leaderKnown({ member }: StoreMember, limitMs: number): Promise<vo
   if (member.lead === 0 && !member.isIsolated) await promise;
   clearTimeout(timer);
   unsubscribe();
+  return member.lead !== 0;
 }
 
 function makeCore(

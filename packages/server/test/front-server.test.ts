@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
-import { readdir } from "node:fs/promises";
+import { readdir, rm, symlink } from "node:fs/promises";
 import { createServer } from "node:net";
+import { join } from "node:path";
 import { describe, test } from "node:test";
 import { kvService, leaseService, watchService } from "@quorate/etcd-api";
 import { freePort } from "@quorate/member/test/free-ports";
@@ -167,4 +168,43 @@ describe("a start that fails", () => {
     await assert.rejects(startTestServer(settings));
     await assert.rejects(fetch(`http://127.0.0.1:${port}/health`));
   });
+});
+
+describe("a start that fails after the member has started", () => {
+  test("releases the peer port and the data directory", async () => {
+    const settings = await singleSettings();
+    await (await startTestServer(settings)).stop();
+    const journal = (await readdir(settings.dataDir)).find((name) => name.startsWith("registry"));
+    assert.ok(journal);
+    const path = join(settings.dataDir, journal);
+    await rm(path, { recursive: true });
+    // A link to itself cannot be opened. The warning about it goes to the caller's log, which fails.
+    await symlink(path, path);
+    const log = {
+      write(level: string): void {
+        if (level === "warn") throw new Error("the log is broken");
+      },
+    };
+    await assert.rejects(startTestServer(settings, { log }), /the log is broken/);
+    await rm(path, { force: true });
+    const server = await startTestServer(settings);
+    assert.equal((await clientOf(server).call(put, { key: bytes("k") })).code, 0);
+  });
+});
+
+describe("a start with a setting that is rejected", () => {
+  for (const wrong of [
+    { registry: { checkNetworks: ["nonsense"] } },
+    { heartbeatMs: 1 },
+    { snapshotEntries: -1 },
+  ]) {
+    test(`${JSON.stringify(wrong)} does not keep the corrected start from working`, async () => {
+      const settings = await singleSettings();
+      await assert.rejects(
+        startTestServer({ ...settings, ...wrong }),
+        /nonsense|heartbeatMs|snapshotEntries/,
+      );
+      await (await startTestServer(settings)).stop();
+    });
+  }
 });

@@ -74,6 +74,7 @@ export async function assembleStoreMember(
   seams: StoreMemberSeams,
 ): Promise<StoreMember> {
   const closeBackend = seams.closeBackend ?? (() => Promise.resolve());
+  let member: Member<Outcome> | null = null;
   let storeMember: StoreMember | null = null;
   let quotaWatch: QuotaWatch | null = null;
   try {
@@ -95,7 +96,7 @@ export async function assembleStoreMember(
     const timer = onWork === undefined ? null : { now: () => seams.clock.now(), applied: onWork };
     const machine = new StoreMachine(store, timer);
     const stateMachine = seams.observeMachine?.(machine) ?? machine;
-    const member = await assembleMember<Outcome>({ ...settings, stateMachine }, seams);
+    member = await assembleMember<Outcome>({ ...settings, stateMachine }, seams);
     seams.onMember?.(member);
     const { electionTicks, electionSpreadTicks } = member.timing;
     storeMember = new StoreMember({
@@ -123,7 +124,7 @@ export async function assembleStoreMember(
     if (storeMember !== null) {
       await storeMember.stop();
     } else {
-      await seams.transport.close();
+      await (member?.stop() ?? seams.transport.close());
       await closeBackend();
     }
     throw error;

@@ -2,7 +2,14 @@
  * Store members on Node: LMDB, real disks, real sockets, real time. The entry point `@quorate/store-member/node`.
  */
 
-import { exitWith, type NodeSettings, openNodeSeams, readMemberIdentity } from "@quorate/member/node";
+import {
+  exitWith,
+  type NodeSettings,
+  nodeSettingNames,
+  openNodeSeams,
+  readMemberIdentity,
+} from "@quorate/member/node";
+import { warnOfUnknownOptions } from "@quorate/options";
 import { joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { assembleStoreMember, type StoreMemberSettings } from "./assemble.ts";
@@ -51,6 +58,23 @@ export type StartStoreSettings = StoreMemberSettings &
  * @throws MemberError, StoreError, StorageError, TransportError: nothing is running then
  */
 export async function startStoreMember(given: StartStoreSettings): Promise<StoreMember> {
+  warnOfUnknownOptions<StartStoreSettings>("startStoreMember", given, {
+    ...nodeSettingNames,
+    walDir: true,
+    quotaBytes: true,
+    flushEntriesMax: true,
+    watchLimits: true,
+    rangePageRows: true,
+    autoCompaction: true,
+    corruptCheckMs: true,
+    compactHashCheck: true,
+    initialCorruptCheck: true,
+    leaseCheckpointMs: true,
+    encryption: true,
+    sha256: true,
+    onWork: true,
+    onStoreEvent: true,
+  });
   const { dataDir, walDir = joinPath(dataDir, "log") } = given;
   const stateDir = joinPath(dataDir, "state");
   const disk = new NodeDisk();

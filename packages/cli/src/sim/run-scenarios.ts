@@ -4,6 +4,7 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { basename, extname } from "node:path";
+import { nearest } from "@quorate/options";
 import {
   type CampaignRun,
   compareWithExpected,
@@ -21,7 +22,6 @@ import {
   scenarioNames,
 } from "@quorate/sim";
 import { failure, usageError } from "../command-error.ts";
-import { nearest } from "../serve/flags/nearest.ts";
 import { worse } from "./campaign-tally.ts";
 import type { SimTask } from "./experiment.ts";
 import { reportFailure } from "./failure-report.ts";

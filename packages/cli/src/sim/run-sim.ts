@@ -2,6 +2,7 @@
  * `quorate sim`: does one of the things that can be asked for, and gives the exit code.
  */
 
+import { nearest } from "@quorate/options";
 import {
   exitCodes,
   findScenarios,
@@ -12,7 +13,6 @@ import {
   studyLines,
 } from "@quorate/sim";
 import { usageError } from "../command-error.ts";
-import { nearest } from "../serve/flags/nearest.ts";
 import { loadExperiment, Strays } from "./experiment.ts";
 import { openRun } from "./open-run.ts";
 import { runCampaign } from "./run-campaign.ts";

@@ -2,9 +2,9 @@
  * Flags from the environment: `QUORATE_SOME_FLAG`, then `ETCD_SOME_FLAG`.
  */
 
+import { nearest } from "@quorate/options";
 import type { Assignment, Notice } from "./assignment.ts";
 import { type FlagName, findVariable, flagTable } from "./flag-table.ts";
-import { nearest } from "./nearest.ts";
 
 /** Variables by their names. */
 export type Environment = Readonly<Record<string, string | undefined>>;

@@ -4,10 +4,10 @@
  * Names and initial values are etcd's (reference "etcd's server flags", and those that 3.4 and 3.5 had besides).
  */
 
+import { nearest } from "@quorate/options";
 import type { Flag } from "./flag.ts";
 import { frontFlags, logFlags } from "./front-flags.ts";
 import { clusterFlags, memberFlags, timingFlags } from "./member-flags.ts";
-import { nearest } from "./nearest.ts";
 import { registryFlags } from "./registry-flags.ts";
 import { authFlags, discoveryFlags, encryptionFlags, tlsFlags } from "./security-flags.ts";
 import { limitFlags, recoveryFlags, upkeepFlags } from "./store-flags.ts";

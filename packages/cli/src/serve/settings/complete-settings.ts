@@ -2,20 +2,85 @@
  * Settings of a server that a program starts: what it leaves out is as the flags have it.
  */
 
-import type { ServerSettings } from "@quorate/server";
+import { type PeerSpec, peerSpecs } from "@quorate/member";
+import { warnOfUnknownOptions } from "@quorate/options";
+import { type ServerSettings, serverSettingNames } from "@quorate/server";
 import { readSettings } from "./settings.ts";
 
-/** Completes settings; a cluster that is not named is this member alone. */
-export function completeSettings(given: Partial<ServerSettings>): ServerSettings {
+/** What a program may pass to `startServer`. */
+export type StartServerSettings = Partial<ServerSettings> & {
+  /**
+   * `host:port` of every member, this one included, by name, as for `startMember`. It stands for `initialCluster`, and this
+   * member's entry is the default of `listenPeerUrls` and `advertisePeerUrls`.
+   */
+  readonly peers?: Readonly<Record<string, string>> | readonly Pick<PeerSpec, "name" | "addresses">[];
+};
+
+/**
+ * Completes settings; a cluster that is not named is this member alone. Unknown settings are dropped with a process warning.
+ * @throws Error if `peers` lacks this member or is given together with `initialCluster`
+ */
+export function completeSettings(all: StartServerSettings): ServerSettings {
+  warnOfUnknownOptions<StartServerSettings>("startServer", all, {
+    ...serverSettingNames,
+    ...unchecked,
+    peers: true,
+  });
   const noFile = (): never => {
     throw new Error("no flag names a file");
   };
   const { server } = readSettings({ assignments: new Map(), notices: [] }, () => false, noFile);
-  const settings = { ...server, ...given };
-  const { name, advertisePeerUrls } = settings;
+  const given: Partial<ServerSettings> = Object.fromEntries(
+    Object.entries(all).filter(
+      ([name, value]) => Object.hasOwn(serverSettingNames, name) && value !== undefined,
+    ),
+  );
+  const name = given.name ?? server.name;
+  const chosen = { ...fromPeers(all, name), ...given };
+  const advertisePeerUrls = chosen.advertisePeerUrls ?? server.advertisePeerUrls;
   return {
-    ...settings,
-    dataDir: given.dataDir ?? `${name}.etcd`,
-    initialCluster: given.initialCluster ?? [{ name, peerUrls: advertisePeerUrls }],
+    ...server,
+    dataDir: `${name}.etcd`,
+    initialCluster: [{ name, peerUrls: advertisePeerUrls }],
+    // Otherwise the member list would send clients to port 2379, where this member does not listen.
+    advertiseClientUrls: chosen.listenClientUrls ?? server.advertiseClientUrls,
+    ...chosen,
+  };
+}
+
+/** The server checks the names inside of its settings itself. */
+const unchecked = Object.fromEntries(Object.keys(serverSettingNames).map((name) => [name, true as const]));
+
+function fromPeers(
+  { peers, initialCluster, peerTls = null }: StartServerSettings,
+  name: string,
+): Partial<ServerSettings> {
+  if (peers === undefined) return {};
+  if (initialCluster !== undefined)
+    throw new Error("peers and initialCluster both list the members; give one of them");
+  const scheme = peerTls === null ? "http" : "https";
+  const members = peerSpecs(peers).map((peer) => {
+    if (peer.id !== undefined || peer.role === "learner")
+      throw new Error(
+        `peer "${peer.name}" has an id or a role, which a server takes from its cluster; give name and addresses only`,
+      );
+    return {
+      name: peer.name,
+      peerUrls: peer.addresses.map((address) =>
+        address.includes("://") ? address : `${scheme}://${address}`,
+      ),
+    };
+  });
+  const own = members.find((member) => member.name === name);
+  if (own === undefined) {
+    const names = members.map((member) => `"${member.name}"`).join(", ") || "nobody";
+    throw new Error(
+      `peers lists ${names}, but not this member, "${name}"; set name to one of them, or add it`,
+    );
+  }
+  return {
+    initialCluster: members,
+    listenPeerUrls: own.peerUrls.slice(0, 1),
+    advertisePeerUrls: own.peerUrls,
   };
 }

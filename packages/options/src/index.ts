@@ -1,0 +1,6 @@
+/**
+ * The public interface of `@quorate/options`. See README.md.
+ */
+
+export { nearest } from "./nearest.ts";
+export { type OptionNames, warnOfUnknownOptions } from "./unknown-options.ts";

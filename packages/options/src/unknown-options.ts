@@ -1,0 +1,44 @@
+/**
+ * Reports options that a function would otherwise ignore.
+ */
+
+import { nearest } from "./nearest.ts";
+
+/** Every option of a type by name: `true`, or the names of the options inside it where those are checked too. */
+export type OptionNames<Options> = {
+  readonly [Name in keyof Options]-?: true | OptionNames<NonNullable<Options[Name]>>;
+};
+
+type AnyNames = { readonly [name: string]: true | AnyNames };
+
+/**
+ * Emits a process warning with the code `QUORATE_UNKNOWN_OPTION` for each own property of `options` that is not in `names` and not
+ * undefined. `caller` is the function that the user called. Values never appear in the text, since they may be secrets.
+ */
+export function warnOfUnknownOptions<Options extends object>(
+  caller: string,
+  options: Partial<Options>,
+  names: OptionNames<Options>,
+): void {
+  for (const text of findUnknown(options, names, ""))
+    process.emitWarning(`${caller} ignores the unknown option ${text}`, { code: "QUORATE_UNKNOWN_OPTION" });
+}
+
+function* findUnknown(options: object, names: AnyNames, path: string): Generator<string> {
+  for (const [name, value] of Object.entries(options) as [string, unknown][]) {
+    if (value === undefined) continue;
+    const inner = Object.hasOwn(names, name) ? names[name] : undefined;
+    if (inner === undefined) yield `"${path}${name}".${suggest(name, Object.keys(names), path)}`;
+    else if (inner !== true && typeof value === "object" && value !== null)
+      yield* findUnknown(value, inner, `${path}${name}.`);
+  }
+}
+
+function suggest(name: string, known: readonly string[], path: string): string {
+  const near = nearest(name, known);
+  // A word by itself is far from its compounds: `tls` from `clientTls` and `peerTls`.
+  const meant =
+    near === null ? known.filter((each) => each.toLowerCase().includes(name.toLowerCase())) : [near];
+  if (meant.length === 0) return ` Valid options are ${known.join(", ")}.`;
+  return ` Did you mean ${meant.map((each) => `"${path}${each}"`).join(" or ")}?`;
+}

@@ -1,0 +1,81 @@
+/**
+ * The names of a server's settings, by which misspelled ones are found.
+ */
+
+import type { OptionNames } from "@quorate/options";
+import type { ServerSettings, TlsSettings } from "./settings.ts";
+
+const tlsNames: OptionNames<TlsSettings> = {
+  certFile: true,
+  keyFile: true,
+  clientCertFile: true,
+  clientKeyFile: true,
+  selfSigned: true,
+  caFile: true,
+  clientCertAuth: true,
+  crlFile: true,
+  allowedCn: true,
+  allowedHostnames: true,
+  minVersion: true,
+  maxVersion: true,
+  cipherSuites: true,
+};
+
+/** The names of {@link ServerSettings}. */
+export const serverSettingNames: OptionNames<ServerSettings> = {
+  name: true,
+  dataDir: true,
+  walDir: true,
+  clusterToken: true,
+  initialCluster: true,
+  clusterState: true,
+  listenPeerUrls: true,
+  advertisePeerUrls: true,
+  listenClientUrls: true,
+  advertiseClientUrls: true,
+  listenClientHttpUrls: true,
+  listenMetricsUrls: true,
+  heartbeatMs: true,
+  electionMinMs: true,
+  electionMaxMs: true,
+  snapshotEntries: true,
+  catchUpEntries: true,
+  quotaBytes: true,
+  txnOpsMax: true,
+  requestBytesMax: true,
+  concurrentStreamsMax: true,
+  keepaliveMinMs: true,
+  keepaliveIntervalMs: true,
+  keepaliveTimeoutMs: true,
+  clientTls: tlsNames,
+  peerTls: tlsNames,
+  gateway: true,
+  dashboard: true,
+  corsOrigins: true,
+  hostWhitelist: true,
+  watchProgressIntervalMs: true,
+  strictReconfigCheck: true,
+  learnersMax: true,
+  forceNewCluster: true,
+  metrics: true,
+  pprof: true,
+  auth: {
+    token: true,
+    bcryptCost: true,
+    userRequestsPerSecond: true,
+    connectionRequestsPerSecond: true,
+  },
+  slowRequestMs: true,
+  backups: {
+    dir: true,
+    intervalMs: true,
+    keptCount: true,
+    keptMs: true,
+  },
+  registry: { checkNetworks: true },
+  encryption: { source: true, prefixes: true },
+  leaseReads: true,
+  autoCompaction: true,
+  corruptCheckMs: true,
+  initialCorruptCheck: true,
+};

@@ -1,0 +1,25 @@
+/**
+ * Stops the parts of a server in the reverse order of their start, whether the start failed or the server is stopped.
+ */
+
+/** A stack of steps. `AsyncDisposableStack` does the same from Node 24 on. */
+export class Teardown {
+  private readonly steps: (() => unknown)[] = [];
+
+  add(step: () => unknown): void {
+    this.steps.push(step);
+  }
+
+  /** Runs every step once, the latest first, also after one has failed. @throws the first failure */
+  async run(): Promise<void> {
+    const failures: unknown[] = [];
+    for (const step of this.steps.splice(0).toReversed()) {
+      try {
+        await step();
+      } catch (error) {
+        failures.push(error);
+      }
+    }
+    if (failures.length > 0) throw failures[0];
+  }
+}
