@@ -44,7 +44,8 @@ test("where a majority is gone for good nothing is asked for, and the report say
 
 test("nor where a removal that was under way at the healing leaves the healed without a majority", async () => {
   const removal: Fault = {
-    ...{ id: "f1", atMs: 1499, durationMs: null, selector: { mode: "x-role", value: "leader" } },
+    // The leader polls for a successor for 20 ms, so its transfer starts just before the healing.
+    ...{ id: "f1", atMs: 1479, durationMs: null, selector: { mode: "x-role", value: "leader" } },
     ...{ kind: "x-membership", change: "remove" },
   };
   const workload = { kind: "kv", clients: 0, thinkMs: 50, keys: 1, parameters: {} };
