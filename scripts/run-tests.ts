@@ -24,6 +24,9 @@ const concurrency = 3;
 const filesMax = 12;
 /** Hooks outside of any suite, and variables that whoever comes later would see. */
 const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
+/** A test that sets no timeout of its own fails after this; in drills after an hour. */
+const timeoutMs = 180_000;
+const drillTimeoutMs = 3_600_000;
 const root = resolve(import.meta.dirname, "..");
 /** What drills do, unless the variable says something else. */
 const drillSizes = {
@@ -118,7 +121,12 @@ async function run(args: readonly string[]): Promise<number> {
       writeFileSync(path, moduleOf(shared));
       return path;
     });
-    const options = ["--test", "--test-reporter=spec", `--test-concurrency=${concurrency}`];
+    const options = [
+      "--test",
+      "--test-reporter=spec",
+      `--test-concurrency=${concurrency}`,
+      `--test-timeout=${isDrill ? drillTimeoutMs : timeoutMs}`,
+    ];
     const { status } = spawnSync(process.execPath, [...options, ...modules], {
       cwd: root,
       stdio: "inherit",
