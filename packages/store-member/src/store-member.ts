@@ -51,7 +51,7 @@ import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
 import { type BegunRead, finishRead, type RangePage, RangePages } from "./range-pages.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { Upkeep } from "./upkeep.ts";
-import { type OpenWatch, WatchPump } from "./watch-pump.ts";
+import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
 
 /** How a read is answered: after a round to a quorum, or from this member's state as it is. */
 export type ReadConsistency = "linearizable" | "serializable";
@@ -360,8 +360,8 @@ export class StoreMember {
    * Begins a watch; `onReady` is called, never from inside this call, whenever `poll` has something that was not there
    * before. Poll until null, or come back by yourself. Null: the range is empty.
    */
-  watch(request: WatchRequest, onReady: () => void): OpenWatch | null {
-    return this.pump.watch(request, onReady);
+  watch(request: WatchRequest, onReady: () => void, owner: WatchOwner = "client"): OpenWatch | null {
+    return this.pump.watch(request, onReady, owner);
   }
 
   // --- maintenance
@@ -433,7 +433,7 @@ export class StoreMember {
 
   /** What Status and metrics tell. */
   status(): StoreStatus {
-    return describeStore(this.member, this.store, this.pump.size, this.keeper);
+    return describeStore(this.member, this.store, this.pump, this.keeper);
   }
 
   /** Term of this member, for response headers. */

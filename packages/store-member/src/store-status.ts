@@ -24,7 +24,9 @@ export type StoreStatus = {
   readonly hasLeader: boolean;
   readonly alarms: readonly Alarm[];
   readonly leases: number;
+  /** Open watches of clients, and the events handed to such watches since this member was started. */
   readonly watches: number;
+  readonly watchEvents: number;
   /** Since this member was started: leases that it renewed as leader, and that it revoked because their time was over. */
   readonly leasesRenewed: number;
   readonly leasesExpired: number;
@@ -47,7 +49,7 @@ export type WorkSink = (work: MeasuredWork, durationMs: number, isOk: boolean) =
 export function describeStore(
   member: Member<Outcome>,
   store: Store,
-  watches: number,
+  watches: { readonly size: number; readonly sentEvents: number },
   leases: { readonly renewed: number; readonly expired: number },
 ): StoreStatus {
   const { term, lead, commitIndex, appliedIndex, isLeader } = member;
@@ -67,7 +69,8 @@ export function describeStore(
     hasLeader: lead !== none,
     alarms: store.alarms,
     leases: store.leases.size,
-    watches,
+    watches: watches.size,
+    watchEvents: watches.sentEvents,
     leasesRenewed: leases.renewed,
     leasesExpired: leases.expired,
   };

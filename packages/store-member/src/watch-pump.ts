@@ -17,6 +17,9 @@ export type OpenWatch = {
   cancel(): void;
 };
 
+/** Whose watch it is. The server's own, such as the registry's, do not count in status and metrics. */
+export type WatchOwner = "client" | "server";
+
 /** Work of one turn: what watchers in step cost is small, what lagging ones read from history is not. */
 const turnCostMax = 256;
 const laggingCost = 64;
@@ -24,9 +27,12 @@ const none: readonly Watcher[] = [];
 
 /** Tells the owners of watches at one member. */
 export class WatchPump {
+  /** Events handed to the watches of clients. */
+  sentEvents = 0;
   private readonly store: Store;
   private readonly clock: MemberClock;
   private readonly owners = new Map<Watcher, () => void>();
+  private readonly ofClients = new Set<Watcher>();
   private queue: readonly Watcher[] = none;
   private isScheduled = false;
   private isStopped = false;
@@ -37,9 +43,9 @@ export class WatchPump {
     this.noteReady();
   }
 
-  /** Open watches. */
+  /** Open watches of clients. */
   get size(): number {
-    return this.owners.size;
+    return this.ofClients.size;
   }
 
   /** The hub has something. Only takes note. */
@@ -50,20 +56,24 @@ export class WatchPump {
   }
 
   /** Begins a watch; null if its range is empty. */
-  watch(request: WatchRequest, onReady: () => void): OpenWatch | null {
+  watch(request: WatchRequest, onReady: () => void, owner: WatchOwner): OpenWatch | null {
     const { watches } = this.store;
     const begun = watches.watch(request);
     if (!begun.ok) return null;
     const { watcher } = begun;
     this.owners.set(watcher, onReady);
+    if (owner === "client") this.ofClients.add(watcher);
     const cancel = (): void => {
       this.owners.delete(watcher);
+      this.ofClients.delete(watcher);
       watches.cancel(watcher);
     };
     return {
       poll: () => {
         const batch = watches.poll(watcher);
-        if (batch?.kind === "canceled") this.owners.delete(watcher);
+        if (batch?.kind === "canceled") cancel();
+        else if (batch !== null && owner === "client")
+          for (const { events } of batch.groups) this.sentEvents += events.length;
         try {
           return batch === null ? null : this.store.openedBatch(batch);
         } catch (error) {
@@ -83,6 +93,7 @@ export class WatchPump {
     this.queue = none;
     for (const watcher of this.owners.keys()) this.store.watches.cancel(watcher);
     this.owners.clear();
+    this.ofClients.clear();
   }
 
   private readonly turn = (): void => {

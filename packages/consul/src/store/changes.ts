@@ -133,7 +133,7 @@ export class Changes {
     this.deletions = [];
     this.floor = this.storeMember.store.revision;
     const request = { ...everything, startRevision: 0, prevKv: false, noPut: false, noDelete: false };
-    return this.storeMember.watch(request, () => this.catchUp()) as OpenWatch;
+    return this.storeMember.watch(request, () => this.catchUp(), "server") as OpenWatch;
   }
 
   private note(event: WatchEvent): void {

@@ -132,7 +132,9 @@ const rules: Readonly<Record<string, Rule>> = {
     const terms = new Set(leaders.map(({ status }) => status?.term));
     if (leaders.length < 2) return [];
     const isSameTerm = terms.size < leaders.length;
-    const peersOf = ({ metrics }: Reading): number => metrics?.get("etcd_network_known_peers")?.length ?? 0;
+    const peersOf = ({ metrics }: Reading): number =>
+      metrics?.get("etcd_network_known_peers")?.filter(({ labels }) => labels["Local"] !== labels["Remote"])
+        .length ?? 0;
     const peersMax = Math.max(...leaders.map(peersOf));
     const apart = leaders.filter((one) => one.metrics !== null && peersOf(one) < peersMax);
     if (apart.length > 0 && isSameTerm)

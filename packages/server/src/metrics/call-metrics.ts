@@ -22,7 +22,10 @@ import {
 /** Bounds in seconds that gRPC servers have by custom. */
 const handlingBounds = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
-/** Series of these are there from the start: what goes well, and what dashboards and alerts of etcd call a failure. */
+/**
+ * etcd's methods have a series for every code from the start, as in etcd. Quorate's own have these: success, and what dashboards
+ * and alerts call a failure.
+ */
 const foreseenCodes: ReadonlySet<RpcCode> = new Set<RpcCode>([
   Code.ok,
   Code.unknown,
@@ -72,6 +75,8 @@ class MethodCounts {
   readonly request: string | null;
   readonly succeeded: Buckets | null;
   readonly stream: string | null;
+  readonly isOfEtcd: boolean;
+  readonly isHash: boolean;
 
   constructor(
     { kind, method }: Route,
@@ -89,6 +94,8 @@ class MethodCounts {
     this.handling = kind === "unary" || isExtensive ? new Buckets(handlingBounds) : null;
     this.request = measuredRequests.get(method.path) ?? null;
     this.succeeded = this.request === null ? null : requests.of(this.request, "true");
+    this.isOfEtcd = !service.startsWith("quorate.");
+    this.isHash = method.path === "/etcdserverpb.Maintenance/Hash";
     this.stream = streamNames.get(method.path) ?? null;
   }
 }
@@ -108,6 +115,7 @@ export class CallMetrics implements CallObserver {
   private readonly options: CallMetricsOptions;
   private readonly counts = new Map<Route, MethodCounts>();
   private readonly requests = bucketsBy(["type", "success"], exponential(0.001, 2, 14));
+  private readonly hashes = new Buckets(exponential(0.01, 2, 15));
   private readonly streamFailures = countsBy(
     ["API", "Type"],
     Array.from(streamNames.values(), (name) => [name, "any"]),
@@ -161,6 +169,7 @@ export class CallMetrics implements CallObserver {
     (counts.handled[code] as Ending).count++;
     const seconds = durationMs / 1000;
     counts.handling?.observe(seconds);
+    if (counts.isHash) this.hashes.observe(seconds);
     if (code === Code.ok) counts.succeeded?.observe(seconds);
     else if (counts.request !== null) this.requests.of(counts.request, "false").observe(seconds);
     if (counts.stream !== null && code !== Code.ok && code !== Code.canceled)
@@ -223,6 +232,7 @@ export class CallMetrics implements CallObserver {
       "Time from the arrival of a request to its answer.",
       () => this.requests,
     );
+    figures.histogram("etcd_mvcc_hash_duration_seconds", "Calls of Maintenance.Hash.", () => this.hashes);
     figures.counter(
       "etcd_server_client_requests_total",
       "Calls, by the version that the client says.",
@@ -245,9 +255,9 @@ export class CallMetrics implements CallObserver {
   }
 
   private *handled(): Generator<readonly [Labels, Count]> {
-    for (const { handled } of this.all())
+    for (const { handled, isOfEtcd } of this.all())
       for (const [code, ending] of handled.entries())
-        if (ending.count > 0 || foreseenCodes.has(code as RpcCode)) yield [ending.labels, ending];
+        if (isOfEtcd || ending.count > 0 || foreseenCodes.has(code as RpcCode)) yield [ending.labels, ending];
   }
 }
 

@@ -341,7 +341,8 @@ export class MemberMetrics {
       figures.gauge(name, help, () => [[{ [label]: value }, 1]]);
     fact("etcd_server_id", "This member's ID, as a label.", "server_id", hexOf(facts.memberId));
     fact("etcd_server_version", "The version that is reported.", "server_version", facts.version);
-    fact("etcd_cluster_version", "The version of the cluster.", "cluster_version", facts.clusterVersion);
+    const majorMinor = facts.clusterVersion.split(".", 2).join(".");
+    fact("etcd_cluster_version", "The version of the cluster.", "cluster_version", majorMinor);
     figures.gauge("etcd_server_quota_backend_bytes", "Quota of the store; 0: none.", () => facts.quotaBytes);
     figures.gauge("etcd_server_feature_enabled", "Whether one of etcd's features is on.", () => [
       [{ name: "InitialCorruptCheck", stage: "ALPHA" }, Number(facts.initialCorruptCheck)],

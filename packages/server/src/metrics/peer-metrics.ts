@@ -164,8 +164,8 @@ export class PeerMetrics {
     figures.gauge("etcd_network_active_peers", "Whether a member answers.", () =>
       this.perPeer(({ id, health }) => [{ ...ends(id), To: hexOf(id) }, Number(health === "alive")]),
     );
-    figures.gauge("etcd_network_known_peers", "Members besides this one.", () =>
-      this.perPeer(({ id }) => [ends(id), 1]),
+    figures.gauge("etcd_network_known_peers", "Members of the cluster, this one included.", () =>
+      (this.member?.members() ?? []).map(({ id }) => [ends(id), 1] as const),
     );
     figures.counter("etcd_network_disconnected_peers_total", "Connections to a member that ended.", () =>
       this.perPeer(({ id }) => [ends(id), this.of(id).disconnections]),

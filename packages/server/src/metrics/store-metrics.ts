@@ -127,7 +127,7 @@ export class StoreMetrics {
     figures.gauge(
       "etcd_debugging_mvcc_db_compaction_last",
       "When that ended last, in seconds since 1970; 0: not since the start.",
-      () => counts.cleanedAtMs / 1000,
+      () => Math.floor(counts.cleanedAtMs / 1000),
     );
   }
 
@@ -162,10 +162,12 @@ export class StoreMetrics {
       ({ dbInUseBytes }) => dbInUseBytes,
     );
     gauge("etcd_debugging_mvcc_current_revision", "Current revision.", ({ revision }) => revision);
-    gauge("etcd_debugging_mvcc_compact_revision", "Compacted revision.", ({ compactRevision }) =>
-      Math.max(0, compactRevision),
+    gauge(
+      "etcd_debugging_mvcc_compact_revision",
+      "Compacted revision; -1 before the first compaction.",
+      ({ compactRevision }) => compactRevision,
     );
-    gauge("etcd_debugging_mvcc_watcher_total", "Watches.", ({ watches }) => watches);
+    gauge("etcd_debugging_mvcc_watcher_total", "Watches of clients.", ({ watches }) => watches);
     gauge("quorate_leases", "Leases that exist.", ({ leases }) => leases);
     gauge("quorate_alarms", "Alarms that are on.", ({ alarms }) => alarms.length);
     gauge(
@@ -175,7 +177,8 @@ export class StoreMetrics {
     );
   }
 
-  private exportKeys({ store }: StoreMember): void {
+  private exportKeys(storeMember: StoreMember): void {
+    const { store } = storeMember;
     const { figures } = this;
     const counter = (name: string, help: string, read: () => number): void =>
       figures.counter(name, help, read);
@@ -186,7 +189,7 @@ export class StoreMetrics {
     counter(
       "etcd_debugging_mvcc_events_total",
       "Events handed to watches.",
-      () => store.watches.figures().sentEvents,
+      () => storeMember.status().watchEvents,
     );
     figures.gauge(
       "etcd_debugging_mvcc_total_put_size_in_bytes",

@@ -63,7 +63,7 @@ export class KeyMirror {
       for (const key of this.known) if (!present.has(key)) this.take(key, null);
       for (const kv of kvs) this.take(textOf(kv.key), kv);
       const request = { ...range, startRevision: revision + 1, prevKv: false, noPut: false, noDelete: false };
-      this.watch = this.storeMember.watch(request, () => this.poll());
+      this.watch = this.storeMember.watch(request, () => this.poll(), "server");
       this.poll();
     } catch {
       // The member is starting, or lags: what it has is read as soon as that is possible.
