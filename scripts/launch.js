@@ -16,7 +16,10 @@ import { replaceProcess } from "../packages/cli/bin/replace-process.js";
 const nodeMajorMin = 24;
 
 /** The Node that the npm package brings; absent when its install script was blocked. */
-const bundledNode = resolve(import.meta.dirname, "../node_modules/node/bin/node");
+const bundledNode = resolve(
+  import.meta.dirname,
+  `../node_modules/node/bin/node${process.platform === "win32" ? ".exe" : ""}`,
+);
 
 const [script, ...rest] = process.argv.slice(2);
 const major = Number(process.versions.node.split(".")[0]);

@@ -73,7 +73,7 @@ function project(name: string, files: Record<string, string> = {}): string {
 /** Installing takes long: without it the package is put where npm would, and used with one Node. */
 const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs it: npm run test:drills";
 /** Nodes that it is for: the oldest and the newest. */
-const majors = isShort === false ? [22, 26] : [];
+const majors = isShort === false ? ["22.15.0", "26"] : [];
 
 test("the manifest names the public entries and the dependencies of the workspace", () => {
   const entries = readEntries(root);

@@ -19,6 +19,7 @@ export { ByteWriter, type ByteWriterOptions, lentBytesMin } from "./byte-writer.
 export { crc32, crc32c } from "./checksum.ts";
 export { formatDuration, parseDurationMs } from "./duration.ts";
 export { putBefore, withHeadRoom } from "./head-room.ts";
+export { nodeVersionProblem } from "./node-version.ts";
 export {
   readU32be,
   readU64be,

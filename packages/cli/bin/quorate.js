@@ -1,31 +1,35 @@
 #!/usr/bin/env node
 // Starts the command: as it was built in the published package; in a checkout from its sources, for which an older Node
-// gives way to the one that npm installed.
+// gives way to the one that npm installed. Before the version check, this file uses only what any Node with modules has.
 import { existsSync } from "node:fs";
 import module from "node:module";
 import { fileURLToPath } from "node:url";
-import { replaceProcess } from "./replace-process.js";
 
 const source = new URL("../src/main.ts", import.meta.url);
 const isCheckout = existsSync(source);
-const majorMin = isCheckout ? 24 : 22;
+const [major, minor] = process.versions.node.split(".").map(Number);
+// For the package, the same as `engines` in package.json.
+const [majorMin, minorMin] = isCheckout ? [24, 0] : major === 23 ? [23, 11] : [22, 15];
 
-if (Number(process.versions.node.split(".")[0]) >= majorMin) {
+if (major > majorMin || (major === majorMin && minor >= minorMin)) {
   // What was compiled is kept between starts, which halves what each takes. Node's own variables move it or turn it off.
   module.enableCompileCache?.();
   await import(isCheckout ? source.href : new URL("../../../dist/main.js", import.meta.url).href);
 } else {
   let node = null;
   try {
-    if (isCheckout) node = module.createRequire(import.meta.url).resolve("node/bin/node");
+    const binary = process.platform === "win32" ? "node/bin/node.exe" : "node/bin/node";
+    if (isCheckout) node = module.createRequire(import.meta.url).resolve(binary);
   } catch {
     // Its install script may have been blocked.
   }
   if (node === null) {
+    const needed = minorMin === 0 ? majorMin : `${majorMin}.${minorMin}`;
     process.stderr.write(
-      `quorate needs Node ${majorMin} or newer; this is ${process.version}. Install it, or add the npm package "node" to your project.\n`,
+      `quorate needs Node ${needed} or newer; this is v${process.versions.node}. Install it, or add the npm package "node" to your project.\n`,
     );
     process.exit(1);
   }
+  const { replaceProcess } = await import("./replace-process.js");
   replaceProcess(node, [...process.execArgv, fileURLToPath(import.meta.url), ...process.argv.slice(2)]);
 }

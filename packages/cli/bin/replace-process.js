@@ -37,7 +37,8 @@ export function replaceProcess(path, args) {
     env: { ...process.env, [launcherVariable]: String(process.pid) },
   });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
-    process.on(signal, () => child.kill(signal));
+    // The Windows console sends Ctrl-C to the child too, and kill() would end it before it has stopped gracefully.
+    process.on(signal, () => process.platform === "win32" || child.kill(signal));
   }
   child.on("error", (error) => {
     process.stderr.write(`cannot start ${path}: ${error.message}\n`);

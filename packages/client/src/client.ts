@@ -2,6 +2,7 @@
  * A client of one cluster, and how it is made.
  */
 
+import { nodeVersionProblem } from "@quorate/bytes";
 import {
   LeaseLeasesRequest,
   LeaseTimeToLiveRequest,
@@ -267,5 +268,8 @@ export async function connect(options: ClientOptions): Promise<Client> {
 
 /** A client that connects when it is first used. Throws ClientError `invalid`. */
 export function createClient(options: ClientOptions): Client {
+  // A warning, not an error: most of the client works on an earlier Node.
+  const problem = nodeVersionProblem();
+  if (problem !== null) process.emitWarning(problem, { code: "QUORATE_NODE_VERSION" });
   return new Client(resolveSettings(options));
 }

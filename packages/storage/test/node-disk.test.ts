@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
+import fs from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { NodeDisk } from "../src/index.ts";
 import { describeDiskContract } from "./disk-contract.ts";
 
@@ -16,3 +18,44 @@ test("NodeDisk tells the room on a volume, and refuses what is not there by name
   assert.ok(disk.freeBytes(tmpdir()) > 0);
   assert.throws(() => disk.freeBytes(join(tmpdir(), "quorate-nothing")), { code: "not-found" });
 });
+
+/** Lets a function of `node:fs` fail with these codes, one per call, and then work again. */
+function failWith(t: TestContext, name: "fsync" | "rename" | "unlink", codes: readonly string[]): void {
+  const { mock } = t.mock.method(fs, name);
+  for (const [call, code] of codes.entries()) {
+    const fail = (...args: unknown[]): void =>
+      (args.at(-1) as (error: Error) => void)(Object.assign(new Error(code), { code }));
+    mock.mockImplementationOnce(fail as (typeof fs)[typeof name], call);
+  }
+  syncBuiltinESMExports();
+  t.after(() => {
+    mock.restore();
+    syncBuiltinESMExports();
+  });
+}
+
+for (const platform of ["linux", "darwin", "win32"] as const) {
+  test(`NodeDisk on ${platform} ignores or retries only the errors that Windows causes`, {
+    timeout: 30_000,
+  }, async (t) => {
+    const directory = await mkdtemp(join(tmpdir(), "quorate-disk-"));
+    t.after(() => fs.rmSync(directory, { recursive: true }));
+    const [from, to] = [join(directory, "from"), join(directory, "to")];
+    for (const path of [from, to]) fs.writeFileSync(path, "");
+    t.mock.property(process, "platform", platform);
+    failWith(t, "fsync", ["EIO", "EPERM"]);
+    failWith(t, "rename", ["EPERM", "EBUSY"]);
+    failWith(t, "unlink", ["EBUSY"]);
+    const disk = new NodeDisk();
+    await assert.rejects(disk.syncDirectory(directory), { code: "io" });
+    for (const operation of [
+      () => disk.syncDirectory(directory),
+      () => disk.rename(from, to),
+      () => disk.remove(to),
+    ]) {
+      if (platform === "win32") await operation();
+      else await assert.rejects(operation, { code: "io" });
+    }
+    assert.deepEqual(await disk.list(directory), platform === "win32" ? [] : ["from", "to"]);
+  });
+}

@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
+import { isSystemName, replaceFile } from "@quorate/storage";
 import { failure, usageError } from "../command-error.ts";
 
 /**
@@ -45,12 +46,12 @@ export async function openPlan(request: PlanRequest): Promise<ClusterPlan> {
     );
     return kept;
   }
-  if (existsSync(request.dataDir) && readdirSync(request.dataDir).length > 0) {
+  if (existsSync(request.dataDir) && !readdirSync(request.dataDir).every(isSystemName)) {
     throw failure(`${request.dataDir} is not empty and holds no local cluster; choose another --data-dir`);
   }
   const plan = await makePlan(request);
   await refuseTaken(plan, "stop what uses them, or let free ones be chosen with --base-port 0");
-  keepPlan(plan, request.dataDir, file);
+  await keepPlan(plan, request.dataDir, file);
   return plan;
 }
 
@@ -170,11 +171,11 @@ function isPlan(value: unknown): value is ClusterPlan {
   );
 }
 
-function keepPlan(plan: ClusterPlan, dataDir: string, file: string): void {
+async function keepPlan(plan: ClusterPlan, dataDir: string, file: string): Promise<void> {
   try {
     mkdirSync(dataDir, { recursive: true });
-    writeFileSync(`${file}.new`, `${JSON.stringify({ version: 1, ...plan }, null, 2)}\n`);
-    renameSync(`${file}.new`, file);
+    const text = `${JSON.stringify({ version: 1, ...plan }, null, 2)}\n`;
+    await replaceFile(file, (handle) => handle.writeFile(text), { mode: 0o666 });
   } catch (error) {
     throw failure(`${dataDir} cannot be used: ${(error as Error).message}; choose another --data-dir`, {
       cause: error,

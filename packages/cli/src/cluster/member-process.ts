@@ -8,6 +8,7 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { memberEnvironment, memberNodeFlags } from "../serve/node-settings.ts";
+import { shutdownMessage } from "../serve/stop-request.ts";
 import type { ClusterPlan, PlannedMember } from "./cluster-plan.ts";
 
 /** What a process tells whoever started it. */
@@ -72,6 +73,7 @@ export class MemberProcess {
     const child = spawn(process.execPath, [...memberNodeFlags, program, ...this.args], {
       // A group of its own, so that Ctrl-C reaches only this program; the channel is there to be cut with it.
       detached: true,
+      windowsHide: true,
       stdio: ["ignore", "ignore", "pipe", "ipc"],
       env: { ...memberEnvironment, ...withoutFlags(process.env), ...compileCache() },
     });
@@ -89,7 +91,10 @@ export class MemberProcess {
 
   /** Sends a signal, if it runs. */
   signal(signal: NodeJS.Signals): void {
-    this.child?.kill(signal);
+    // On Windows every signal kills at once, so a graceful stop is requested over the channel.
+    if (signal === "SIGTERM" && process.platform === "win32")
+      this.child?.send(shutdownMessage, () => undefined);
+    else this.child?.kill(signal);
   }
 }
 

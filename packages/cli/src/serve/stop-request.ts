@@ -10,6 +10,9 @@ import type { Log } from "./log/log.ts";
  */
 export const sameOrderMs = 250;
 
+/** A parent process sends this over Node's IPC channel in the place of SIGTERM, which Windows does not have. */
+export const shutdownMessage = "shutdown";
+
 const signalNumbers = { SIGINT: 2, SIGTERM: 15 } as const;
 
 /** Listens from its making on. The first signal asks; the second ends the process at once. */
@@ -40,6 +43,11 @@ export class StopRequest {
     process.once("disconnect", () => {
       if (controller.signal.aborted) return;
       log.write("warn", "the program that started this member is gone: stops");
+      controller.abort();
+    });
+    process.on("message", (message) => {
+      if (message !== shutdownMessage || controller.signal.aborted) return;
+      log.write("info", "shutdown requested by the parent process");
       controller.abort();
     });
     process.on("SIGHUP", () => {

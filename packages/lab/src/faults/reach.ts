@@ -56,6 +56,8 @@ function obstacleTo(fault: Fault, target: Target): string | null {
   if (need === "client") return null;
   if (target.kind === "remote")
     return "needs the members' machines; leave out --endpoints, or try --scenario handover";
+  if (fault.kind === "x-event-loop-pause" && process.platform === "win32")
+    return "needs SIGSTOP, which Windows does not have; take it out, or use quorate sim";
   if (need === "proxy" && target.network !== "proxy") return "is made by the proxy; leave out --network";
   if (need === "strace" && spawnSync("strace", ["-V"]).status !== 0)
     return "needs strace, on Linux; install it";

@@ -7,9 +7,10 @@
  * ```
  */
 
-import { type FileHandle, mkdir, open, readdir, rename, rm, statfs } from "node:fs/promises";
+import { type FileHandle, mkdir, open, readdir, rm, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import type { MemberClock } from "@quorate/member";
+import { renameFile, syncDirectory } from "@quorate/member/node";
 import { SnapshotFile, type SnapshotSummary, snapshotBlobs } from "@quorate/store-member/node";
 
 /** Where backups go, and how many are kept. */
@@ -145,8 +146,8 @@ export class Backups {
       const found = await summaryOf(draft);
       const time = new Date(atMs).toISOString().slice(0, 19).replaceAll(":", "-");
       const path = join(dir, `${prefixOf(name)}${time}Z-revision-${found.revision}.db`);
-      await rename(draft, path);
-      await syncFolder(dir);
+      await renameFile(draft, path);
+      await syncDirectory(dir);
       return { path, atMs, bytes: found.totalBytes, revision: found.revision, keys: found.totalKeys };
     } catch (error) {
       await rm(draft, { force: true }).catch(() => undefined);
@@ -202,7 +203,7 @@ export class Backups {
       return at > 0 && (isSurplus || (keptMs > 0 && wallNow() - atMs > keptMs));
     });
     for (const { path } of old) await rm(path);
-    if (old.length > 0) await syncFolder(dir);
+    if (old.length > 0) await syncDirectory(dir);
     return old.length;
   }
 
@@ -234,14 +235,4 @@ async function summaryOf(path: string): Promise<SnapshotSummary> {
 
 function prefixOf(name: string): string {
   return `quorate-${name.replaceAll(/[^\w.-]/g, "_")}-`;
-}
-
-/** Makes names durable. */
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
 }

@@ -78,6 +78,7 @@ export async function listenAt(
       await listen();
     });
   } catch (error) {
+    if ("path" in place && process.platform === "win32" && !isInUse(error)) throw noSocketFiles(url, error);
     throw "path" in place && isInUse(error) ? socketInUse(url, error) : bindError(url, error as Error);
   }
 }
@@ -91,6 +92,12 @@ function socketInUse(url: string, cause: unknown): Error {
     `cannot listen on ${url}: the file is there, and is in use or no socket; stop the program that has it, or give another`,
     { cause },
   );
+}
+
+function noSocketFiles(url: string, cause: unknown): Error {
+  return new Error(`cannot listen on ${url}: Node has no Unix sockets on Windows; give http://host:port`, {
+    cause,
+  });
 }
 
 function bindError(url: string, error: NodeJS.ErrnoException): Error {

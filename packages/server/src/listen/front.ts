@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import { checkNodeVersion } from "@quorate/member/node";
 import { ByteBudget } from "../calls/byte-budget.ts";
 import type { CallEnvironment, CallObserver } from "../calls/call-environment.ts";
 import type { CallTracer } from "../calls/call-tracer.ts";
@@ -147,6 +148,7 @@ export class Front {
 
   /** Listens on all URLs, or on none. @throws Error that names the URL or file, and what to do. */
   static async start(options: FrontOptions): Promise<Front> {
+    checkNodeVersion();
     const front = new Front(options);
     try {
       await front.listen();

@@ -11,9 +11,10 @@
  */
 
 import { createReadStream } from "node:fs";
-import { type FileHandle, mkdir, open, rename, truncate } from "node:fs/promises";
+import { type FileHandle, mkdir, open, truncate } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { crc32 } from "node:zlib";
+import { renameFile, replaceFile } from "@quorate/member/node";
 import { keyOf, type RegistryJournal, type RegistryRecord, readRecord } from "@quorate/registry";
 
 /** Times in milliseconds. */
@@ -219,26 +220,23 @@ class JournalWriter implements RegistryJournal {
   }
 
   private async writeAnew(): Promise<void> {
-    const folder = dirname(this.path);
-    const path = `${this.path}.new`;
-    await mkdir(folder, { recursive: true, mode: 0o700 });
-    const file = await open(path, "w", 0o600);
-    try {
-      const bytes = await this.put(file, `${formatName} ${formatVersion}\n`, this.all());
-      await file.sync();
-      if (this.aside !== null) await rename(this.path, this.aside);
-      this.aside = null;
-      await rename(path, this.path);
-      await syncFolder(folder);
-      this.bytes = bytes;
-      this.heldBytes = bytes;
-    } catch (error) {
-      await file.close();
-      throw error;
-    }
+    // Windows cannot replace a file that is open.
     const former = this.file;
-    this.file = file;
+    this.file = null;
     await former?.close();
+    await mkdir(dirname(this.path), { recursive: true, mode: 0o700 });
+    const write = async (file: FileHandle): Promise<number> => {
+      const bytes = await this.put(file, `${formatName} ${formatVersion}\n`, this.all());
+      if (this.aside !== null) {
+        await file.sync();
+        await renameFile(this.path, this.aside);
+        this.aside = null;
+      }
+      return bytes;
+    };
+    this.bytes = await replaceFile(this.path, write, { isOnlyWriter: true });
+    this.heldBytes = this.bytes;
+    this.file = await open(this.path, "a");
   }
 
   /** Cuts off what has no end, and goes on behind the rest. */
@@ -286,15 +284,6 @@ function lineOf(value: object): string {
 
 function checksumOf(text: string | Uint8Array): string {
   return crc32(text).toString(16).padStart(checksumChars, "0");
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
 }
 
 function messageOf(error: unknown): string {

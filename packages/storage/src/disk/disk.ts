@@ -81,7 +81,7 @@ export type Disk = {
   lock(directory: string): Promise<DiskLock>;
   /** Makes a directory, and those above it, durably; fine if it exists. */
   createDirectory(directory: string): Promise<void>;
-  /** Names of the files in a directory, in order of their names; without the lock's. */
+  /** Names of the files in a directory, in order of their names; without the lock's, and without the operating system's own. */
   list(directory: string): Promise<readonly string[]>;
   open(path: string, mode: OpenMode): Promise<DiskFile>;
   /** Moves a file in place of whatever has that name. Durable only after `syncDirectory()`. */

@@ -6,6 +6,7 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
+import { nodeVersionProblem } from "@quorate/bytes";
 import {
   type Disk,
   DiskError,
@@ -37,6 +38,24 @@ function loadSqlite() {
   } finally {
     if (warnings !== undefined) Object.defineProperty(process, "emitWarning", warnings);
   }
+}
+
+/** @throws Error that names the version to install, if this release of Node cannot run a member */
+export function checkNodeVersion(): void {
+  const problem = nodeVersionProblem();
+  if (problem !== null) throw new Error(problem);
+}
+
+/** What file systems and file managers put into any directory, beside the `._NAME` files of macOS. */
+const systemNames = new Set([
+  "lost+found",
+  ...[".DS_Store", ".fseventsd", ".Spotlight-V100", ".Trashes", ".TemporaryItems"],
+  ...["desktop.ini", "Thumbs.db", "System Volume Information", "$RECYCLE.BIN"],
+]);
+
+/** Whether the operating system made a directory entry of this name. A directory that has only such entries counts as empty. */
+export function isSystemName(name: string): boolean {
+  return systemNames.has(name) || name.startsWith("._");
 }
 
 /** What Windows returns for an attempt to open or flush a directory. */
@@ -90,6 +109,14 @@ async function retryWhileShared(attempt: () => Promise<void>): Promise<void> {
 
 /** A real file system. It must be local: locks and syncs of network file systems promise less. */
 export class NodeDisk implements Disk {
+  /** False on Windows, where a file that is open cannot be replaced. */
+  readonly canReplaceOpenFiles: boolean = process.platform !== "win32";
+
+  /** @throws Error if this release of Node is too old */
+  constructor() {
+    checkNodeVersion();
+  }
+
   /**
    * Holds a kernel lock on the file `lock`, by way of SQLite, because Node itself offers no `flock`. The kernel lets go
    * when the process ends, however it ends, so there is no stale lock to reason about. Nothing is written.
@@ -135,7 +162,7 @@ export class NodeDisk implements Disk {
 
   async list(directory: string): Promise<readonly string[]> {
     const names = await settle<string[]>(directory, (done) => fs.readdir(directory, done));
-    return names.filter((name) => name !== lockName).toSorted();
+    return names.filter((name) => name !== lockName && !isSystemName(name)).toSorted();
   }
 
   async open(path: string, mode: OpenMode): Promise<DiskFile> {
@@ -193,7 +220,7 @@ export class NodeDisk implements Disk {
 
 class NodeFile implements DiskFile {
   readonly path: string;
-  /** Elsewhere O_DSYNC may leave the drive's cache as it is. */
+  /** Elsewhere O_DSYNC may leave the drive's cache as it is; on macOS, Node's `fdatasync` is `F_FULLFSYNC`, which flushes it. */
   readonly writeDurably = process.platform === "linux" ? this.writeThrough.bind(this) : undefined;
   private handle: number | null;
   /** A second one, through which every write syncs itself; opened when it is first needed. */

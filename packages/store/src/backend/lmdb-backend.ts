@@ -22,6 +22,8 @@ import { explainLmdbFailure, LmdbFile } from "./lmdb-file.ts";
 
 /** What defragmenting needs of a file system; the log's disk (`NodeDisk` of `@quorate/storage`) has it. */
 export type LmdbDisk = {
+  /** False where `rename` cannot replace a file that is open, which rules out defragmenting. Default: true. */
+  readonly canReplaceOpenFiles?: boolean;
   open(path: string, mode: "write"): Promise<{ datasync(): Promise<void>; close(): Promise<void> }>;
   /** Moves a file in place of whatever has that name. */
   rename(from: string, to: string): Promise<void>;
@@ -145,6 +147,12 @@ export class LmdbBackend implements Backend {
   async defragment(): Promise<void> {
     const disk = this.disk;
     if (disk === null) throw new StoreError("io", "to defragment, the backend needs a disk: give it `disk`");
+    if (disk.canReplaceOpenFiles === false) {
+      throw new StoreError(
+        "io",
+        "Windows cannot replace the database file while it is open; free pages are still reused. To shrink the file, replace this member with a new one",
+      );
+    }
     if (this.isDefragmenting || this.retiring?.file.isPinned === true) {
       const what = this.isDefragmenting ? "it is being defragmented" : "the former file is still being read";
       throw new StoreError("busy", `the file cannot be defragmented now: ${what}; try again later`);

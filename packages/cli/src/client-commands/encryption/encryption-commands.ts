@@ -3,8 +3,9 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { chmodSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { EncryptionStatusRequest, type EncryptionStatusResponse, encryptionService } from "@quorate/etcd-api";
+import { replaceFile } from "@quorate/storage";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, refuseSurplus } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -55,10 +56,7 @@ missing, and is the one to encrypt with as soon as every member has it: copy the
           clientExitCode.failure,
           `${file} has a key ${name} already; give the new one another name: quorate encryption new-key NAME --file ${file}`,
         );
-      const part = `${file}.part`;
-      writeFileSync(part, `${line}${before}`, { mode: 0o600, flush: true });
-      chmodSync(part, 0o600);
-      renameSync(part, file);
+      await replaceFile(file, (handle) => handle.writeFile(`${line}${before}`));
       output.line(`${name} is the first key in ${file}`);
     },
   });

@@ -2,7 +2,7 @@
  * Running somebody's command for an event or under a lock.
  */
 
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { constants } from "node:os";
 import type { CommandIo } from "../command-io.ts";
 
@@ -32,7 +32,13 @@ export function runChild(
   const inherits = io.stdout === process.stdout;
   const out = inherits ? "inherit" : "pipe";
   const stdin = inherits ? options.stdin : "ignore";
-  const child = spawn(file, args, { env: { ...io.env, ...options.env }, stdio: [stdin, out, out] });
+  let child: ChildProcess;
+  try {
+    child = spawn(file, args, { env: { ...io.env, ...options.env }, stdio: [stdin, out, out] });
+  } catch (error) {
+    // Node throws some failures instead of emitting them: ENOTDIR, E2BIG, and on Windows EINVAL for a batch file.
+    return Promise.resolve({ ok: false, reason: (error as Error).message, exitCode: notStarted });
+  }
   child.stdout?.pipe(io.stdout, { end: false });
   child.stderr?.pipe(io.stderr, { end: false });
   const stop = (): void => void child.kill("SIGTERM");

@@ -3,8 +3,9 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { readFileSync, renameSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { PutRequest } from "@quorate/etcd-api";
+import { replaceFile } from "@quorate/storage";
 import type { CommandContext } from "../command-context.ts";
 import { badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import { bytesOf } from "../keys/key-range.ts";
@@ -139,10 +140,11 @@ function parse(text: string): Baseline | null {
 }
 
 /** Writes a baseline, whole or not at all. @throws CommandFailure */
-export function writeBaseline(path: string, baseline: Baseline): void {
+export async function writeBaseline(path: string, baseline: Baseline): Promise<void> {
   try {
-    writeFileSync(`${path}.part`, `${JSON.stringify(baseline, null, 2)}\n`);
-    renameSync(`${path}.part`, path);
+    await replaceFile(path, (file) => file.writeFile(`${JSON.stringify(baseline, null, 2)}\n`), {
+      mode: 0o666,
+    });
   } catch (cause) {
     throw new CommandFailure(clientExitCode.io, `--baseline ${path}: ${messageOf(cause)}`, { cause });
   }

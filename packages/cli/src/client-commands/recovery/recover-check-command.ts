@@ -69,7 +69,7 @@ Exit codes: 0 the cluster is fit, 8 something was found.`,
       };
       const { takenAt, figures } = report;
       if (flags.baseline !== "" && baseline === null)
-        writeBaseline(flags.baseline, { format: 1, takenAt, load, figures });
+        await writeBaseline(flags.baseline, { format: 1, takenAt, load, figures });
       const { findingsOf, reportHtml, reportJson } = await import("./recovery-report.ts");
       for (const path of files)
         write(path, path.endsWith(".html") ? reportHtml(report) : `${stringify(reportJson(report))}\n`);
