@@ -173,7 +173,11 @@ describe("member replace", () => {
     // The old one ends by itself; clients go on with the others.
     await until(async () => old.child === null);
     const again = await runCommand(replacing(clientUrl));
-    assert.deepEqual([again.code, /votes in the place/.test(again.stdout)], [0, true], again.stderr);
+    assert.deepEqual(
+      [again.code, /^Nothing was changed: m4 .* votes already/.test(again.stdout)],
+      [0, true],
+      again.stderr,
+    );
     assert.deepEqual(await stopWriting(), []);
 
     const left = await nodes();

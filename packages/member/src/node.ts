@@ -224,6 +224,8 @@ const storeLogName = "log";
 export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWaiting"> & {
   /** Default `quorate`. */
   readonly token?: string;
+  /** The cluster's ID, for a caller that does not know the token. Default: derived from the token. */
+  readonly clusterId?: bigint;
   /** As for the links. */
   readonly tls?: TlsFiles;
   /** How long to go on asking. Default 10 s. */
@@ -238,7 +240,7 @@ export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWait
 export async function lookUpMember(settings: LookUpSettings): Promise<LookedUp> {
   const clock = makeNodeClock();
   const inquirer = await Inquirer.open({
-    clusterId: clusterIdOf(settings.token ?? "quorate"),
+    clusterId: settings.clusterId ?? clusterIdOf(settings.token ?? "quorate"),
     tls: settings.tls ?? null,
     clock,
     wallNow: nodeWallClock,

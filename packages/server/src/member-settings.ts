@@ -105,15 +105,16 @@ async function identity(
   }
   if (settings.clusterState === "new") return { peers };
   if (known !== null) return { peers, join: true, id: known.memberId };
+  const clusterId = settings.joinClusterId ?? clusterIdOf(clusterToken);
   const { id, members } = await lookUpMember({
     addresses: peers.flatMap(({ addresses }) => addresses),
     self: settings.advertisePeerUrls.map(peerAddress),
-    token: clusterToken,
+    clusterId,
     timeoutMs: lookUpMs,
     onWaiting,
     ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),
   });
-  return { id, peers: members, join: true };
+  return { id, clusterId, peers: members, join: true };
 }
 
 function listenAddress(urls: readonly string[]): string {

@@ -27,6 +27,7 @@ export const serverSettingNames: OptionNames<ServerSettings> = {
   dataDir: true,
   walDir: true,
   clusterToken: true,
+  joinClusterId: true,
   initialCluster: true,
   clusterState: true,
   listenPeerUrls: true,

@@ -52,6 +52,8 @@ export type ServerSettings = HandedSettings & {
   /** Where the log goes; null: in the data directory. */
   readonly walDir: string | null;
   readonly clusterToken: string;
+  /** The ID of the running cluster to join, in place of its token. Used at the first start with `clusterState: "existing"`. */
+  readonly joinClusterId?: bigint;
   readonly initialCluster: readonly InitialMember[];
   readonly clusterState: "new" | "existing";
   readonly listenPeerUrls: readonly string[];

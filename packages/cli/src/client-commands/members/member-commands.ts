@@ -26,7 +26,7 @@ import { parseMemberId } from "../identifiers.ts";
 import { hex, hexColumn, quote } from "../output/go-text.ts";
 import { printHeaderFields } from "../output/header-output.ts";
 import type { Output } from "../output/output.ts";
-import { initialCluster, readPeerUrls, startHint } from "./joining-member.ts";
+import { checkMemberName, initialCluster, readPeerUrls, startHint } from "./joining-member.ts";
 import { readIsolated } from "./operator-calls.ts";
 import { addIsolationCommands } from "./operator-commands.ts";
 import { addReplaceCommand } from "./replace-command.ts";
@@ -65,21 +65,25 @@ function addAdd(group: Command, io: CommandIo): void {
       const [name] = args;
       if (name === undefined) throw badArguments("member name not provided");
       refuseSurplus(args, 1, "member add takes one name; separate peer URLs by commas");
+      checkMemberName(name);
       const peerURLs = readPeerUrls(flags["peer-urls"]);
       const connection = await connect();
       const request = MemberAddRequest.create({ peerURLs, isLearner: flags.learner });
       const response = await connection.call(service.memberAdd, request);
       const id = response.member?.id ?? 0n;
-      const cluster = initialCluster(response.members, id, name);
+      const members = response.members.map((member) => ({ ...member, id: hex(member.id) }));
+      const joining = { id: hex(id), name, members, clusterId: hex(response.header?.clusterId ?? 0n) };
+      // As the cluster lists them, so that they agree with ETCD_INITIAL_CLUSTER.
+      const advertised = response.member?.peerURLs ?? peerURLs;
       output.showMessage(MemberAddResponse, response, {
         simple() {
           printChange(output, id, "added to", response.header);
           output.line("");
           output.line(`ETCD_NAME=${quote(name)}`);
-          output.line(`ETCD_INITIAL_CLUSTER=${quote(cluster)}`);
-          output.line(`ETCD_INITIAL_ADVERTISE_PEER_URLS=${quote(peerURLs.join(","))}`);
+          output.line(`ETCD_INITIAL_CLUSTER=${quote(initialCluster(joining))}`);
+          output.line(`ETCD_INITIAL_ADVERTISE_PEER_URLS=${quote(advertised.join(","))}`);
           output.line('ETCD_INITIAL_CLUSTER_STATE="existing"');
-          io.stderr.write(startHint(name, cluster, peerURLs));
+          io.stderr.write(startHint(joining));
         },
       });
     },

@@ -7,14 +7,16 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { clusterService, MemberAddRequest, MemberRemoveRequest } from "@quorate/etcd-api";
+import { shellWord } from "@quorate/doctor";
+import { clusterService, MemberAddRequest, MemberListRequest, MemberRemoveRequest } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, refuseSurplus } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { text } from "../flags.ts";
-import { initialCluster, readPeerUrls, startHint } from "./joining-member.ts";
+import { hex } from "../output/go-text.ts";
+import { checkMemberName, readPeerUrls, startHint } from "./joining-member.ts";
 import { askOperator, type ClusterNode, readNodes, refusalIn } from "./operator-calls.ts";
 import { nameOf } from "./operator-commands.ts";
 
@@ -42,6 +44,7 @@ export function addReplaceCommand(group: Command, io: CommandIo): void {
       if (old === undefined || name === undefined)
         throw badArguments("member replace takes two: the member to replace, and the name of the new one");
       refuseSurplus(args, 2, "member replace takes two members; separate peer URLs by commas");
+      checkMemberName(name);
       const replacement = new Replacement(context, { old, name, peerUrls: readPeerUrls(flags["peer-urls"]) });
       const interrupt = interruptSignal(io);
       try {
@@ -63,7 +66,11 @@ class Replacement {
   private told = "";
   private hasHinted = false;
   private failures = 0;
-  private removed: ClusterNode | null = null;
+  private hasAdded = false;
+  /** Polls since the learner was added in which the endpoint did not list it yet. */
+  private lagging = 0;
+  /** The old member, once this run has seen the new one as a learner beside it. */
+  private replaced: ClusterNode | null = null;
 
   constructor(context: CommandContext, wish: Wish) {
     this.context = context;
@@ -77,7 +84,7 @@ class Replacement {
         await sleep(lookEveryMs, undefined, { signal });
       } catch {
         const { old, name } = this.wish;
-        const text = `interrupted: ${old} is still a member and ${name} a learner; the same command goes on from here`;
+        const text = `interrupted while ${name} waits to replace ${old}; the same command goes on from here`;
         throw new CommandFailure(clientExitCode.signalled, text);
       }
     }
@@ -96,25 +103,36 @@ class Replacement {
     this.failures = 0;
     const { old: wanted, name, peerUrls } = this.wish;
     const old = nodes.find((node) => isCalled(node, wanted));
-    const fresh = nodes.find((node) => node.peerURLs.some((url) => peerUrls.includes(url)));
-    if (old !== undefined && old === fresh) throw ownUrls(old, name);
+    const holders = nodes.filter((node) => addressesOf(node.peerURLs).some(isAmong(peerUrls)));
+    if (old !== undefined && holders.includes(old)) throw ownUrls(old, name);
+    const stranger = holders.find((node) => !this.isNewMember(node));
+    if (stranger !== undefined) throw takenUrls(stranger, name);
+    const [fresh] = holders;
     if (fresh === undefined) {
+      if (this.replaced !== null) throw learnerRemoved(name);
       if (old === undefined) throw unknownMember(wanted, nodes);
       await this.add(old, nodes);
       return false;
     }
-    if (old === undefined) {
-      this.tellEnd(fresh);
-      return true;
-    }
-    this.removed = old;
-    if (fresh.role !== "learner") {
-      await this.remove(old);
+    if (fresh.role === "learner") {
+      if (old === undefined) throw onlyLearner(wanted, fresh);
+      this.replaced = old;
+      if (fresh.behind === null) await this.tellWaiting(fresh, nodes);
+      else if (await this.swap(old, fresh)) return this.finish({ ...fresh, role: "follower" });
       return false;
     }
-    if (fresh.behind === null) this.tellWaiting(fresh, nodes);
-    else await this.swap(old, fresh);
-    return false;
+    if (old === undefined) return this.finish(fresh);
+    // A voter that was there before this run is no replacement: removing the old member would only shrink the cluster.
+    if (this.replaced === null) throw alreadyVoter(old, fresh);
+    await this.remove(old);
+    return this.finish(fresh);
+  }
+
+  /** Whether it is the member that was asked for: exactly these peer URLs, and this name once it has started. */
+  private isNewMember({ name, peerURLs }: ClusterNode): boolean {
+    const { wish } = this;
+    const hasUrls = addressesOf(peerURLs).join() === addressesOf(wish.peerUrls).join();
+    return hasUrls && (name === "" || name === wish.name);
   }
 
   private async add(old: ClusterNode, nodes: readonly ClusterNode[]): Promise<void> {
@@ -123,33 +141,43 @@ class Replacement {
       const text = `a member called ${name} is in the cluster already, at other peer URLs; choose another name`;
       throw new CommandFailure(clientExitCode.failure, text);
     }
+    if (this.hasAdded && ++this.lagging <= failuresMax) return;
     const connection = await this.context.connect();
     const request = MemberAddRequest.create({ peerURLs: [...peerUrls], isLearner: true });
     await connection.call(clusterService.methods.memberAdd, request);
+    this.hasAdded = true;
     this.tell(`1/4 ${name} is added as a learner; ${nameOf(old)} votes on until it is replaced`);
   }
 
-  private tellWaiting(fresh: ClusterNode, nodes: readonly ClusterNode[]): void {
-    const { name, peerUrls } = this.wish;
+  private async tellWaiting(fresh: ClusterNode, nodes: readonly ClusterNode[]): Promise<void> {
+    const { name } = this.wish;
     if (fresh.status === "active" && fresh.name !== "") {
-      this.tell(`3/4 ${nameOf(fresh)} runs, and is being sent the state`);
+      const hasLeader = nodes.some(({ role }) => role === "leader");
+      this.tell(
+        hasLeader ? `3/4 ${nameOf(fresh)} runs, and is being sent the state` : "there is no leader; waiting",
+      );
       return;
     }
     this.tell(`2/4 waiting for ${name} to be started`);
     if (this.hasHinted) return;
     this.hasHinted = true;
-    this.context.io.stderr.write(`${startHint(name, initialCluster(nodes, fresh.id, name), peerUrls)}\n`);
+    const connection = await this.context.connect();
+    const { header } = await connection.call(clusterService.methods.memberList, MemberListRequest.create());
+    const clusterId = hex(header?.clusterId ?? 0n);
+    this.context.io.stderr.write(`${startHint({ id: fresh.id, name, members: nodes, clusterId })}\n`);
   }
 
-  private async swap(old: ClusterNode, fresh: ClusterNode): Promise<void> {
+  /** True: the swap is committed. False: it is not known to be, and the next poll shows what became of it. */
+  private async swap(old: ClusterNode, fresh: ClusterNode): Promise<boolean> {
     this.tell(`3/4 ${nameOf(fresh)} catches up: ${fresh.behind} entries behind`);
     try {
       await askOperator(this.context, `/nodes/${old.id}/replace`, { by: fresh.id });
+      return true;
     } catch (error) {
       const refusal = refusalIn(error);
       if (refusal !== null && !passing.has(refusal.code)) throw error;
-      // Whatever became of it, the next look shows.
       if (!(error instanceof CommandFailure) || ++this.failures > failuresMax) throw error;
+      return false;
     }
   }
 
@@ -160,22 +188,21 @@ class Replacement {
     await connection.call(clusterService.methods.memberRemove, request);
   }
 
-  private tellEnd(fresh: ClusterNode): void {
-    const { removed, wish } = this;
+  private finish({ id, name, role }: ClusterNode): true {
+    const { replaced, wish } = this;
     const { output } = this.context;
-    const { id, name, role } = fresh;
     const shown = nameOf({ id, name: name || wish.name });
-    const old = removed === null ? wish.old : nameOf(removed);
-    this.tell(`4/4 ${old} is no member any more`);
+    const old = replaced === null ? wish.old : nameOf(replaced);
+    if (replaced !== null) this.tell(`4/4 ${old} is no member any more`);
     output.show({
       simple() {
-        if (role === "learner")
-          output.line(`Member ${shown} is a learner; let it vote by: quorate member promote ${id}`);
-        else output.line(`Member ${shown} votes in the place of ${old}`);
+        if (replaced !== null) output.line(`Member ${shown} votes in the place of ${old}`);
+        else output.line(`Nothing was changed: ${shown} votes already, and there is no member ${old}`);
       },
-      json: () => ({ id, name, role, replaced: removed?.id ?? wish.old }),
+      json: () => ({ id, name, role, replaced: replaced?.id ?? wish.old, changed: replaced !== null }),
       table: () => ({ headings: ["ID", "Name", "Role", "Replaced"], rows: [[id, name, role, old]] }),
     });
+    return true;
   }
 
   /** On standard error, once. */
@@ -190,10 +217,47 @@ function isCalled({ id, name }: ClusterNode, wanted: string): boolean {
   return (name !== "" && name === wanted) || id === wanted.toLowerCase().replace(/^(0x)?0*/, "");
 }
 
+/** `host:port` of each, sorted. The scheme is the cluster's, whichever was typed. */
+function addressesOf(urls: readonly string[]): readonly string[] {
+  return [...new Set(urls.map((url) => url.replace(/^https?:\/\//, "").toLowerCase()))].toSorted();
+}
+
+function isAmong(urls: readonly string[]): (address: string) => boolean {
+  return (address) => addressesOf(urls).includes(address);
+}
+
+function takenUrls(holder: ClusterNode, name: string): CommandFailure {
+  return new CommandFailure(
+    clientExitCode.failure,
+    `Peer URLs already exist: ${nameOf(holder)} has ${holder.peerURLs.join(",")}, so ${name} needs others. No member was removed`,
+  );
+}
+
+function alreadyVoter(old: ClusterNode, fresh: ClusterNode): CommandFailure {
+  return new CommandFailure(
+    clientExitCode.failure,
+    `${nameOf(fresh)} is already a voting member at these peer URLs, so ${nameOf(old)} was not removed. To remove it without a replacement: quorate member remove ${old.id}`,
+  );
+}
+
+function onlyLearner(wanted: string, fresh: ClusterNode): CommandFailure {
+  return new CommandFailure(
+    clientExitCode.failure,
+    `there is no member ${wanted}, and ${nameOf(fresh)} is still a learner. Name the member to replace, or let the learner vote: quorate member promote ${fresh.id}`,
+  );
+}
+
+function learnerRemoved(name: string): CommandFailure {
+  return new CommandFailure(
+    clientExitCode.failure,
+    `the learner ${name} was removed while this command waited for it; nobody was replaced`,
+  );
+}
+
 function ownUrls(old: ClusterNode, name: string): CommandFailure {
   return new CommandFailure(
     clientExitCode.failure,
-    `these are the peer URLs of ${nameOf(old)} itself, and both are there for a while: give ${name} a port of its own. If the old one is dead and its address must stay: quorate member remove ${old.id}, then quorate member add ${name}`,
+    `these are the peer URLs of ${nameOf(old)} itself, and both are there for a while: give ${name} a port of its own. If the old one is dead and its address must stay: quorate member remove ${old.id}, then quorate member add ${shellWord(name)} --peer-urls ${shellWord(old.peerURLs.join(","))}`,
   );
 }
 

@@ -49,6 +49,7 @@ export const clusterFlags = [
     "etcd-cluster",
     "keeps clusters apart; the same for all members",
   ),
+  cluster.works("initial-cluster-id", "text", "", "ID of the cluster to join, in hex, in place of its token"),
   cluster.works(
     "strict-reconfig-check",
     "switch",

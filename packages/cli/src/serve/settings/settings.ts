@@ -69,6 +69,7 @@ export function readSettings(given: Given, hasData: HasData, readFile: ReadFile)
     dataDir,
     walDir,
     clusterToken: values.text("initial-cluster-token"),
+    ...readClusterId(values),
     initialCluster,
     clusterState: values.choice("initial-cluster-state", ["new", "existing"]),
     ...readTiming(values),
@@ -105,6 +106,16 @@ export function readSettings(given: Given, hasData: HasData, readFile: ReadFile)
     timeServer: readTimeServer(values),
     notices,
   };
+}
+
+function readClusterId(values: FlagValues): Pick<ServerSettings, "joinClusterId"> {
+  const text = values.text("initial-cluster-id");
+  if (text === "") return {};
+  if (!/^[0-9a-f]{1,16}$/i.test(text))
+    return values.refuse("initial-cluster-id", "a cluster ID in hex, as 'quorate member add' prints it");
+  if (values.choice("initial-cluster-state", ["new", "existing"]) === "new")
+    throw usageError(`${values.shown("initial-cluster-id")} needs --initial-cluster-state existing`);
+  return { joinClusterId: BigInt(`0x${text}`) };
 }
 
 function readTimeServer(values: FlagValues): TimeServer | null {
