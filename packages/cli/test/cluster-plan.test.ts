@@ -131,7 +131,10 @@ test("a directory that holds something else is left alone", async (context) => {
     await refusal(request(dir)),
     `${dir} is not empty and holds no local cluster; choose another --data-dir`,
   );
+  assert.match(await refusal(request(join(dir, "letter.txt"))), /letter\.txt is not a directory/);
+  assert.match(await refusal(request("")), /--data-dir is empty/);
   for (const text of [
+    "null",
     "{}",
     '{"version":2}',
     '{"version":1,"token":"a","members":[{"name":"../x","clientPort":1,"peerPort":2}]}',

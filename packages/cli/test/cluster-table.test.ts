@@ -120,6 +120,7 @@ test("lines are orders", () => {
   assert.deepEqual(orderOfLine(" S "), { kind: "stop", name: null });
   assert.deepEqual(orderOfLine("quit"), { kind: "quit" });
   assert.equal(orderOfLine("dance"), null);
+  assert.equal(orderOfLine("constructor"), null);
   assert.equal(orderOfLine(""), null);
 });
 

@@ -113,6 +113,6 @@ test("a shell reads a quoted word as the original text", { skip: !isInstalled("b
   const words = [...texts.map((text) => Buffer.from(text)), Buffer.of(0x6b, 0xff)];
   const line = words.map((word) => shellWord(textOfBytes(word))).join(" ");
   assert.doesNotMatch(line, /\p{Cc}/u);
-  const printed = execFileSync("bash", ["-c", `printf '%s\\0' ${line}`], { timeout: 20_000 });
+  const printed = execFileSync("bash", ["--norc", "-c", `printf '%s\\0' ${line}`], { timeout: 20_000 });
   assert.deepEqual(printed, Buffer.concat(words.flatMap((word) => [word, Buffer.of(0)])));
 });

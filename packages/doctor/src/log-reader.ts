@@ -111,6 +111,11 @@ export class LogReader {
     };
   }
 
+  /** How many of the lines read so far were written by a member. */
+  get knownLines(): number {
+    return this.lines - this.unknownLines;
+  }
+
   private take(text: string, place: Place, family: string): void {
     this.lines++;
     const { text: inner, stream, atMs: wrappedMs } = unwrap(text);
@@ -242,9 +247,9 @@ function isMixed({ idChanges }: Writer): boolean {
 /** What rotation made of one log is one log: `etcd.log`, `etcd.log.1`, `etcd.log.2.gz`, `etcd-20261220.log`. */
 function familyOf(file: string): string {
   return file
-    .replace(/\.(?:gz|zst|bz2|xz)$/, "")
-    .replace(/(?:[.-]\d{1,14}(?:[T.-]\d{1,9})*)+(?=$|\.log$)/, "")
-    .replace(/\.(?:log|txt|json|out|err)$/, "");
+    .replace(/\.(?:gz|zst|bz2|xz)$/i, "")
+    .replace(/(?:[.-]\d{1,14}(?:[T.-]\d{1,9})*)+(?=$|\.log$)/i, "")
+    .replace(/\.(?:log|txt|json|out|err)$/i, "");
 }
 
 /** Milliseconds of a line that only has the time of day, or none: then that of the line before. */

@@ -240,6 +240,11 @@ export function parseWords<const F extends Flags>(
   return { args: command.args, dashAt: dashPlaces.get(command) ?? -1, flags: readFlags(command, flags) };
 }
 
+/** Rejects an empty argument, as from an unset shell variable, where a request would read it as "all". */
+export function refuseEmpty(args: readonly string[], what: string): void {
+  if (args.includes("")) throw badArguments(`an argument is empty; give ${what}`);
+}
+
 /** Refuses arguments beyond `max`; `what` says what the command takes. */
 export function refuseSurplus(args: readonly string[], max: number, what: string): void {
   if (args.length > max) throw badArguments(`too many arguments at "${args[max]}": ${what}`);

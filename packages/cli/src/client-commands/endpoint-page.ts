@@ -40,7 +40,8 @@ export function askPage(
   const url = new URL(path, urlOf(endpoint, usesTls));
   const options = {
     agent: false,
-    timeout: timeoutMs,
+    // Node's timers take 24 days at most.
+    timeout: Math.min(timeoutMs, 2 ** 31 - 1),
     ...(body === null ? {} : { method: "POST", headers: { "content-type": "application/json" } }),
     ...(user === null ? {} : { auth: `${user.name}:${user.password}` }),
     ...(tls.ca === null ? {} : { ca: Buffer.from(tls.ca) }),

@@ -14,6 +14,8 @@ export type Flag =
       readonly adds?: boolean;
       /** Its value may have any bytes, as keys do. */
       readonly isBytes?: boolean;
+      /** An empty value, as from an unset shell variable, is rejected: it would silently choose something else. */
+      readonly isNeverEmpty?: boolean;
       readonly initial: string;
       readonly short?: string;
       readonly holder: string;
@@ -61,9 +63,10 @@ export function text(
     readonly initial?: string;
     readonly adds?: boolean;
     readonly isBytes?: boolean;
+    readonly isNeverEmpty?: boolean;
   } = {},
 ) {
-  const { initial = "", short, adds = false, isBytes = false } = more;
+  const { initial = "", short, adds = false, isBytes = false, isNeverEmpty = false } = more;
   return {
     kind: "text",
     help,
@@ -71,6 +74,7 @@ export function text(
     initial,
     adds,
     isBytes,
+    isNeverEmpty,
     ...(short === undefined ? {} : { short }),
   } as const satisfies Flag;
 }
@@ -101,11 +105,10 @@ export function toOption(name: string, flag: Flag): Option {
   if (flag.kind === "switch") return plainOption(`${short}--${name}`, flag.help);
   const option = plainOption(`${short}--${name} <${flag.holder}>`, flag.help + initialText(flag));
   return option.argParser((value: string, previous: unknown) => {
-    if (flag.kind === "text" && flag.adds === true && typeof previous === "string")
-      return `${previous},${value}`;
     const parsed = parseFlagValue(flag, value);
     if (parsed === null) throw new InvalidArgumentError(`It wants ${wantedOf(flag)}.`);
-    return parsed;
+    const isAdded = flag.kind === "text" && flag.adds === true && typeof previous === "string";
+    return isAdded ? `${previous},${value}` : parsed;
   });
 }
 
@@ -113,7 +116,7 @@ export function toOption(name: string, flag: Flag): Option {
 export function parseFlagValue(flag: Flag, value: string): string | number | boolean | null {
   switch (flag.kind) {
     case "text":
-      return value;
+      return value === "" && flag.isNeverEmpty === true ? null : value;
     case "switch":
       return parseSwitch(value);
     case "duration":
@@ -129,7 +132,7 @@ export function parseFlagValue(flag: Flag, value: string): string | number | boo
 export function wantedOf(flag: Flag): string {
   if (flag.kind === "switch") return "true or false";
   if (flag.kind === "duration") return "a duration with its unit, as in 5s or 250ms";
-  return flag.kind === "integer" ? "a whole number" : "a text";
+  return flag.kind === "integer" ? "a whole number" : "a value that is not empty";
 }
 
 /** As Go reads it; null if it is neither. */

@@ -57,7 +57,7 @@ const words: Readonly<Record<string, "kill" | "stop" | "restart" | "quit">> = {
 /** The order in a line such as `kill m2`; null if it is none. */
 export function orderOfLine(line: string): ClusterOrder | null {
   const [word = "", name] = line.trim().split(/\s+/);
-  const kind = words[word.toLowerCase()];
+  const kind = Object.hasOwn(words, word.toLowerCase()) ? words[word.toLowerCase()] : undefined;
   if (kind === undefined) return null;
   return kind === "quit" ? { kind } : { kind, name: name ?? null };
 }

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { isSystemName, replaceFile } from "@quorate/storage";
@@ -36,6 +36,8 @@ const portMax = 65_535;
  */
 export async function openPlan(request: PlanRequest): Promise<ClusterPlan> {
   checkRequest(request);
+  if (existsSync(request.dataDir) && !statSync(request.dataDir).isDirectory())
+    throw failure(`${request.dataDir} is not a directory; choose another --data-dir`);
   const file = join(request.dataDir, planName);
   const kept = existsSync(file) ? readPlan(file) : null;
   if (kept !== null) {
@@ -93,7 +95,8 @@ export async function findConsulPorts({ members }: ClusterPlan): Promise<readonl
   return wanted.map(({ http, dns }) => ({ http: orOther(http), dns: orOther(dns) }));
 }
 
-function checkRequest({ members, basePort }: PlanRequest): void {
+function checkRequest({ dataDir, members, basePort }: PlanRequest): void {
+  if (dataDir === "") throw usageError("--data-dir is empty; it must name a directory");
   if (members !== null && (members < 1 || members > membersMax))
     throw usageError(`--members ${members}: it must be from 1 to ${membersMax}; 3 and 5 are usual`);
   if (basePort === null || basePort === 0) return;
@@ -159,7 +162,11 @@ function readPlan(file: string): ClusterPlan {
 }
 
 function isPlan(value: unknown): value is ClusterPlan {
-  const { version, token, members } = value as { version?: unknown; token?: unknown; members?: unknown };
+  const { version, token, members } = (value ?? {}) as {
+    version?: unknown;
+    token?: unknown;
+    members?: unknown;
+  };
   if (version !== 1 || typeof token !== "string" || !Array.isArray(members) || members.length === 0)
     return false;
   return (members as readonly Partial<PlannedMember>[]).every(

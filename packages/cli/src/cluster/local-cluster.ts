@@ -337,6 +337,7 @@ export class LocalCluster {
       await this.pause(lookOftenEveryMs);
     }
     const { dataDir } = this.options;
+    if (isKilled) throw failure(`not all members stopped by themselves; their logs are in ${dataDir}`);
     this.screen.say(
       `All members have stopped. The same command starts them again with their data in ${dataDir}.`,
     );

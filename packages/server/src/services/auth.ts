@@ -8,7 +8,9 @@
 import type * as etcd from "@quorate/etcd-api";
 import { authService, type Method } from "@quorate/etcd-api";
 import type { AuthChangeCommand, Permission } from "@quorate/store";
+import type { CallContext } from "../calls/call.ts";
 import type { Router } from "../calls/router.ts";
+import { RpcCode, RpcError } from "../calls/rpc-error.ts";
 import type { ServerCore } from "./core.ts";
 
 type HeaderOnly = { readonly header: etcd.ResponseHeader | null };
@@ -29,10 +31,10 @@ function registerChanges(router: Router, core: ServerCore): void {
   const { methods } = authService;
   const change = <Request extends object>(
     method: Method<Request, HeaderOnly>,
-    toCommand: (request: Request) => AuthChangeCommand | Promise<AuthChangeCommand>,
+    toCommand: (request: Request, context: CallContext) => AuthChangeCommand | Promise<AuthChangeCommand>,
   ): void => {
     router.unary(method, async (request: Request, context) => {
-      const command = await toCommand(request);
+      const command = await toCommand(request, context);
       const { revision } = await core.asCaller(context, (options) =>
         core.storeMember.execute(command, options),
       );
@@ -47,7 +49,14 @@ function registerChanges(router: Router, core: ServerCore): void {
     return { kind: "auth-user-add", name, passwordHash, noPassword };
   });
   change(methods.userDelete, ({ name }) => ({ kind: "auth-user-delete", name }));
-  change(methods.userChangePassword, async ({ name, password }) => {
+  change(methods.userChangePassword, async ({ name, password }, context) => {
+    // The store would accept it and keep no password, as etcd does: the caller would be told of a password that does not exist.
+    const { user } = await core.asCaller(context, (options) => core.storeMember.auth.user(name, options));
+    if (user.noPassword && password !== "") {
+      const text =
+        "etcdserver: password was given for no password user; delete the user and add it with a password";
+      throw new RpcError(RpcCode.failedPrecondition, text);
+    }
     return { kind: "auth-user-change-password", name, passwordHash: await core.login.hash(password) };
   });
   change(methods.userGrantRole, ({ user, role }) => ({ kind: "auth-user-grant-role", name: user, role }));

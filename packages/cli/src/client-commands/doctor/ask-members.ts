@@ -2,9 +2,6 @@
  * Asks the members of a running cluster how they are: status, a read, metrics, and hashes at one revision.
  */
 
-import { type ClientRequest, request as httpRequest } from "node:http";
-import { request as httpsRequest } from "node:https";
-import { text } from "node:stream/consumers";
 import { type Examination, examine, type Reading, readMetrics } from "@quorate/doctor";
 import {
   clusterService,
@@ -19,7 +16,6 @@ import {
 import type { CommandContext } from "../command-context.ts";
 import { messageOf } from "../command-failure.ts";
 import type { Connection } from "../connection.ts";
-import type { ConnectionSettings } from "../connection-flags.ts";
 import { bytesOf } from "../keys/key-range.ts";
 import { askEach, selectEndpoints } from "../members/endpoint-selection.ts";
 import { hex } from "../output/go-text.ts";
@@ -28,7 +24,7 @@ import { hex } from "../output/go-text.ts";
 export async function examineCluster(context: CommandContext, isCluster: boolean): Promise<Examination> {
   const endpoints = await selectEndpoints(context, isCluster);
   const asked = await askEach(context, endpoints, (connection, endpoint) =>
-    askMember(connection, endpoint, context.settings),
+    askMember(connection, endpoint, context),
   );
   const answers = asked.flatMap(({ value }) => (value === null ? [] : [value]));
   const revision = Math.min(...answers.map((answer) => answer.revision), Number.MAX_SAFE_INTEGER);
@@ -58,6 +54,10 @@ export async function examineCluster(context: CommandContext, isCluster: boolean
           : { hash: hash.hash, revision: `${revision}, compacted ${hash.compactRevision}` },
     };
   });
+  if (!isCluster && members.size > endpoints.length) {
+    const examined = `only ${endpoints.length} of ${members.size} members were examined`;
+    context.io.stderr.write(`Warning: ${examined}; add --cluster to examine all\n`);
+  }
   return examine(readings, Math.max(members.size, endpoints.length), Date.now());
 }
 
@@ -82,7 +82,7 @@ type Answer = {
 async function askMember(
   connection: Connection,
   endpoint: string,
-  settings: ConnectionSettings,
+  { fetch }: CommandContext,
 ): Promise<Answer> {
   const status = await connection.call(maintenanceService.methods.status, StatusRequest.create());
   const [read, members, metrics] = await Promise.all([
@@ -90,7 +90,10 @@ async function askMember(
     connection
       .call(clusterService.methods.memberList, MemberListRequest.create({ linearizable: false }))
       .catch(() => null),
-    askMetrics(endpoint, settings).catch(() => null),
+    fetch(endpoint, "/metrics").then(
+      (page) => Buffer.from(page).toString(),
+      () => null,
+    ),
   ]);
   return {
     reading: { status: statusOf(status), ...read, metrics: metrics === null ? null : readMetrics(metrics) },
@@ -125,29 +128,4 @@ async function readSomething(connection: Connection): Promise<Pick<Reading, "rea
     if (!messageOf(error).includes("permission denied")) return { readMs: null, readError: messageOf(error) };
   }
   return { readMs: performance.now() - startMs, readError: "" };
-}
-
-/** The metrics are served at the same port as calls. */
-async function askMetrics(
-  endpoint: string,
-  { tls, usesTls, commandTimeoutMs }: ConnectionSettings,
-): Promise<string | null> {
-  const url = `${/^https?:\/\//.test(endpoint) ? endpoint : `${usesTls ? "https" : "http"}://${endpoint}`}/metrics`;
-  const signal = AbortSignal.timeout(commandTimeoutMs);
-  const secrets = {
-    ...(tls.ca === null ? {} : { ca: Buffer.from(tls.ca) }),
-    ...(tls.cert === null ? {} : { cert: Buffer.from(tls.cert) }),
-    ...(tls.key === null ? {} : { key: Buffer.from(tls.key) }),
-    rejectUnauthorized: !tls.skipVerify,
-  };
-  const asked: ClientRequest = url.startsWith("https:")
-    ? httpsRequest(url, { signal, ...secrets })
-    : httpRequest(url, { signal });
-  return new Promise((resolve, reject) => {
-    asked.on("error", reject);
-    asked.on("response", (response) => {
-      text(response).then((body) => resolve(response.statusCode === 200 ? body : null), reject);
-    });
-    asked.end();
-  });
 }

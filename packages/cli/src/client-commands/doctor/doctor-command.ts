@@ -32,7 +32,10 @@ Exit codes: 0 nothing is wrong, 1 warnings, 2 something critical.`,
       "quorate doctor --endpoints a:2379,b:2379,c:2379",
     ],
     flags: {
-      logs: text("file", "a log, a folder of logs, or - for standard input; more may follow", { adds: true }),
+      logs: text("file", "a log, a folder of logs, or - for standard input; more may follow", {
+        adds: true,
+        isNeverEmpty: true,
+      }),
       cluster: toggle("ask all members, by the client URLs that they publish"),
     },
     async run({ args, flags }, context) {
@@ -48,10 +51,16 @@ async function fromLogs(given: readonly string[], { io, output }: CommandContext
   const { diagnose, LogReader } = await import("@quorate/doctor");
   const { findLogs, readLines } = await import("./log-files.ts");
   const reader = new LogReader();
-  for (const path of findLogs(given)) await readLines(path, io.stdin, reader.file(path));
+  const unused: string[] = [];
+  for (const path of findLogs(given)) {
+    const before = reader.knownLines;
+    await readLines(path, io.stdin, reader.file(path));
+    if (reader.knownLines === before) unused.push(path);
+  }
   const logs = reader.finish();
   if (logs.members.length === 0)
     throw badInput(`no line of a member of Quorate or etcd in ${given.join(", ")}: nothing can be said`);
+  for (const path of unused) io.stderr.write(`Warning: ${path} has no line of a member of Quorate or etcd\n`);
   const diagnosis = diagnose(logs);
   const { diagnosisJson, diagnosisLines } = await import("./report.ts");
   show(

@@ -1,17 +1,16 @@
 /**
- * Logs from files, as they lie around: packed or not, in any encoding that says what it is, or whole folders of them.
+ * Logs from files and pipes, as they lie around: packed or not, in any encoding that says what it is, or whole folders of them.
  */
 
 import { createReadStream, existsSync, readdirSync, statSync } from "node:fs";
-import { open } from "node:fs/promises";
 import { join } from "node:path";
-import type { Readable } from "node:stream";
+import { pipeline, Readable, type Transform } from "node:stream";
 import { TextDecoder } from "node:util";
 import { createGunzip, createZstdDecompress } from "node:zlib";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 
 /** How packed files begin. */
-const packings: readonly (readonly [begin: readonly number[], unpack: () => NodeJS.ReadWriteStream])[] = [
+const packings: readonly (readonly [begin: readonly number[], unpack: () => Transform])[] = [
   [[0x1f, 0x8b], createGunzip],
   [[0x28, 0xb5, 0x2f, 0xfd], createZstdDecompress],
 ];
@@ -26,11 +25,10 @@ export function findLogs(given: readonly string[]): readonly string[] {
     if (!existsSync(path)) throw badArguments(`there is no file ${path}`);
     if (!statSync(path).isDirectory()) return [path];
     const names = readdirSync(path, { recursive: true, withFileTypes: true })
-      .filter(
-        (entry) =>
-          entry.isFile() && /\.(?:log|txt|json|out|err|gz|zst)$|\.log|^(?:stdout|stderr)/.test(entry.name),
-      )
-      .map((entry) => join(entry.parentPath, entry.name));
+      .filter(({ name }) => /\.(?:log|txt|json|out|err|gz|zst)$|\.log|^(?:stdout|stderr)/i.test(name))
+      .map((entry) => join(entry.parentPath, entry.name))
+      // Follows links, of which a Kubernetes node's log folder consists.
+      .filter((file) => statSync(file, { throwIfNoEntry: false })?.isFile() === true);
     if (names.length === 0) throw badArguments(`there are no logs in the folder ${path}`);
     return names.sort();
   });
@@ -40,15 +38,12 @@ export function findLogs(given: readonly string[]): readonly string[] {
 /** Reads a file (`-`: standard input) and hands on its lines, without their ends. Rejects with a CommandFailure. */
 export async function readLines(path: string, stdin: Readable, take: (line: string) => void): Promise<void> {
   try {
-    const stream = path === "-" ? stdin : await openFile(path);
-    let decoder: TextDecoder | null = null;
+    const source = path === "-" ? stdin : createReadStream(path, { highWaterMark: 256 * 1024 });
+    const { head, all } = await peek(await unpacked(source));
+    const decoder = new TextDecoder(encodingOf(head));
     let rest = "";
-    for await (const chunk of stream as AsyncIterable<Uint8Array | string>) {
-      const bytes = typeof chunk === "string" ? Buffer.from(chunk) : chunk;
-      decoder ??= new TextDecoder(encodingOf(bytes));
-      rest = split(rest + decoder.decode(bytes, { stream: true }), take);
-    }
-    rest = split(rest + (decoder?.decode() ?? ""), take);
+    for await (const bytes of all) rest = split(rest + decoder.decode(bytes, { stream: true }), take);
+    rest = split(rest + decoder.decode(), take);
     if (rest !== "") take(rest);
   } catch (error) {
     throw new CommandFailure(clientExitCode.io, `${path} cannot be read: ${messageOf(error)}`, {
@@ -57,17 +52,29 @@ export async function readLines(path: string, stdin: Readable, take: (line: stri
   }
 }
 
-async function openFile(path: string): Promise<NodeJS.ReadableStream> {
-  const file = await open(path);
-  const { buffer, bytesRead } = await file.read(Buffer.alloc(4), 0, 4, 0);
-  await file.close();
-  const begin = buffer.subarray(0, bytesRead);
-  const unpack = packings.find(([magic]) => magic.every((byte, at) => begin[at] === byte))?.[1];
-  const stream = createReadStream(path, { highWaterMark: 256 * 1024 });
-  if (unpack === undefined) return stream;
-  const unpacked = unpack();
-  stream.on("error", (error) => unpacked.emit("error", error));
-  return stream.pipe(unpacked);
+type Chunks = AsyncIterable<Uint8Array>;
+
+async function unpacked(source: Chunks): Promise<Chunks> {
+  const { head, all } = await peek(source);
+  const unpack = packings.find(([magic]) => magic.every((byte, at) => head[at] === byte))?.[1];
+  // An error destroys the last stream, and so reaches its reader.
+  return unpack === undefined ? all : pipeline(Readable.from(all), unpack(), () => undefined);
+}
+
+/** The first four bytes or more, and everything. A pipe can be read only once, and may deliver a byte at a time. */
+async function peek(source: Chunks): Promise<{ readonly head: Uint8Array; readonly all: Chunks }> {
+  const chunks = source[Symbol.asyncIterator]();
+  let head: Uint8Array = new Uint8Array(0);
+  while (head.length < 4) {
+    const next = await chunks.next();
+    if (next.done === true) break;
+    head = Buffer.concat([head, next.value]);
+  }
+  async function* all(): Chunks {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => chunks };
+  }
+  return { head, all: all() };
 }
 
 /** By the mark at its beginning; without one it is UTF-8. */

@@ -118,7 +118,8 @@ async function follow(
   command: readonly string[] | null,
 ): Promise<void> {
   const { io, output } = context;
-  for await (const response of session.responses()) {
+  const onTrouble = (reason: string): void => void io.stderr.write(`${reason}; trying again\n`);
+  for await (const response of session.responses(onTrouble)) {
     if (response.canceled) io.stderr.write(`watch was canceled (${reasonOf(response)})\n`);
     showWatch(output, response);
     await output.drained();

@@ -12,7 +12,7 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { CommandFailure, clientExitCode } from "../command-failure.ts";
+import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { Connection } from "../connection.ts";
 
 /** How long to wait before a stream is opened again. */
@@ -42,20 +42,26 @@ export class WatchSession {
 
   /**
    * Everything that the server says but that it has begun. Ends when the server cancels the watch, after that has been
-   * yielded, or when the signal is aborted. Throws when the first stream cannot be opened.
+   * yielded, or when the signal is aborted. Throws when the first stream cannot be opened, and on an error that
+   * no retry can repair, such as a changed password. `onTrouble` gets the reason once for each interruption.
    */
-  async *responses(): AsyncGenerator<WatchResponse, void, undefined> {
+  async *responses(onTrouble: (reason: string) => void): AsyncGenerator<WatchResponse, void, undefined> {
     let isBegun = false;
+    let isInterrupted = false;
     while (!this.isAborted()) {
       try {
         for await (const response of this.open()) {
           isBegun = true;
+          isInterrupted = false;
           this.advance(response);
           if (!response.created || response.canceled) yield response;
           if (response.canceled) return;
         }
       } catch (error) {
-        if (!isBegun && !this.isAborted()) throw error;
+        if (this.isAborted()) return;
+        if (!isBegun || isAccessDenied(error)) throw error;
+        if (!isInterrupted) onTrouble(messageOf(error));
+        isInterrupted = true;
       }
       this.stream = null;
       if (!isBegun && !this.isAborted())
@@ -89,4 +95,8 @@ export class WatchSession {
   private isAborted(): boolean {
     return this.signal?.aborted === true;
   }
+}
+
+function isAccessDenied(error: unknown): boolean {
+  return /authentication failed|user name is empty|permission denied/.test(messageOf(error));
 }

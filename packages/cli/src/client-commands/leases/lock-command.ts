@@ -32,10 +32,12 @@ export function addLockCommand(program: Command, io: CommandIo): void {
     examples: ["quorate lock nightly", "quorate lock nightly --ttl 30 -- ./report.sh"],
     flags: { ttl: integer("seconds", 10, "the lock is given on so long after this process is gone") },
     bytes: { from: 0, to: 1 },
-    async run({ args, flags }, context) {
+    async run({ args, dashAt, flags }, context) {
       const [name, ...command] = args;
       if (name === undefined)
         throw badArguments("lock takes a lock name argument and an optional command to execute");
+      // An unset variable behind -- would hold the lock for ever.
+      if (dashAt === args.length) throw badArguments("there is no command behind --");
       if (command.length > 0 && !isText(name))
         throw badArguments("a lock whose name is no UTF-8 cannot be named to a command in ETCD_LOCK_KEY");
       // As etcdctl: the server raises what is too short.
@@ -92,10 +94,18 @@ async function runUnderLock(
   };
   // Without the lock the command must not go on.
   const signal = AbortSignal.any([lock.signal, interrupted]);
-  const result = await runChild(context.io, command, { env, stdin: "inherit", signal });
-  if (interrupted.aborted) return;
+  const result = signal.aborted
+    ? null
+    : await runChild(context.io, command, { env, stdin: "inherit", signal });
   if (lock.signal.aborted) throw lostError("lock", lock.signal);
-  if (!result.ok) throw new CommandFailure(clientExitCode.failure, result.reason);
+  if (result?.ok === true) return;
+  if (result === null)
+    throw new CommandFailure(clientExitCode.signalled, "interrupted; the command was not started");
+  if (!interrupted.aborted) throw new CommandFailure(clientExitCode.failure, result.reason);
+  throw new CommandFailure(
+    clientExitCode.signalled,
+    `interrupted; the command did not finish (${result.reason})`,
+  );
 }
 
 async function showLock(context: CommandContext, lock: Lock): Promise<void> {

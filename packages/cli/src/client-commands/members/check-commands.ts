@@ -16,14 +16,21 @@ import {
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, defineGroup, refuseSurplus } from "../command-definition.ts";
-import { badFeature, badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
+import {
+  badArguments,
+  badFeature,
+  badInput,
+  CommandFailure,
+  clientExitCode,
+  messageOf,
+} from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
-import type { Connection } from "../connection.ts";
+import { type Connection, urlOf } from "../connection.ts";
 import { integer, text, toggle } from "../flags.ts";
 import { bytesOf, prefixRange } from "../keys/key-range.ts";
 import { ProgressBar } from "../output/progress-bar.ts";
 import { askEach } from "./endpoint-selection.ts";
-import { type LoadReport, readResidentBytes, runLoad } from "./load-run.ts";
+import { type LoadReport, runLoad } from "./load-run.ts";
 
 /** Connections that share the workers; more would only cost memory. */
 const connectionsMax = 8;
@@ -60,6 +67,7 @@ function checkFlags(prefix: string) {
     prefix: text("prefix", "where the keys are written; it must be empty", {
       initial: prefix,
       isBytes: true,
+      isNeverEmpty: true,
     }),
     "auto-compact": toggle("compact the store afterwards"),
     "auto-defrag": toggle("defragment the endpoints afterwards"),
@@ -87,6 +95,7 @@ at most 100 ms. The keys are deleted afterwards.`,
     },
     async run({ args, flags }, context) {
       refuseSurplus(args, 0, "check perf takes none");
+      if (flags.seconds < 1) throw badArguments(`--seconds ${flags.seconds}: it must be at least 1`);
       const load = loadOf(perfLoads, flags.load);
       const bar = new ProgressBar(context.io, "puts", load.rate * flags.seconds);
       const report = await loadAndClean(context, flags, bar, {
@@ -143,13 +152,13 @@ The keys are deleted afterwards.`,
       const { keys, workers } = loadOf(scaleLoads, flags.load);
       const work = `${keys} key-value pairs, 1024 bytes per key-value, ${workers} concurrent clients`;
       const endpoint = context.settings.endpoints[0] ?? "";
-      const beforeBytes = await readResidentBytes(context.settings, endpoint);
+      const beforeBytes = await readResidentBytes(context, endpoint);
       context.output.line(`Start data scale check for work load [${work}].`);
       let afterBytes = 0;
       const bar = new ProgressBar(context.io, "puts", keys);
       const limits = { workers, ratePerSecond: Infinity, durationMs: Infinity, putsMax: keys };
       const report = await loadAndClean(context, flags, bar, limits, async () => {
-        afterBytes = await readResidentBytes(context.settings, endpoint);
+        afterBytes = await readResidentBytes(context, endpoint);
       });
       const hasErrors = printErrors(context.output.line.bind(context.output), report);
       if (hasErrors) throw new CommandFailure(clientExitCode.failure, "");
@@ -159,8 +168,23 @@ The keys are deleted afterwards.`,
   });
 }
 
+/** The memory of a member's process in bytes, from its metrics. @throws CommandFailure */
+async function readResidentBytes({ fetch, settings }: CommandContext, endpoint: string): Promise<number> {
+  try {
+    const metrics = Buffer.from(await fetch(endpoint, "/metrics")).toString();
+    const bytes = /^process_resident_memory_bytes (\S+)/m.exec(metrics)?.[1];
+    if (bytes === undefined) throw new Error("there is no process_resident_memory_bytes");
+    return Number(bytes);
+  } catch (cause) {
+    const url = new URL("/metrics", urlOf(endpoint, settings.usesTls));
+    const reason = messageOf(cause).replace(`${endpoint}: `, "");
+    throw new CommandFailure(clientExitCode.failure, `${url.href}: ${reason}`, { cause });
+  }
+}
+
 function loadOf<T>(loads: Readonly<Record<string, T>>, name: string): T {
-  const load = loads[loadNames[name] ?? name];
+  const short = Object.hasOwn(loadNames, name) ? (loadNames[name] ?? name) : name;
+  const load = Object.hasOwn(loads, short) ? loads[short] : undefined;
   if (load === undefined) throw badFeature(`unknown load "${name}"; use s, m, l or xl`);
   return load;
 }
@@ -228,7 +252,13 @@ function deleteCommand(prefix: string): string {
 async function cleanUp(context: CommandContext, connection: Connection, flags: CheckFlags): Promise<void> {
   const limits = { timeoutMs: cleanUpTimeoutMs };
   const request = DeleteRangeRequest.create(prefixRange(bytesOf(flags.prefix)));
-  const { header } = await connection.call(kvService.methods.deleteRange, request, limits);
+  const { header } = await connection
+    .call(kvService.methods.deleteRange, request, limits)
+    .catch((cause: unknown) => {
+      const remedy = `delete them with '${deleteCommand(flags.prefix)}'`;
+      const text = `the keys of the check were not deleted (${messageOf(cause)}); ${remedy}`;
+      throw new CommandFailure(clientExitCode.failure, text, { cause });
+    });
   if (flags["auto-compact"]) {
     const revision = header?.revision ?? 0;
     const compaction = CompactionRequest.create({ revision, physical: true });

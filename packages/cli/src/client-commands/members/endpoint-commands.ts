@@ -139,7 +139,8 @@ function addHealth(group: Command, io: CommandIo): void {
     name: "health",
     usage: "",
     summary: "tell which endpoints can serve",
-    details: "Each endpoint has to answer a linearizable read, for which it needs a leader and a majority.",
+    details:
+      "Each endpoint has to answer a linearizable read, for which it needs a leader and a majority, and no alarm may be on.",
     examples: ["quorate endpoint health --cluster"],
     flags: groupFlags,
     async run({ args, flags }, context) {
@@ -165,10 +166,22 @@ async function checkHealth(connection: Connection): Promise<{ readonly tookMs: n
   await connection.client.ready();
   const startMs = performance.now();
   const request = RangeRequest.create({ key: bytesOf("health") });
-  await connection.call(kvService.methods.range, request).catch((error: unknown) => {
-    if (!messageOf(error).includes("permission denied")) throw error;
-  });
-  return { tookMs: performance.now() - startMs };
+  await connection.call(kvService.methods.range, request).catch(ignoreDenied);
+  const tookMs = performance.now() - startMs;
+  // Reads go on under an alarm, writes do not. The status lists alarms without a write to the log.
+  const status = await connection
+    .call(maintenanceService.methods.status, StatusRequest.create())
+    .catch(ignoreDenied);
+  const alarms = new Set(
+    status?.errors.flatMap((error) => /^memberID:\d+ alarm:(\w+)/.exec(error)?.[1] ?? []),
+  );
+  if (alarms.size > 0) throw new Error(`Active Alarm(s): ${[...alarms].join(" ")}`);
+  return { tookMs };
+}
+
+function ignoreDenied(error: unknown): null {
+  if (messageOf(error).includes("permission denied")) return null;
+  throw error;
 }
 
 function showHealth(output: Output, healths: readonly Health[]): void {

@@ -15,6 +15,11 @@ export async function selectEndpoints(
   if (!isCluster) return context.settings.endpoints;
   const connection = await context.connect();
   const { members } = await connection.call(clusterService.methods.memberList, MemberListRequest.create());
+  for (const { id, name, clientURLs } of members) {
+    if (clientURLs.length > 0) continue;
+    const why = name === "" ? "has not started" : "publishes no client URL";
+    context.io.stderr.write(`Warning: member ${name || id.toString(16)} ${why}, and is left out\n`);
+  }
   const endpoints = members.flatMap(({ clientURLs }) => clientURLs);
   if (endpoints.length > 0) return [...new Set(endpoints)];
   throw new CommandFailure(

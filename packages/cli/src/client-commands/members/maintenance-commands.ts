@@ -19,6 +19,7 @@ import type { Command } from "commander";
 import { defineCommand, defineGroup, refuseSurplus } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
+import type { Connection } from "../connection.ts";
 import { toggle } from "../flags.ts";
 import { parseMemberId } from "../identifiers.ts";
 import { hex } from "../output/go-text.ts";
@@ -35,20 +36,8 @@ export function addMaintenanceCommands(program: Command, io: CommandIo): void {
   addCompaction(program, io);
   addDefrag(program, io);
   const alarm = defineGroup(program, io, "alarm", "list alarms, and switch them off");
-  addAlarm(
-    alarm,
-    io,
-    "list",
-    "list the alarms that are on",
-    AlarmRequest.create({ action: AlarmAction.GET }),
-  );
-  addAlarm(
-    alarm,
-    io,
-    "disarm",
-    "switch all alarms off",
-    AlarmRequest.create({ action: AlarmAction.DEACTIVATE }),
-  );
+  addAlarm(alarm, io, "list", "list the alarms that are on", listAlarms);
+  addAlarm(alarm, io, "disarm", "switch all alarms off, and list them", disarmAlarms);
   addMoveLeader(program, io);
 }
 
@@ -108,7 +97,33 @@ function addDefrag(program: Command, io: CommandIo): void {
   });
 }
 
-function addAlarm(group: Command, io: CommandIo, name: string, summary: string, request: AlarmRequest): void {
+function listAlarms(connection: Connection): Promise<AlarmResponse> {
+  return connection.call(service.alarm, AlarmRequest.create({ action: AlarmAction.GET }));
+}
+
+/** Resolves with the alarms that were switched off. A request clears one alarm of one member; there is no wildcard. */
+async function disarmAlarms(connection: Connection): Promise<AlarmResponse> {
+  const disarmed: AlarmMember[] = [];
+  for (const { memberID, alarm } of (await listAlarms(connection)).alarms) {
+    const request = AlarmRequest.create({ action: AlarmAction.DEACTIVATE, memberID, alarm });
+    const { alarms } = await connection.call(service.alarm, request);
+    disarmed.push(...alarms);
+  }
+  const { header, alarms: left } = await listAlarms(connection);
+  if (left.length === 0) return { header, alarms: disarmed };
+  throw new CommandFailure(
+    clientExitCode.failure,
+    `raised again at once: ${left.map((alarm) => alarmText(alarm).trim()).join(", ")}; remove the cause first, which 'quorate doctor --cluster' names`,
+  );
+}
+
+function addAlarm(
+  group: Command,
+  io: CommandIo,
+  name: string,
+  summary: string,
+  request: (connection: Connection) => Promise<AlarmResponse>,
+): void {
   defineCommand(group, io, {
     name,
     usage: "",
@@ -118,9 +133,7 @@ function addAlarm(group: Command, io: CommandIo, name: string, summary: string, 
     async run({ args }, { output, connect }) {
       if (args.length > 0)
         throw badArguments(`alarm ${name} command accepts no arguments; leave out "${args[0]}"`);
-      const connection = await connect();
-      const response = await connection.call(service.alarm, request);
-      showAlarms(output, response);
+      showAlarms(output, await request(await connect()));
     },
   });
 }
@@ -168,6 +181,14 @@ function addMoveLeader(program: Command, io: CommandIo): void {
         return memberId !== undefined && memberId === value?.leader;
       });
       if (found?.value === undefined || found.value === null) {
+        const silent = statuses.flatMap(({ error }) => (error === null ? [] : [messageOf(error)]));
+        if (silent.length === endpoints.length)
+          throw new CommandFailure(clientExitCode.failure, silent.join("; "));
+        if (statuses.every(({ value }) => (value?.leader ?? 0n) === 0n))
+          throw new CommandFailure(
+            clientExitCode.failure,
+            "there is no leader; the cluster needs a majority of its members",
+          );
         throw badArguments(`no leader endpoint given at [${endpoints.join(" ")}]; name it with --endpoints`);
       }
       const connection = await context.connectTo([found.endpoint]);

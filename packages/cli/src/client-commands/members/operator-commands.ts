@@ -107,7 +107,9 @@ export function addStepDownCommand(program: Command, io: CommandIo): void {
 --force hands over all the same.`,
     examples: ["quorate step-down", "quorate step-down --to n2", "quorate step-down --dry-run"],
     flags: {
-      to: text("member", "who is to lead, by ID or name; default: who has most of the log"),
+      to: text("member", "who is to lead, by ID or name; default: who has most of the log", {
+        isNeverEmpty: true,
+      }),
       force: toggle("hand over whatever speaks against it"),
       "dry-run": toggle("only tell who would lead, and what speaks against it; exit code 8: something does"),
     },

@@ -3,7 +3,8 @@
  * lines here.
  */
 
-import { writeFileSync } from "node:fs";
+import { accessSync, constants, statSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { shellWord } from "@quorate/doctor";
 import type { Command } from "commander";
@@ -29,14 +30,19 @@ go tool pprof, speedscope and others; the functions that used most are printed.`
     examples: ["quorate profile cpu --seconds 30 --endpoints 10.0.0.1:2379", "quorate profile heap"],
     flags: {
       seconds: integer("seconds", 10, "how long to measure the processor"),
-      output: text("file", "where to put the profile", { initial: "quorate-KIND.pb.gz" }),
+      output: text("file", "where to put the profile", { initial: "quorate-KIND.pb.gz", isNeverEmpty: true }),
       top: integer("count", 15, "functions to print"),
     },
     async run({ args, flags }, { settings, fetch, output }) {
       const [kind = "cpu", ...surplus] = args;
-      const name = kinds[kind];
+      const name = Object.hasOwn(kinds, kind) ? kinds[kind] : undefined;
       if (name === undefined || surplus.length > 0)
         throw badArguments(`profile takes one of ${Object.keys(kinds).join(", ")}, not ${args.join(" ")}`);
+      if (flags.seconds < 1) throw badArguments(`--seconds ${flags.seconds}: it must be at least 1`);
+      const target = flags.output.replace("KIND", kind);
+      const existing = statSync(target, { throwIfNoEntry: false });
+      // Before the measurement, which takes its time.
+      if (existing === undefined) accessSync(dirname(target), constants.W_OK);
       const seconds = kind === "cpu" ? flags.seconds : 0;
       const query = seconds === 0 ? "" : `&seconds=${seconds}`;
       const [endpoint = ""] = settings.endpoints;
@@ -46,9 +52,17 @@ go tool pprof, speedscope and others; the functions that used most are printed.`
         const remedy = "it serves no profiles; start the member with --enable-pprof";
         throw new CommandFailure(clientExitCode.failure, `${endpoint}: ${remedy}`);
       });
-      const target = flags.output.replace("KIND", kind);
-      writeFileSync(target, file);
-      for (const line of summarize(file, flags.top)) output.line(line);
+      let summary: readonly string[];
+      try {
+        summary = summarize(file, flags.top);
+      } catch (cause) {
+        const text = `${endpoint}: the response is not a profile (${messageOf(cause)}); nothing was written`;
+        throw new CommandFailure(clientExitCode.failure, text, { cause });
+      }
+      const { replaceFile } = await import("@quorate/member/node");
+      if (existing?.isFile() === false) writeFileSync(target, file);
+      else await replaceFile(target, (handle) => handle.writeFile(file), { mode: 0o666 });
+      for (const line of summary) output.line(line);
       output.line(`The whole is in ${target}: go tool pprof -http=: ${shellWord(target)}`);
     },
   });

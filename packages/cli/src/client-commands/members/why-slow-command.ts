@@ -84,6 +84,9 @@ what one in a hundred exceeds. Name all members with --endpoints, or one with --
           ),
         }),
       });
+      if (members.length === endpoints.length) return;
+      const text = `the report is incomplete: only ${members.length} of ${endpoints.length} endpoints responded`;
+      throw new CommandFailure(clientExitCode.failure, text);
     },
   });
 }

@@ -96,7 +96,13 @@ export class Output {
     else if (this.format === "table" && table !== undefined) {
       const { headings, rows } = table();
       for (const line of drawTable(headings, rows).split("\n")) this.line(line);
-    } else throw badFeature(`${this.format} not supported as output format`);
+    } else {
+      const known = formats.filter((format) => presentation[format] !== undefined).join(", ");
+      // The result is there, so a change was made: nobody may take this failure for a reason to repeat it.
+      throw badFeature(
+        `${this.format} not supported as output format (use ${known}); the command itself has run`,
+      );
+    }
   }
 
   /** Shows a message; JSON and protobuf come from its type. */

@@ -5,7 +5,7 @@
 import type { ListInstancesResponse, RegistryCheck, ServiceSummary } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
-import { defineCommand, refuseSurplus } from "../command-definition.ts";
+import { defineCommand, refuseEmpty, refuseSurplus } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
 import { type Column, columnTable, framed, paint, styleOf } from "../output/column-table.ts";
@@ -41,6 +41,7 @@ Standard error has what the answer is worth: which member answered, whether it h
     flags: registryFlags,
     async run({ args, flags }, context) {
       const [service] = args;
+      refuseEmpty(args, "the name of a service");
       refuseSurplus(args, 1, "registry list takes one service, or none for all services");
       if (service === undefined) await listServices(context, flags.namespace);
       else await listInstances(context, flags.namespace, service);
@@ -124,6 +125,7 @@ export function addShow(group: Command, io: CommandIo): void {
     async run({ args, flags }, context) {
       const [id] = args;
       if (id === undefined) throw badArguments("registry show needs the id of an instance");
+      refuseEmpty(args, "the id of an instance");
       refuseSurplus(args, 1, "registry show takes one instance");
       const { namespace } = flags;
       const { instances, standing } = await (await openRegistry(context, flags)).instance(id);
@@ -136,6 +138,12 @@ export function addShow(group: Command, io: CommandIo): void {
       tellStanding(context, namespace, standing);
     },
   });
+}
+
+/** A service has no instances. */
+export function noService(service: string, namespace: string): CommandFailure {
+  const text = `${plain(service)} has no instances in ${plain(namespace)}; see 'quorate registry list'`;
+  return new CommandFailure(clientExitCode.failure, text);
 }
 
 /** There is no such instance. */

@@ -6,7 +6,7 @@ import type { Registration } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
-import { badArguments, CommandFailure, messageOf } from "../command-failure.ts";
+import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { duration, text, toggle } from "../flags.ts";
 import { type ChildResult, notStarted, runChild } from "../leases/child-command.ts";
@@ -135,14 +135,20 @@ async function keep(context: CommandContext, registry: RegistryCalls, stay: Stay
     const result = await child;
     over.abort();
     const lost = await losing;
-    await kept.deregister().catch((cause: unknown) => {
-      io.stderr.write(`${plain(id)} is not removed, and expires by itself: ${messageOf(cause)}\n`);
-    });
+    const isRemoved = await kept.deregister().then(
+      () => true,
+      (cause: unknown) => {
+        io.stderr.write(`${plain(id)} is not removed, and expires by itself: ${messageOf(cause)}\n`);
+        return false;
+      },
+    );
     if (lost instanceof Error) throw lost;
     if (!result.ok && !interrupt.signal.aborted) {
       // What ran has said for itself why it failed.
       throw new CommandFailure(result.exitCode, result.exitCode === notStarted ? result.reason : "");
     }
+    // With a command, the exit code is the command's.
+    if (!isRemoved && command.length === 0) throw new CommandFailure(clientExitCode.failure, "");
   } finally {
     over.abort();
     ending.abort();

@@ -25,7 +25,11 @@ const { methods } = registryService;
 
 /** Flags of all commands of the registry; they may stand before the subcommand, too. */
 export const registryFlags = {
-  namespace: text("name", "namespace of the registry", { short: "n", initial: "default" }),
+  namespace: text("name", "namespace of the registry", {
+    short: "n",
+    initial: "default",
+    isNeverEmpty: true,
+  }),
 } as const satisfies Flags;
 
 /** Calls about one namespace. Throws CommandFailure, ClientError. */

@@ -8,14 +8,14 @@ import type { DrainResponse, RegistryNamespace } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import { ProgressLine, progressBar } from "../../sim/progress-line.ts";
 import type { CommandContext } from "../command-context.ts";
-import { defineCommand, defineGroup, refuseSurplus } from "../command-definition.ts";
+import { defineCommand, defineGroup, refuseEmpty, refuseSurplus } from "../command-definition.ts";
 import { badArguments, badFeature, CommandFailure, clientExitCode } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { duration, text } from "../flags.ts";
 import { type Column, columnTable, framed, styleOf } from "../output/column-table.ts";
 import { addDiff } from "./diff-command.ts";
 import { ageText, plain } from "./instance-output.ts";
-import { addList, addShow, noInstance } from "./list-commands.ts";
+import { addList, addShow, noInstance, noService } from "./list-commands.ts";
 import { addRegister } from "./register-command.ts";
 import { openRegistry, type RegistryCalls, registryFlags } from "./registry-calls.ts";
 import { addRepair } from "./repair-command.ts";
@@ -49,19 +49,25 @@ may register it again by itself, but not within the next minute. To lose no call
     examples: ["quorate registry deregister web-1"],
     flags: registryFlags,
     async run({ args, flags }, context) {
+      refuseEmpty(args, "the id of an instance");
       if (args.length === 0) throw badArguments("registry deregister needs the id of an instance");
       const registry = await openRegistry(context, flags);
       const results: { readonly id: string; readonly deregistered: boolean }[] = [];
-      for (const id of args) results.push({ id, deregistered: await registry.deregister(id, 0, true) });
-      context.output.show({
-        simple() {
-          for (const { id, deregistered } of results)
-            if (deregistered) context.output.line(`${plain(id)} is deregistered`);
-        },
-        json: () => results,
-      });
-      const missing = results.find(({ deregistered }) => !deregistered);
-      if (missing !== undefined) throw noInstance(missing.id, flags.namespace);
+      try {
+        for (const id of args) results.push({ id, deregistered: await registry.deregister(id, 0, true) });
+      } finally {
+        // Also when a later request fails: these are gone.
+        if (results.length > 0)
+          context.output.show({
+            simple() {
+              for (const { id, deregistered } of results)
+                if (deregistered) context.output.line(`${plain(id)} is deregistered`);
+            },
+            json: () => results,
+          });
+      }
+      const missing = results.filter(({ deregistered }) => !deregistered).map(({ id }) => id);
+      if (missing.length > 0) throw noInstance(missing.join(" or "), flags.namespace);
     },
   });
 }
@@ -79,6 +85,7 @@ instance stays hidden. It is offered again when it is registered again.`,
     async run({ args, flags }, context) {
       const [id] = args;
       if (id === undefined) throw badArguments("registry drain needs the id of an instance");
+      refuseEmpty(args, "the id of an instance");
       refuseSurplus(args, 1, "registry drain takes one instance");
       if (flags.deadline < 1 || flags.deadline > deadlineMsMax)
         throw badFeature(`--deadline must be above 0 and at most ${ageText(deadlineMsMax)}`);
@@ -157,8 +164,12 @@ ten minutes. If they are gone indeed, this ends it. Instances that are heard of 
     async run({ args, flags }, context) {
       const [service] = args;
       if (service === undefined) throw badArguments("registry release needs the name of a service");
+      refuseEmpty(args, "the name of a service");
       refuseSurplus(args, 1, "registry release takes one service");
-      const released = await (await openRegistry(context, flags)).release(service);
+      const registry = await openRegistry(context, flags);
+      const released = await registry.release(service);
+      if (released === 0 && (await registry.instances(service)).instances.length === 0)
+        throw noService(service, flags.namespace);
       const what = released === 1 ? "1 instance" : `${released} instances`;
       context.output.show({
         simple: () => context.output.line(`${what} of ${plain(service)} let go`),
@@ -191,11 +202,12 @@ cp, ${meanings["cp"]}. For a primary that there must be one of.
 
 The mode can be changed while a namespace has no instances. One that nobody has set is always available.`,
     examples: ["quorate registry namespace", "quorate registry namespace core --mode cp"],
-    flags: { mode: text("mode", "cp: consistent; ap: always available") },
+    flags: { mode: text("mode", "cp: consistent; ap: always available", { isNeverEmpty: true }) },
     async run({ args, flags: { mode } }, context) {
       const [name] = args;
+      refuseEmpty(args, "the name of a namespace");
       refuseSurplus(args, 1, "registry namespace takes one name, or none for all");
-      if (mode !== "" && meanings[mode] === undefined) throw badFeature(`--mode ${mode}: give ap or cp`);
+      if (mode !== "" && !Object.hasOwn(meanings, mode)) throw badFeature(`--mode ${mode}: give ap or cp`);
       if (mode !== "" && name === undefined) throw badArguments("--mode needs the name of a namespace");
       const registry = await openRegistry(context, { namespace: name ?? "" });
       if (mode !== "" && name !== undefined) await registry.setMode(name, mode);

@@ -5,7 +5,7 @@
 import { setTimeout as wait } from "node:timers/promises";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
-import { defineCommand } from "../command-definition.ts";
+import { defineCommand, refuseEmpty } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { confirm } from "../confirmation.ts";
@@ -17,7 +17,7 @@ import { addressOf, plain } from "./instance-output.ts";
 import { openRegistry, type RegistryCalls, registryFlags } from "./registry-calls.ts";
 import { planRepair, type RepairPlan, type Step } from "./repair-plan.ts";
 import { isStranger } from "./verification.ts";
-import { verify, visitFlags, visitInstances } from "./verify-command.ts";
+import { isUnverified, verify, visitFlags, visitInstances } from "./verify-command.ts";
 
 const repairFlags = {
   ...registryFlags,
@@ -46,6 +46,7 @@ Exit code 0: all is as it should be. 7: something is left to do.`,
     examples: ["quorate registry repair --dry-run", "quorate registry repair --yes --every 10m"],
     flags: repairFlags,
     async run({ args, flags }, context) {
+      refuseEmpty(args, "the name of a service");
       const isJob = flags.every > 0;
       if (isJob && !flags.yes && !flags["dry-run"])
         throw badArguments("--every needs --yes, since nobody is there to ask, or --dry-run");
@@ -92,6 +93,7 @@ async function repair(
   const { differences, gaps } = await compareMembers(context, flags.namespace, flags.cluster);
   const plan = planRepair(visits, findings, differences, Date.now());
   const left = [...plan.left, ...gaps];
+  if (isUnverified(visits)) left.push("no instance could be asked; 'quorate registry verify' says why");
   const isPlain = output.format === "simple";
   if (isPlain) showPlan(context, { ...plan, left }, flags.every > 0);
   const outcomes: string[] = [];
@@ -193,8 +195,10 @@ async function carryOut(
     case "wait": {
       const endMs = performance.now() + agreeMs;
       for (;;) {
-        const { differences } = await compareMembers(context, registry.namespace, flags.cluster);
+        const { differences, gaps } = await compareMembers(context, registry.namespace, flags.cluster);
         const ids = differences.map(({ id }) => id).filter((id) => step.ids.includes(id));
+        if (ids.length === 0 && gaps.length > 0)
+          return { isDone: false, text: `it is not known whether members agree: ${gaps.join("; ")}` };
         if (ids.length === 0) return { isDone: true, text: "members agree" };
         if (performance.now() >= endMs)
           return {

@@ -6,7 +6,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import { FollowRequest, type ListInstancesResponse, registryService } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
-import { defineCommand, refuseSurplus } from "../command-definition.ts";
+import { defineCommand, refuseEmpty, refuseSurplus } from "../command-definition.ts";
 import { badArguments, messageOf } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { paint, styleOf } from "../output/column-table.ts";
@@ -38,6 +38,7 @@ is an object with "change" (present, added, changed or removed) and the instance
     async run({ args, flags }, context) {
       const [service] = args;
       if (service === undefined) throw badArguments("registry watch needs the name of a service");
+      refuseEmpty(args, "the name of a service");
       refuseSurplus(args, 1, "registry watch takes one service");
       const interrupt = interruptSignal(context.io);
       try {

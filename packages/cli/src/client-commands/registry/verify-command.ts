@@ -5,7 +5,7 @@
 import type { Standing } from "@quorate/etcd-api";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
-import { defineCommand } from "../command-definition.ts";
+import { defineCommand, refuseEmpty } from "../command-definition.ts";
 import { badFeature, CommandFailure, clientExitCode } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
 import { duration, type Flags, type FlagValues, integer, text } from "../flags.ts";
@@ -13,6 +13,7 @@ import { type Column, framed, paint, styleOf } from "../output/column-table.ts";
 import type { GoJson } from "../output/go-json.ts";
 import { ProgressBar } from "../output/progress-bar.ts";
 import { plain, type ShownInstance, shownInstances, standingJson, tellStanding } from "./instance-output.ts";
+import { noService } from "./list-commands.ts";
 import { openRegistry, type RegistryCalls, registryFlags } from "./registry-calls.ts";
 import { type Finding, findingText, judge, type Visit, visitAll } from "./verification.ts";
 
@@ -42,16 +43,17 @@ takes connections. Link-local addresses are never asked.
 Instances may say who they are, so that somebody else at their address is found out: the answer to the HTTP check is then JSON
 with "service" and "id", and "role" for one that is primary.
 
-Exit code 0: all are as registered. 7: some are not, but no call fails by it. 8: calls go to an instance that is dead or another,
+Exit code 0: all are as registered. 7: some are not, but no call fails by it, or none could be asked. 8: calls go to an instance that is dead or another,
 or a service has two primaries.`,
     examples: ["quorate registry verify", "quorate registry verify web --http /health -w json"],
     flags: { ...registryFlags, ...visitFlags },
     async run({ args, flags }, context) {
+      refuseEmpty(args, "the name of a service");
       const registry = await openRegistry(context, flags);
       const verification = await verify(context.io, registry, args, flags);
       showVerification(context, flags.namespace, verification);
       const { findings } = verification;
-      if (findings.length === 0) return;
+      if (findings.length === 0 && !isUnverified(verification.visits)) return;
       const isWrong = findings.some(({ severity }) => severity === "critical");
       throw new CommandFailure(isWrong ? clientExitCode.wrong : clientExitCode.imperfect, "");
     },
@@ -73,11 +75,7 @@ export async function verify(
   const instances: ShownInstance[] = [];
   for (const name of names) {
     const found = shownInstances((await registry.instances(name)).instances);
-    if (found.length === 0 && services.length > 0)
-      throw new CommandFailure(
-        clientExitCode.failure,
-        `${plain(name)} has no instances in ${plain(registry.namespace)}; see 'quorate registry list'`,
-      );
+    if (found.length === 0 && services.length > 0) throw noService(name, registry.namespace);
     instances.push(...found);
   }
   const visits = await visitInstances(io, instances, { timeout, parallel, http });
@@ -105,6 +103,11 @@ export async function visitInstances(
   } finally {
     bar.finish();
   }
+}
+
+/** Whether there are instances and none could be asked: then nothing is known about them. */
+export function isUnverified(visits: readonly Visit[]): boolean {
+  return visits.length > 0 && visits.every((visit) => unaskedOf(visit).length > 0);
 }
 
 /** Instances that could not be asked, and why. */
@@ -158,7 +161,9 @@ function showVerification(context: CommandContext, namespace: string, verificati
       }
       const bad = new Set(findings.map(({ id }) => id)).size;
       const what = bad === 0 ? "all as registered" : `${bad} with differences`;
-      output.line(`${asked} ${asked === 1 ? "instance" : "instances"} asked, ${what}`);
+      const rest = unasked.length === 0 ? "" : `; ${unasked.length} not asked`;
+      if (isUnverified(visits)) output.line("no instance could be asked");
+      else output.line(`${asked} ${asked === 1 ? "instance" : "instances"} asked, ${what}${rest}`);
       for (const { id, why } of unasked) io.stderr.write(`${plain(id)} was not asked: ${plain(why)}\n`);
     },
     table: () => framed(findingColumns, findings),

@@ -44,7 +44,9 @@ export async function askPassword(io: CommandIo, prompt: string, otherwise = noP
 export async function askNewPassword(io: CommandIo, user: string, isInteractive: boolean): Promise<string> {
   if (!isInteractive) {
     const line = await askPassword(io, "", "no password on standard input; write it there, on one line");
-    const [word] = line.trim().split(/\s+/);
+    const [word, ...rest] = line.trim().split(/\s+/);
+    if (rest.length > 0)
+      io.stderr.write("Warning: as in etcdctl, only the first word of the line is the password\n");
     return checked(word ?? "");
   }
   if (io.stdin.isTTY !== true) {

@@ -65,6 +65,8 @@ function addAdd(group: Command, io: CommandIo): void {
     },
     async run({ args, flags }, { io, output, connect }) {
       const given = oneUser(args, "user add command");
+      if (flags["no-password"] && flags["new-user-password"] !== "")
+        throw badArguments("--no-password and --new-user-password contradict each other; give one of them");
       const colon = given.indexOf(":");
       const isSplit = !flags["no-password"] && flags["new-user-password"] === "" && colon >= 0;
       const name = isSplit ? given.slice(0, colon) : given;
