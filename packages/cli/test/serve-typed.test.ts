@@ -105,6 +105,14 @@ test("YAML is read in the forms that etcd's reader knows", () => {
   );
 });
 
+test("an alias without an anchor is an error, not an empty value; choices and section keys may be in any case", () => {
+  for (const yaml of ["name: a\ncors: *none", "&all\nname: a\n<<: *all"])
+    assert.match(refusal({ args: "--config-file f", yaml }), /^f is not valid YAML: .+$/);
+  assert.deepEqual(fromFile("Client-Transport-Security:\n  CRL-File: c"), ["client-crl-file=c"]);
+  const yaml = "initial-cluster-state: Existing";
+  assert.equal(settings({ args: "--config-file f", yaml }).server.clusterState, "existing");
+});
+
 test("a configuration file may be in UTF-8 or marked UTF-16, with any line ends, and must say something", () => {
   const text = "name: ü\ndata-dir: d\n";
   const mark = "\uFEFF";

@@ -5,7 +5,8 @@
  * wins, then `QUORATE_…`.
  */
 
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { normalizePem } from "@quorate/bytes";
 import { badArguments, CommandFailure, clientExitCode } from "./command-failure.ts";
 import { duration, type Flags, type FlagValues, parseFlagValue, text, toggle, wantedOf } from "./flags.ts";
 
@@ -142,7 +143,11 @@ export function readTlsFiles(
 function readPem(path: string, flag: string): Uint8Array | null {
   if (path === "") return null;
   if (!existsSync(path)) throw badArguments(`${flag} ${path}: no such file`);
-  return readFileSync(path);
+  if (statSync(path).isDirectory()) throw badArguments(`${flag} ${path} is a directory; name a PEM file`);
+  const pem = Buffer.from(normalizePem(readFileSync(path)));
+  if (!pem.includes("-----BEGIN "))
+    throw badArguments(`${flag} ${path} is not a PEM file; convert DER with openssl x509 or openssl pkey`);
+  return pem;
 }
 
 /** The value of a flag in the environment, or undefined. Throws {@link CommandFailure} if it is none. */

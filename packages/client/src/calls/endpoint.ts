@@ -11,6 +11,7 @@ import {
   Metadata,
   type ServiceError,
 } from "@grpc/grpc-js";
+import { normalizePem } from "@quorate/bytes";
 import { decode, encode, type Method } from "@quorate/etcd-api";
 import { ClientError, closedError } from "../client-error.ts";
 import { timerMsMax } from "../clock.ts";
@@ -378,7 +379,7 @@ function channelCredentials({ isSecure }: EndpointAddress, { tls }: Settings): C
 }
 
 function pem(text: string | Uint8Array | undefined): Buffer | null {
-  return text === undefined ? null : Buffer.from(text);
+  return text === undefined ? null : Buffer.from(normalizePem(Buffer.from(text)));
 }
 
 function settle<T>(make: () => T, resolve: (value: T) => void, reject: (error: ClientError) => void): void {

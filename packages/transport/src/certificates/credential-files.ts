@@ -7,6 +7,7 @@
 
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
+import { normalizePem } from "@quorate/bytes";
 import { keepSelfSigned, type SelfSigned } from "./certificate-maker.ts";
 import { subjectOf } from "./certificate-refusal.ts";
 import { blocksOf, isDer } from "./der.ts";
@@ -191,11 +192,23 @@ async function stampOf(paths: CredentialPaths): Promise<string> {
   return stats.map(({ mtimeNs, ctimeNs, size, ino }) => `${mtimeNs}/${ctimeNs}/${size}/${ino}`).join(" ");
 }
 
+/** What pipes held, by device and inode: a pipe can be read once only, and clients and peers may share one. */
+const pipeContents = new Map<string, Promise<Buffer>>();
+
+async function contentsOf(file: string): Promise<Buffer> {
+  const found = await stat(file, { bigint: true });
+  if (!found.isFIFO()) return readFile(file);
+  const pipe = `${found.dev}/${found.ino}`;
+  const contents = pipeContents.get(pipe) ?? readFile(file);
+  pipeContents.set(pipe, contents);
+  return contents;
+}
+
 /** Of what is in the files; one that cannot be read counts as empty. */
 async function digestOf(paths: CredentialPaths): Promise<string> {
   const hash = createHash("sha256");
   for (const file of filesOf(paths)) {
-    const contents = await readFile(file).catch(() => Buffer.alloc(0));
+    const contents = await contentsOf(file).catch(() => Buffer.alloc(0));
     hash.update(`${contents.length} `).update(contents);
   }
   return hash.digest("hex");
@@ -262,7 +275,7 @@ function keyOfDer(file: Buffer): KeyObject {
 async function readWith<T>(file: string, parse: (contents: Buffer) => T): Promise<T> {
   let contents: Buffer;
   try {
-    contents = await readFile(file);
+    contents = Buffer.from(normalizePem(await contentsOf(file)));
   } catch (error) {
     const text = `${file} cannot be read: ${messageOf(error)}; give a file that this user may read`;
     throw new Error(text, { cause: error });

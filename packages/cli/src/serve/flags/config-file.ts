@@ -47,11 +47,17 @@ const switchWords = /^(?:(y|yes|on)|n|no|off)$/i;
  */
 export function readConfigFile(text: string, file: string): ReadonlyMap<FlagName, Assignment> {
   const { isMap, parseDocument } = loadYaml();
-  const document = parseDocument(text, { prettyErrors: true, uniqueKeys: true });
+  const document = parseDocument(text, { prettyErrors: true, uniqueKeys: true, logLevel: "error" });
   const [problem] = document.errors;
   if (problem?.code === "MULTIPLE_DOCS")
     throw usageError(`${file} holds several documents, divided by "---"; keep the one that is meant`);
   if (problem !== undefined) throw usageError(`${file} is not valid YAML: ${problem.message.split("\n")[0]}`);
+  try {
+    // The parser leaves it to this step to find an alias without an anchor; one inside its own anchor makes a cycle.
+    JSON.stringify(document.toJS());
+  } catch (error) {
+    throw usageError(`${file} is not valid YAML: ${(error as Error).message.split("\n")[0]}`);
+  }
   if (document.contents === null) return new Map();
   if (!isMap(document.contents)) throw usageError(`${file} must hold "flag: value" lines, and nothing else`);
   const reader = new ConfigReader(document, file);
@@ -82,9 +88,9 @@ class ConfigReader {
         );
         continue;
       }
-      const section = sections[key.toLowerCase()];
+      const section = Object.hasOwn(sections, key.toLowerCase()) ? sections[key.toLowerCase()] : undefined;
       if (isTop && section !== undefined) {
-        if (isMap(value)) this.readMap(value, section, false);
+        if (isMap(value)) this.readMap(value, (inner) => section(inner.toLowerCase()), false);
         else if (!isScalar(value) || value.value !== null)
           throw usageError(`${key} in ${file} must be a section of its own`);
         continue;

@@ -58,7 +58,7 @@ export class FlagValues {
   /** One of the flag's choices. */
   choice<const Choice extends string>(name: FlagName, choices: readonly Choice[]): Choice {
     return this.read(name, (text, flag) => {
-      const found = choices.find((choice) => choice === text);
+      const found = choices.find((choice) => choice.toLowerCase() === text.toLowerCase());
       return found ?? refuse(orList(flag.choices));
     });
   }

@@ -2,7 +2,7 @@
  * Users, tokens and the audit log, from flags.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { normalizePem, parseDurationMs } from "@quorate/bytes";
 import {
   type AuthSettings,
   type JwtSettings,
@@ -92,7 +92,8 @@ function readJwt(
     const path = options.get(option);
     if (path === undefined) return null;
     try {
-      return readFile(path);
+      // Every byte of a secret counts, as in etcd.
+      return method.startsWith("HS") ? readFile(path) : normalizePem(readFile(path));
     } catch (error) {
       return fail(`${option} ${path} cannot be read: ${(error as Error).message}`);
     }
