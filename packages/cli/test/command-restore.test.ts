@@ -203,10 +203,11 @@ test("what is damaged, in use or not wanted is refused, and nothing is made", as
   assert.match((await restore(damaged, "--skip-hash-check")).stderr, /damaged\.db: invalid database: /);
   writeFileSync(damaged, bytes.subarray(0, bytes.length - 100));
   assert.match((await restore(damaged, "--skip-hash-check")).stderr, /cut short/);
-  assert.deepEqual(readdirSync(target), []);
+  assert.equal(existsSync(target), false);
 
   assert.match((await restore(file, "--name", "x")).stderr, /does not have this member, --name x/);
   assert.match((await restore(join(dir, "none"))).stderr, /none: .*no such file/);
+  mkdirSync(target);
   writeFileSync(join(target, "precious"), "data");
   assert.match((await restore(file)).stderr, /r is not empty/);
   assert.deepEqual(readdirSync(target), ["precious"]);

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { compareFigures } from "../src/client-commands/recovery/load-figures.ts";
+import { compareFigures, readBaseline } from "../src/client-commands/recovery/load-figures.ts";
 import { judge } from "../src/client-commands/recovery/state-comparison.ts";
 import { ProcessCluster } from "./acceptance/process-cluster.ts";
 import { runCommand } from "./run-client-command.ts";
@@ -86,6 +86,23 @@ describe("three members", () => {
     assert.equal(existsSync("report.pdf"), false);
   });
 
+  test("a report that cannot be written, or would replace the baseline, is refused before the load", async () => {
+    const missing = await run("recover-check", "--report", join(cluster.scratch, "none", "AFTER.HTML"));
+    assert.equal(missing.code, 6);
+    assert.match(missing.stderr, /--report \S+AFTER\.HTML cannot be written: ENOENT/);
+    const same = await run("recover-check", ...shape, "--baseline", baseline, "--report", baseline);
+    assert.match(same.stderr, /--report would overwrite --baseline/);
+  });
+
+  test("a baseline is read as PowerShell saves it", () => {
+    const load = { seconds: 1, workers: 4, valueBytes: 256 };
+    const saved = join(cluster.scratch, "BASELINE.JSON");
+    writeFileSync(saved, `\ufeff${readFileSync(baseline, "utf8")}\r\n\r\n`, "utf16le");
+    assert.deepEqual(readBaseline(saved, load), readBaseline(baseline, load));
+    writeFileSync(saved, JSON.stringify({ ...readBaseline(baseline, load), load: null }));
+    assert.throws(() => readBaseline(saved, load), /is no baseline of this command/);
+  });
+
   test("a member that is down is named", async () => {
     const [, , lost] = cluster.members;
     assert.ok(lost);
@@ -94,6 +111,18 @@ describe("three members", () => {
     assert.equal(code, 7);
     assert.match(stdout, /^m3 +- .*\S/m);
     assert.match(stdout, /^Those that answered hold the same; m3 did not tell\.$/m);
+  });
+
+  test("a cluster that is not fit does not become the baseline", async () => {
+    const unfit = join(cluster.scratch, "unfit.json");
+    const { code, stdout, stderr } = await runCommand([
+      ...["recover-check", ...shape, "--baseline", unfit],
+      ...["--endpoints", cluster.endpoints.split(",")[0] ?? ""],
+    ]);
+    assert.equal(code, 8);
+    assert.match(stdout, /m3 did not tell/);
+    assert.match(stderr, /No baseline was written/);
+    assert.equal(existsSync(unfit), false);
   });
 });
 
@@ -127,6 +156,11 @@ test("a figure is worse when it is so by its share and by enough to matter", () 
   assert.deepEqual(worse({ writesPerSecond: 600 }), ["writes a second"]);
   assert.deepEqual(worse({ errors: 1 }), ["failed writes"]);
   assert.deepEqual(worse({ writesPerSecond: 0 }), ["writes a second"]);
+  const first = compareFigures({ ...figures, errors: 3 }, null, 50).filter(({ isWorse }) => isWorse);
+  assert.deepEqual(
+    first.map(({ title }) => title),
+    ["failed writes"],
+  );
   const untold = compareFigures(figures, { ...figures, memoryMiB: 0 }, 50);
   assert.equal(
     untold.some(({ isWorse }) => isWorse),

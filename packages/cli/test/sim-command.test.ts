@@ -2,10 +2,12 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { makeExperiment } from "@quorate/sim";
+import { loadScenarios } from "../src/sim/run-scenarios.ts";
 import { program } from "./program.ts";
 import { refuse } from "./refused-command.ts";
 
@@ -88,6 +90,74 @@ test("what is wrong with the command or a file is told in one line", async () =>
   const wrong = await refuse("sim", "--scenario", path);
   assert.equal(wrong.code, 2);
   assert.ok(wrong.stderr.includes('members is "five": write a whole number from 1 to 9'));
+});
+
+test("YAML that is wrong in any way is a usage error on one line", async () => {
+  const path = join(folder, "bad.yaml");
+  for (const text of [
+    "name: [a",
+    "name: a\n\tmembers: 3",
+    "name: *none",
+    "a: &a [*a]",
+    "name: a\n---\nname: b",
+    "name: a\nname: b",
+  ]) {
+    writeFileSync(path, text);
+    for (const args of [
+      ["sim", "--scenario"],
+      ["sim", "--open"],
+      ["lab", "--scenario"],
+    ]) {
+      const { code, stderr } = await refuse(...args, path);
+      assert.equal(code, 2, text);
+      assert.match(stderr, /^quorate: \S+bad\.yaml: .*it is not valid YAML: .+\n$/);
+    }
+  }
+  // The bundled command loads the parser differently.
+  const { status, stderr } = sim("--scenario", path);
+  assert.equal(status, 2);
+  assert.match(stderr, /^quorate: .*not valid YAML: .* at line 2, column 1\n$/);
+});
+
+test("a scenario is read however it was saved, and from standard input", async () => {
+  const load = (path: string) => loadScenarios(path, makeExperiment());
+  const yaml = "name: saved\nmembers: 1\nsafetyMs: 200\n";
+  const json = '{\n"name": "saved", "members": 1, "safetyMs": 200\n}\n';
+  writeFileSync(join(folder, "plain.json"), json);
+  const expected = await load(join(folder, "plain.json"));
+  for (const [name, text] of [
+    ["A.YAML", yaml],
+    ["b.Yml", yaml],
+    ["C.JSON", json],
+    ["d.txt", yaml],
+    ["e", json],
+  ] as const) {
+    for (const encoding of ["utf8", "utf16le"] as const) {
+      writeFileSync(join(folder, name), `\ufeff${text}\n\n`.replaceAll("\n", "\r\n"), encoding);
+      assert.deepEqual(await load(join(folder, name)), expected, `${name} in ${encoding}`);
+    }
+  }
+  const piped = spawnSync(process.execPath, [program, "sim", "--scenario", "-"], {
+    input: yaml,
+    encoding: "utf8",
+  });
+  assert.match(piped.stdout, /^saved: pass, as expected/, piped.stderr);
+});
+
+test("a lab that cannot start leaves no empty report behind", async () => {
+  const [report, out] = [join(folder, "report"), join(folder, "runs")];
+  const args = [
+    "--scenario",
+    "leader-lost",
+    "--program",
+    join(folder, "none"),
+    "--report",
+    report,
+    "--out",
+    out,
+  ];
+  assert.equal((await refuse("lab", ...args)).code, 1);
+  assert.deepEqual([readdirSync(report), readdirSync(out)], [[], []]);
 });
 
 test("the election study tells percentiles and a histogram", () => {

@@ -2,7 +2,7 @@
  * A data directory that is made before its member runs, by a rescue or from a snapshot: whole, or not at all.
  *
  * Everything is made in `draft` inside of the directory, which may be a mount point, and moved to its place in the end, the log
- * last. A member does not start beside a draft that has no end.
+ * last. A member does not start beside an unfinished draft. The draft is locked, so of two attempts at once the second fails.
  */
 
 import { definitely } from "@quorate/member";
@@ -21,22 +21,56 @@ export async function makeDirectory<Value>(
   dataDir: string,
   make: (draftDir: string) => Promise<Value>,
 ): Promise<Value> {
-  await checkFree(disk, dataDir);
   const draftDir = joinPath(dataDir, draftName);
-  await disk.removeTree(draftDir);
-  await disk.createDirectory(draftDir);
+  const existed = (await namesIn(disk, dataDir)) !== null;
+  if (!(await isHalfMoved(disk, dataDir))) await checkFree(disk, dataDir);
+  // Other users must not read the database, whose own permissions would let them.
+  for (const directory of [dataDir, draftDir]) await disk.createDirectory(directory, 0o700);
+  const lock = await disk.lock(draftDir).catch((cause: unknown) => {
+    if (!(cause instanceof DiskError && cause.code === "locked")) throw cause;
+    throw definitely(
+      "refused",
+      `another restore or rescue is writing ${dataDir}: wait for it, or choose another directory`,
+      { cause },
+    );
+  });
+  const moved: string[] = [];
   try {
+    if (await isHalfMoved(disk, dataDir)) await disk.removeTree(joinPath(dataDir, "state"));
+    // Another attempt may have finished since the first check.
+    await checkFree(disk, dataDir);
+    for (const name of await disk.list(draftDir)) await disk.removeTree(joinPath(draftDir, name));
     const made = await make(draftDir);
     const names = await disk.list(draftDir);
     for (const part of parts) {
       if (!names.includes(part)) continue;
       await disk.rename(joinPath(draftDir, part), joinPath(dataDir, part));
+      moved.push(part);
       await disk.syncDirectory(dataDir);
     }
     return made;
+  } catch (error) {
+    for (const part of moved.toReversed()) await disk.removeTree(joinPath(dataDir, part));
+    throw error;
   } finally {
-    await disk.removeTree(draftDir);
+    const isUnused = !existed && ((await namesIn(disk, dataDir)) ?? []).every((name) => name === draftName);
+    const remove = (): Promise<void> => disk.removeTree(isUnused ? dataDir : draftDir);
+    // Under the lock, so that it is not the next attempt's draft. Windows removes the lock's file only when it is closed.
+    const isRemoved = await remove().then(
+      () => true,
+      () => false,
+    );
+    await lock.release();
+    if (!isRemoved) await remove();
   }
+}
+
+/** Whether an attempt was killed after it had moved the state to its place, and before the log. */
+async function isHalfMoved(disk: NodeDisk, dataDir: string): Promise<boolean> {
+  const names = (await namesIn(disk, dataDir)) ?? [];
+  if (!names.includes("state") || names.includes("log")) return false;
+  const drafted = (await namesIn(disk, joinPath(dataDir, draftName))) ?? [];
+  return drafted.includes("log") && !drafted.includes("state");
 }
 
 /**
@@ -45,7 +79,7 @@ export async function makeDirectory<Value>(
  * @throws MemberError `refused`
  */
 export async function checkFree(disk: NodeDisk, directory: string): Promise<void> {
-  const names = await namesIn(disk, directory);
+  const names = (await namesIn(disk, directory)) ?? [];
   if (names.every((name) => name === "lost+found" || name === draftName)) return;
   throw definitely(
     "refused",
@@ -58,7 +92,7 @@ export async function checkFree(disk: NodeDisk, directory: string): Promise<void
  * @throws MemberError `refused`
  */
 export async function checkWhole(disk: NodeDisk, dataDir: string, isBegun: boolean): Promise<void> {
-  if (!(await namesIn(disk, dataDir)).includes(draftName)) return;
+  if ((await namesIn(disk, dataDir))?.includes(draftName) !== true) return;
   if (!isBegun) {
     throw definitely(
       "refused",
@@ -68,11 +102,12 @@ export async function checkWhole(disk: NodeDisk, dataDir: string, isBegun: boole
   await disk.removeTree(joinPath(dataDir, draftName));
 }
 
-async function namesIn(disk: NodeDisk, directory: string): Promise<readonly string[]> {
+/** Null if the directory does not exist. */
+async function namesIn(disk: NodeDisk, directory: string): Promise<readonly string[] | null> {
   try {
     return await disk.list(directory);
   } catch (error) {
-    if (error instanceof DiskError && error.code === "not-found") return [];
+    if (error instanceof DiskError && error.code === "not-found") return null;
     throw error;
   }
 }

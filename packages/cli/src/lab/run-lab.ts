@@ -107,7 +107,7 @@ async function runAll(
   print([`${signal.aborted ? "interrupted: " : ""}${passed} of ${records.length} passed`]);
   if (report === undefined) return exitCode;
   const title = `${{ quorate: "Quorate", etcd: "etcd", remote: "A running cluster" }[target.kind]} under real faults`;
-  const line = writeReport(report, {
+  const line = await writeReport(report, {
     ...{
       title,
       command: commandText(),

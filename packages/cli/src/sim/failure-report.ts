@@ -2,8 +2,9 @@
  * A failure: what is wrong, where and when, and how to see it again, with a smaller plan if there is one.
  */
 
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { shellWord } from "@quorate/doctor";
 import {
   describeVerdict,
   type Experiment,
@@ -15,10 +16,11 @@ import {
   writeScenario,
 } from "@quorate/sim";
 import { failure } from "../command-error.ts";
+import { writeText } from "../files/output-file.ts";
 import { commit } from "./commit.ts";
 import type { SimTask } from "./experiment.ts";
 import { progressBar } from "./progress-line.ts";
-import { moduleFlags, quoted } from "./sim-options.ts";
+import { moduleFlags } from "./sim-options.ts";
 import type { SimSession } from "./sim-session.ts";
 
 /** What failed. */
@@ -59,14 +61,14 @@ export async function reportFailure(
   });
   progress.clear();
   const path = join(options.out, `${fileName}.json`);
-  write(path, writeScenario(scenarioOfFailure(shrunk.plan, shrunk.verdict)));
+  await write(path, writeScenario(scenarioOfFailure(shrunk.plan, shrunk.verdict)));
   const isEnough = shrunk.isMinimal && !signal.aborted ? "" : ", where it was stopped";
   lines.push(
     line("shrunk", sizeOf(plan)),
     line("", `to ${sizeOf(shrunk.plan)}, in ${shrunk.runs} runs${isEnough}`),
     line(
       "replay",
-      `quorate sim --scenario ${quoted(path.startsWith("/") ? path : `./${path}`)}${moduleFlags(options)}`,
+      `quorate sim --scenario ${shellWord(path.startsWith("/") ? path : `./${path}`)}${moduleFlags(options)}`,
     ),
   );
   return lines;
@@ -96,10 +98,10 @@ function sizeOf({ members, faults, workload, safetyMs }: Plan): string {
   return `${members} members, ${workload.clients} clients, ${faults.length} faults, ${(safetyMs / 1000).toFixed(1)} s`;
 }
 
-function write(path: string, text: string): void {
+async function write(path: string, text: string): Promise<void> {
   try {
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, text);
+    await writeText(path, text);
   } catch (error) {
     throw failure(
       `the shrunk scenario cannot be written: ${(error as Error).message}; choose another --out`,

@@ -3,12 +3,13 @@
  */
 
 import { spawn } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { playgroundWith } from "@quorate/dashboard";
 import { makeExperiment, runPlan, type Scenario, scenarioOfFailure, writeScenario } from "@quorate/sim";
 import { failure, usageError } from "../command-error.ts";
+import { writeText } from "../files/output-file.ts";
 import { makeCampaignOptions } from "./experiment.ts";
 import { loadScenarios } from "./run-scenarios.ts";
 import { moduleFlags, type SimOptions } from "./sim-options.ts";
@@ -23,7 +24,7 @@ export async function openRun(source: string, options: SimOptions): Promise<numb
   const page = await playgroundWith(writeScenario(scenario));
   try {
     mkdirSync(options.out, { recursive: true });
-    writeFileSync(path, page);
+    await writeText(path, page);
   } catch (error) {
     throw failure(`the page cannot be written: ${(error as Error).message}; choose another --out`, {
       cause: error,

@@ -47,7 +47,7 @@ export function registerSim(program: Command): void {
     .option("--seed <n>", "one seed, twice", wholeNumber)
     .option("--seeds <range>", "seeds from A to B", seedRange)
     .option("--minutes <m>", "seeds for so long", positive)
-    .option("--scenario <name>", "a scenario by name, or a file")
+    .option("--scenario <name>", "a scenario by name, or a file; - for standard input")
     .option("--open <run>", "watch a seed, a scenario or a file in the browser")
     .option("--list", "the scenarios that come with Quorate")
     .option("--election-study", "kill leaders and measure elections; takes --seed")

@@ -73,7 +73,7 @@ class CampaignCommand {
       clearInterval(timer);
       session.progress.clear();
     }
-    this.sumUp();
+    await this.sumUp();
     return session.exitCode(session.tally.exitCode);
   }
 
@@ -140,13 +140,13 @@ class CampaignCommand {
     }, tally.failed > 0);
   }
 
-  private sumUp(): void {
+  private async sumUp(): Promise<void> {
     const { jobs, source, session } = this;
     const { seed, coverage = false } = this.task.options;
     const lines = [session.summary];
     if (seed === undefined) lines.push(...session.tally.details(coverage));
     else if (coverage) lines.push(...session.tally.markLines());
-    lines.push(...session.report(source.title, jobs));
+    lines.push(...(await session.report(source.title, jobs)));
     print(lines);
   }
 }

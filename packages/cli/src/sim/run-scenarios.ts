@@ -2,8 +2,9 @@
  * Scenarios on the command line: by name or from a file, each compared with what it expects and with its thresholds.
  */
 
-import { existsSync, readFileSync } from "node:fs";
-import { basename, extname } from "node:path";
+import { existsSync, statSync } from "node:fs";
+import { basename } from "node:path";
+import { shellWord } from "@quorate/doctor";
 import { nearest } from "@quorate/options";
 import {
   type CampaignRun,
@@ -13,21 +14,21 @@ import {
   type Experiment,
   exitCodes,
   findScenarios,
-  parseScenarios,
-  readScenarios,
   recordOf,
   runSeed,
   type Scenario,
   ScenarioError,
   scenarioNames,
 } from "@quorate/sim";
-import { failure, usageError } from "../command-error.ts";
+import { usageError } from "../command-error.ts";
+import { isStandardInput } from "../files/input-file.ts";
 import { worse } from "./campaign-tally.ts";
 import type { SimTask } from "./experiment.ts";
 import { reportFailure } from "./failure-report.ts";
 import { logFiles } from "./member-logs.ts";
 import { progressBar } from "./progress-line.ts";
-import { moduleFlags, quoted } from "./sim-options.ts";
+import { readScenarioFile } from "./scenario-file.ts";
+import { moduleFlags } from "./sim-options.ts";
 import { print, SimSession } from "./sim-session.ts";
 
 /** Files with more plans than these have pictures only of what failed, and of the slowest. */
@@ -67,7 +68,7 @@ class ScenarioCommand {
       if (!isExpected && this.task.options.keepGoing !== true) break;
     }
     session.progress.clear();
-    this.sumUp();
+    await this.sumUp();
     return session.exitCode(this.exitCode);
   }
 
@@ -100,7 +101,7 @@ class ScenarioCommand {
   }
 
   private get replay(): string {
-    return `quorate sim --scenario ${quoted(this.source)}${moduleFlags(this.task.options)}`;
+    return `quorate sim --scenario ${shellWord(this.source)}${moduleFlags(this.task.options)}`;
   }
 
   private async tellFailure({ expect }: Scenario, { plan, report: { verdict } }: CampaignRun): Promise<void> {
@@ -115,51 +116,33 @@ class ScenarioCommand {
     print(await reportFailure(failed, { ...this.task, options: told }, this.session));
   }
 
-  private sumUp(): void {
+  private async sumUp(): Promise<void> {
     const { source, scenarios, session } = this;
     const title = scenarios.length === 1 ? (scenarios[0]?.plan.name ?? source) : basename(source);
     print([
       ...(scenarios.length > 1 ? [session.summary] : []),
       ...(this.task.options.coverage === true ? session.tally.markLines() : []),
-      ...session.report(`scenario ${title}`, 1),
     ]);
+    print(await session.report(`scenario ${title}`, 1));
   }
 }
 
 /** Reads a file, or else a scenario of the book, made fit for what is simulated. */
 export async function loadScenarios(source: string, experiment: Experiment): Promise<readonly Scenario[]> {
-  if (!existsSync(source)) {
-    const found = findScenarios(source);
+  // A directory may have the name of a scenario: its report, for example.
+  const isFile = existsSync(source) && !statSync(source).isDirectory();
+  if (!isFile && !isStandardInput(source)) {
+    const found = findScenarios(source.toLowerCase());
     if (found !== null) return found.map((scenario) => experiment.scenario(scenario));
     const meant = nearest(source, scenarioNames());
     const hint = meant === null ? "" : `; did you mean ${meant}?`;
     throw usageError(`there is no scenario or file ${source}${hint} (quorate sim --list shows all)`);
   }
-  let text: string;
   try {
-    text = readFileSync(source, "utf8");
-  } catch (error) {
-    throw failure(`${source} cannot be read: ${(error as Error).message}`, { cause: error });
-  }
-  try {
-    const scenarios = await parse(text, extname(source));
+    const scenarios = await readScenarioFile(source);
     return scenarios.map((scenario) => experiment.scenario(scenario));
   } catch (error) {
     if (error instanceof ScenarioError) throw usageError(`${source}: ${error.message}`);
     throw error;
   }
-}
-
-async function parse(text: string, ending: string): Promise<readonly Scenario[]> {
-  if (ending !== ".yaml" && ending !== ".yml") return parseScenarios(text);
-  const { parse: parseYaml, YAMLParseError } = await import("yaml");
-  let document: unknown;
-  try {
-    document = parseYaml(text);
-  } catch (error) {
-    if (error instanceof YAMLParseError)
-      throw new ScenarioError("", null, `it is not YAML: ${error.message}`);
-    throw error;
-  }
-  return readScenarios(document);
 }

@@ -2,6 +2,8 @@
  * What somebody asked of `quorate sim`, and how one writes it again.
  */
 
+import { shellWord } from "@quorate/doctor";
+
 /** Options as the parser gives them. */
 export type SimOptions = {
   readonly seed?: number;
@@ -41,14 +43,9 @@ export type SimOptions = {
   readonly kills: number;
 };
 
-/** A word as a shell wants it written, so that a line can be copied. */
-export function quoted(word: string): string {
-  return /^[\w./=:,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
-
 /** The command that was given, as one would write it again. */
 export function commandText(): string {
-  return ["quorate", ...process.argv.slice(2).map(quoted)].join(" ");
+  return ["quorate", ...process.argv.slice(2).map(shellWord)].join(" ");
 }
 
 /** The flags that name the same modules again, each with a blank before it. */
@@ -58,7 +55,7 @@ export function moduleFlags({ stateMachine, workload, plugin = [] }: SimOptions)
     ...(workload === undefined ? [] : ["--workload", workload]),
     ...plugin.flatMap((path) => ["--plugin", path]),
   ]
-    .map((word) => ` ${quoted(word)}`)
+    .map((word) => ` ${shellWord(word)}`)
     .join("");
 }
 

@@ -3,7 +3,7 @@
  * report in the end.
  */
 
-import { mkdirSync, writeFileSync } from "node:fs";
+import { accessSync, constants, mkdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import {
   junitText,
@@ -14,6 +14,7 @@ import {
   reportPage,
 } from "@quorate/sim";
 import { failure } from "../command-error.ts";
+import { writeText } from "../files/output-file.ts";
 import { sameOrderMs } from "../serve/stop-request.ts";
 import { encodeLines } from "../terminal-text.ts";
 import { CampaignTally } from "./campaign-tally.ts";
@@ -63,10 +64,10 @@ export class SimSession {
   }
 
   /** Writes the report, if somebody wants one; gives the line that says so. */
-  report(title: string, jobs: number): readonly string[] {
+  async report(title: string, jobs: number): Promise<readonly string[]> {
     const { options, experiment } = this.task;
     if (options.report === undefined) return [];
-    const line = writeReport(options.report, {
+    const line = await writeReport(options.report, {
       title,
       command: commandText(),
       commit: commit(),
@@ -142,27 +143,30 @@ const files: readonly (readonly [name: string, write: (input: ReportInput) => st
 
 /** `--report DIR`: makes sure that reports can be written there, before hours are spent on them. */
 export function prepareReport(directory: string): void {
-  attempt(directory, () => {
+  try {
     mkdirSync(directory, { recursive: true });
-    for (const [name] of files) writeFileSync(join(directory, name), "", { flag: "a" });
-  });
+    accessSync(directory, constants.W_OK);
+    for (const path of files.map(([name]) => join(directory, name)))
+      if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
+        throw new Error(`${path} is a directory`);
+  } catch (error) {
+    throw reportFailure(directory, error);
+  }
 }
 
 /** Writes them; gives the line that says so. */
-export function writeReport(directory: string, input: ReportInput): string {
-  attempt(directory, () => {
-    for (const [name, write] of files) writeFileSync(join(directory, name), write(input));
-  });
+export async function writeReport(directory: string, input: ReportInput): Promise<string> {
+  for (const [name, write] of files) {
+    await writeText(join(directory, name), write(input)).catch((error: unknown) => {
+      throw reportFailure(directory, error);
+    });
+  }
   return `report: ${join(directory, "report.html")}, report.json, junit.xml`;
 }
 
-function attempt(directory: string, act: () => void): void {
-  try {
-    act();
-  } catch (error) {
-    const { message } = error as Error;
-    throw failure(`the report cannot be written to ${directory}: ${message}; choose another --report`, {
-      cause: error,
-    });
-  }
+function reportFailure(directory: string, cause: unknown): Error {
+  const { message } = cause as Error;
+  return failure(`the report cannot be written to ${directory}: ${message}; choose another --report`, {
+    cause,
+  });
 }

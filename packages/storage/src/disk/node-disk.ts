@@ -148,12 +148,13 @@ export class NodeDisk implements Disk {
     };
   }
 
-  async createDirectory(directory: string): Promise<void> {
+  /** `mode`: permissions of the directory itself if it is new, before the umask. */
+  async createDirectory(directory: string, mode = 0o777): Promise<void> {
     if (await isDirectory(directory)) return;
     const parent = dirname(directory);
     if (parent !== directory) await this.createDirectory(parent);
     try {
-      await settle<void>(directory, (done) => fs.mkdir(directory, done));
+      await settle<void>(directory, (done) => fs.mkdir(directory, mode, done));
     } catch (error) {
       if (!(error instanceof DiskError && error.code === "exists")) throw error;
     }

@@ -37,7 +37,7 @@ export async function convertToEtcd(settings: ConvertSettings): Promise<number> 
       const progress = new Progress(settings, snapshot.contentBytes);
       await snapshot.digest(true, (bytes) => progress.add(bytes));
       const draftDir = `${temporaryPath}.draft`;
-      await disk.createDirectory(draftDir);
+      await disk.createDirectory(draftDir, 0o700);
       try {
         const statePath = joinPath(draftDir, "data.mdb");
         const { revision } = await makeState(statePath, snapshot, 0, progress);

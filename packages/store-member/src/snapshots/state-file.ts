@@ -5,6 +5,7 @@
 import { NodeDisk, nodeSha256 } from "@quorate/storage";
 import { Store } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
+import { bumpRevision } from "../revision-bump.ts";
 import { importEtcd } from "./etcd-import.ts";
 import type { SnapshotFile } from "./snapshot-file.ts";
 
@@ -53,7 +54,7 @@ async function fill(
     const store = new Store({ backend, sha256: nodeSha256 });
     if (snapshot.kind === "quorate") await snapshot.explain(() => takeState(store, snapshot, progress));
     if (store.appliedIndex < leastIndex) store.advance(leastIndex, Math.max(1, store.appliedTerm));
-    if (leap > 0) store.leap(leap);
+    bumpRevision(store, leap);
     await persisted(store);
     return { index: store.appliedIndex, revision: store.revision };
   } finally {

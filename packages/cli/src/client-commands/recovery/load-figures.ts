@@ -4,8 +4,8 @@
 
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { decodeSavedText } from "@quorate/bytes";
 import { PutRequest } from "@quorate/etcd-api";
-import { replaceFile } from "@quorate/storage";
 import type { CommandContext } from "../command-context.ts";
 import { badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import { bytesOf } from "../keys/key-range.ts";
@@ -110,7 +110,7 @@ function readUsage(context: CommandContext, endpoints: readonly string[]): Promi
 export function readBaseline(path: string, load: LoadShape): Baseline | null {
   let text: string;
   try {
-    text = readFileSync(path, "utf8");
+    text = decodeSavedText(readFileSync(path)) ?? "";
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === "ENOENT") return null;
     throw new CommandFailure(clientExitCode.io, `--baseline ${path}: ${messageOf(cause)}`, { cause });
@@ -130,23 +130,15 @@ export function readBaseline(path: string, load: LoadShape): Baseline | null {
 function parse(text: string): Baseline | null {
   try {
     const found = JSON.parse(text) as Partial<Baseline> | null;
-    const { format, load, figures } = found ?? {};
+    const { format, takenAt, load, figures } = found ?? {};
     const isWhole =
-      format === 1 && load !== undefined && measures.every(({ name }) => Number.isFinite(figures?.[name]));
+      format === 1 &&
+      typeof takenAt === "string" &&
+      [load?.seconds, load?.workers, load?.valueBytes].every(Number.isFinite) &&
+      measures.every(({ name }) => Number.isFinite(figures?.[name]));
     return isWhole ? (found as Baseline) : null;
   } catch {
     return null;
-  }
-}
-
-/** Writes a baseline, whole or not at all. @throws CommandFailure */
-export async function writeBaseline(path: string, baseline: Baseline): Promise<void> {
-  try {
-    await replaceFile(path, (file) => file.writeFile(`${JSON.stringify(baseline, null, 2)}\n`), {
-      mode: 0o666,
-    });
-  } catch (cause) {
-    throw new CommandFailure(clientExitCode.io, `--baseline ${path}: ${messageOf(cause)}`, { cause });
   }
 }
 
@@ -190,7 +182,8 @@ export function compareFigures(
 ): readonly ComparedFigure[] {
   return measures.map(({ name, title, unit, isMoreBetter = false, least }) => {
     const shown = (value: number): string => `${value >= 100 ? value.toFixed(0) : value.toFixed(1)}${unit}`;
-    const was = before?.[name] ?? now[name];
+    // A write that fails is a finding without a baseline too.
+    const was = before?.[name] ?? (name === "errors" ? 0 : now[name]);
     const [better, worse] = isMoreBetter ? [now[name], was] : [was, now[name]];
     // A member that told nothing when the baseline was taken has no figure to be compared with.
     const isKnown = name === "errors" || was > 0;

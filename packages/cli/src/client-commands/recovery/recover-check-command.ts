@@ -3,8 +3,10 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
 import type { Command } from "commander";
+import { checkWritable, writeText } from "../../files/output-file.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, refuseSurplus } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -13,8 +15,9 @@ import { integer, text } from "../flags.ts";
 import { paint, styleOf } from "../output/column-table.ts";
 import { stringify } from "../output/go-json.ts";
 import { ProgressBar } from "../output/progress-bar.ts";
+import { refuseOtherFormats } from "../output/simple-or-json.ts";
 import { tryCorePaths } from "./core-paths.ts";
-import { compareFigures, type LoadShape, measureLoad, readBaseline, writeBaseline } from "./load-figures.ts";
+import { type Baseline, compareFigures, type LoadShape, measureLoad, readBaseline } from "./load-figures.ts";
 import type { RecoveryReport } from "./recovery-report.ts";
 import { compareStates } from "./state-comparison.ts";
 
@@ -28,7 +31,7 @@ export function addRecoverCheckCommand(program: Command, io: CommandIo): void {
     summary: "after a recovery: compare the members' data, try what clients do, and load the cluster",
     details: `Compares all members as 'quorate verify' does, tries the core paths (writes, transactions, watches, leases, locks), and
 writes as fast as the cluster takes it for some seconds. With --baseline the figures are compared with those in that file;
-if there is no such file yet, it is written: do that while all is well. Keys are written under a prefix of their own and
+if there is no such file yet, it is written, provided that the cluster is fit. Keys are written under a prefix of their own and
 deleted afterwards.
 
 Exit codes: 0 the cluster is fit, 8 something was found.`,
@@ -55,10 +58,20 @@ Exit codes: 0 the cluster is fit, 8 something was found.`,
       };
       const tolerance = within("tolerance", flags.tolerance, 0, 100_000);
       const files = flags.report.split(",").filter((path) => path !== "");
-      const odd = files.find((path) => !/\.(?:html|json)$/.test(path));
+      const odd = files.find((path) => !/\.(?:html|json)$/i.test(path));
       if (odd !== undefined) throw badArguments(`--report ${odd}: give it the ending .html or .json`);
+      if (flags.baseline !== "" && files.some((path) => resolve(path) === resolve(flags.baseline)))
+        throw badArguments(`--report would overwrite --baseline ${flags.baseline}; name another file`);
+      refuseOtherFormats(context.output);
       const baseline = flags.baseline === "" ? null : readBaseline(flags.baseline, load);
-      const measured = await examine(context, load);
+      const isFirstRun = flags.baseline !== "" && baseline === null;
+      for (const path of files) await attempt("report", path, checkWritable);
+      if (isFirstRun) await attempt("baseline", flags.baseline, checkWritable);
+      const measured = await examine(context, load).catch((error: unknown) => {
+        for (const path of files.filter((each) => existsSync(each)))
+          io.stderr.write(`No report was written: ${path} is from an earlier run.\n`);
+        throw error;
+      });
       const report: RecoveryReport = {
         ...measured,
         takenAt: new Date().toISOString(),
@@ -67,17 +80,26 @@ Exit codes: 0 the cluster is fit, 8 something was found.`,
         compared: compareFigures(measured.figures, baseline?.figures ?? null, tolerance),
         baselineAt: baseline?.takenAt ?? "",
       };
-      const { takenAt, figures } = report;
-      if (flags.baseline !== "" && baseline === null)
-        await writeBaseline(flags.baseline, { format: 1, takenAt, load, figures });
       const { findingsOf, reportHtml, reportJson } = await import("./recovery-report.ts");
-      for (const path of files)
-        write(path, path.endsWith(".html") ? reportHtml(report) : `${stringify(reportJson(report))}\n`);
       const findings = findingsOf(report);
+      for (const path of files) {
+        const text = /\.html$/i.test(path) ? reportHtml(report) : `${stringify(reportJson(report))}\n`;
+        await attempt("report", path, () => writeText(path, text));
+      }
       context.output.show({ simple: () => show(context, report, findings), json: () => reportJson(report) });
-      if (flags.baseline !== "" && baseline === null)
-        context.io.stderr.write(`The figures are the baseline from now on: ${flags.baseline}\n`);
-      if (findings.length > 0) throw new CommandFailure(clientExitCode.wrong, "");
+      if (findings.length > 0) {
+        if (isFirstRun)
+          io.stderr.write(
+            `No baseline was written to ${flags.baseline}: take it while the cluster is fit.\n`,
+          );
+        throw new CommandFailure(clientExitCode.wrong, "");
+      }
+      if (!isFirstRun) return;
+      const first: Baseline = { format: 1, takenAt: report.takenAt, load, figures: report.figures };
+      await attempt("baseline", flags.baseline, (path) =>
+        writeText(path, `${JSON.stringify(first, null, 2)}\n`),
+      );
+      io.stderr.write(`The figures are the baseline from now on: ${flags.baseline}\n`);
     },
   });
 }
@@ -97,10 +119,15 @@ async function examine(
   const interrupt = interruptSignal(context.io);
   const bar = new ProgressBar(context.io, "checking", load.seconds);
   try {
-    const paths = await tryCorePaths({ client, prefix, timeoutMs: pathMs }, () => bar.add(0));
+    const stopIfInterrupted = (): void => {
+      if (interrupt.signal.aborted) throw new CommandFailure(clientExitCode.signalled, "interrupted");
+    };
+    const paths = await tryCorePaths({ client, prefix, timeoutMs: pathMs }, () => {
+      bar.add(0);
+      stopIfInterrupted();
+    });
     const figures = await measureLoad(context, prefix, load, { bar, signal: interrupt.signal });
-    if (interrupt.signal.aborted)
-      throw new CommandFailure(clientExitCode.signalled, "interrupted; the keys are deleted again");
+    stopIfInterrupted();
     return { states, paths, figures };
   } finally {
     bar.finish();
@@ -130,10 +157,12 @@ function show({ io, output }: CommandContext, report: RecoveryReport, findings: 
   for (const finding of findings) output.line(paint(finding, "bad", style));
 }
 
-function write(path: string, text: string): void {
+async function attempt(flag: string, path: string, act: (path: string) => Promise<void>): Promise<void> {
   try {
-    writeFileSync(path, text);
+    await act(path);
   } catch (cause) {
-    throw new CommandFailure(clientExitCode.io, `--report ${path}: ${messageOf(cause)}`, { cause });
+    throw new CommandFailure(clientExitCode.io, `--${flag} ${path} cannot be written: ${messageOf(cause)}`, {
+      cause,
+    });
   }
 }

@@ -41,7 +41,13 @@ export type StateComparison = {
   readonly members: readonly ComparedMember[];
 };
 
-type Answering = { readonly endpoint: string; readonly id: bigint; readonly revision: number };
+type Answering = {
+  readonly endpoint: string;
+  readonly id: bigint;
+  readonly revision: number;
+  /** Whether a majority has just confirmed that it is up to date. */
+  readonly isCurrent: boolean;
+};
 type Told = Pick<ComparedMember, "id" | "name" | "endpoint" | "sha256" | "problem">;
 
 /** Asks every member of the cluster, at the endpoints that were given or else at those that it publishes. */
@@ -56,7 +62,15 @@ export async function compareStates(context: CommandContext): Promise<StateCompa
   const others = members.filter(({ id }) => !known.has(id)).flatMap(({ clientURLs }) => clientURLs);
   const found = await askEach(context, others, currentRevision);
   for (const { value } of found) if (value !== null && !known.has(value.id)) known.set(value.id, value);
-  const revision = Math.min(...[...known.values()].map((answering) => answering.revision));
+  const stranger = given.find(({ value }) => value !== null && !members.some(({ id }) => id === value.id));
+  if (stranger !== undefined) {
+    const text = `${stranger.endpoint} is not a member of the cluster at ${door.endpoint}: give endpoints of one cluster`;
+    throw new CommandFailure(clientExitCode.failure, text);
+  }
+  // At the revision of a member that is far behind, all would look the same.
+  const answering = [...known.values()];
+  const current = answering.filter(({ isCurrent }) => isCurrent);
+  const revision = Math.min(...(current.length > 0 ? current : answering).map((member) => member.revision));
   const told = await Promise.all(
     members.map(async ({ id, name, clientURLs }): Promise<Told> => {
       const member = { id: hex(id), name, endpoint: known.get(id)?.endpoint ?? "", sha256: "" };
@@ -74,9 +88,12 @@ export async function compareStates(context: CommandContext): Promise<StateCompa
 /** A member that has just confirmed its data with a majority is not far behind; without one it tells what it has. */
 async function currentRevision(connection: Connection, endpoint: string): Promise<Answering> {
   const request = RangeRequest.create({ key: bytesOf("health"), countOnly: true });
-  await connection.call(kvService.methods.range, request, { timeoutMs: 2000 }).catch(() => undefined);
+  const isCurrent = await connection.call(kvService.methods.range, request, { timeoutMs: 2000 }).then(
+    () => true,
+    () => false,
+  );
   const { header } = await connection.call(maintenanceService.methods.status, StatusRequest.create());
-  return { endpoint, id: header?.memberId ?? 0n, revision: header?.revision ?? 0 };
+  return { endpoint, id: header?.memberId ?? 0n, revision: header?.revision ?? 0, isCurrent };
 }
 
 async function digestOf(

@@ -85,6 +85,8 @@ export function conclusion(comparison: StateComparison): string {
     return `The data of ${differing} differ from the majority's: replace it (quorate member replace).`;
   if (members.some(({ sha256, verdict }) => sha256 !== "" && verdict === "unknown"))
     return "The members differ, and no majority agrees: stop the writes, save a snapshot of each, and compare them.";
+  if (members.every(({ sha256 }) => sha256 === ""))
+    return "No member returned a checksum, so nothing was compared.";
   return `Those that answered hold the same; ${names("unknown")} did not tell.`;
 }
 

@@ -3,13 +3,14 @@
  */
 
 import type { Command } from "commander";
+import { isStandardOutput } from "../../files/output-file.ts";
 import { defineCommand, defineGroup } from "../command-definition.ts";
 import { badArguments } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { byteSize, hex } from "../output/go-text.ts";
-import { ProgressBar } from "../output/progress-bar.ts";
+import { refuseOtherFormats } from "../output/simple-or-json.ts";
 import { restoreFlags } from "./restore-flags.ts";
-import { saveSnapshot } from "./snapshot-save.ts";
+import { saveSnapshot, warnIfLeaderless } from "./snapshot-save.ts";
 
 /** Adds the commands. */
 export function addSnapshotCommands(program: Command, io: CommandIo): void {
@@ -31,12 +32,13 @@ function addSave(group: Command, io: CommandIo): void {
     usage: "<filename>",
     summary: "save the state of one member to a file",
     details: `Of the one endpoint that is given. The file is there only when it is whole: checked against its SHA-256, and written to
-the disk.`,
+the disk. - writes to standard output.`,
     examples: ["quorate snapshot save backup.db --endpoints 10.0.0.1:2379"],
     flags: {},
     async run({ args }, { io, output, connect, settings }) {
       const [path] = args;
-      if (path === undefined || args.length > 1) throw badArguments("snapshot save expects one argument");
+      if (path === undefined || path === "" || args.length > 1)
+        throw badArguments("snapshot save expects one argument");
       if (settings.endpoints.length > 1) {
         const given = settings.endpoints.join(",");
         throw badArguments(`snapshot save asks one member; name it alone: --endpoints ${given} are several`);
@@ -45,11 +47,12 @@ the disk.`,
       const interrupt = interruptSignal(io);
       try {
         await connection.client.ready();
-        await saveSnapshot(connection, path, new ProgressBar(io, "snapshot", 0, byteSize), interrupt.signal);
+        await saveSnapshot(connection, path, io, interrupt.signal);
+        await warnIfLeaderless(connection, io);
       } finally {
         interrupt.dispose();
       }
-      output.line(`Snapshot saved at ${path}`);
+      if (!isStandardOutput(path)) output.line(`Snapshot saved at ${path}`);
     },
   });
 }
@@ -60,7 +63,7 @@ function addStatus(group: Command, io: CommandIo): void {
     usage: "<filename>",
     summary: "check a snapshot and tell what is in it",
     details: `Checks the file, and prints hash, revision, total keys, total size. Of a snapshot of etcd the keys are all records, as
-etcdctl counts them; of Quorate, the living keys.`,
+etcdctl counts them; of Quorate, the living keys. The file may be compressed with gzip, or be a pipe; - is standard input.`,
     examples: ["quorate snapshot status backup.db -w table"],
     flags: {},
     async run({ args }, { io, output }) {
@@ -69,8 +72,7 @@ etcdctl counts them; of Quorate, the living keys.`,
         throw badArguments("snapshot status requires exactly one argument");
       // Loaded late, with the store and its file.
       const { summarizeSnapshot } = await import("./snapshot-status.ts");
-      const bar = new ProgressBar(io, "snapshot", 0, byteSize);
-      const { hash, revision, totalKeys, totalBytes } = await summarizeSnapshot(path, bar);
+      const { hash, revision, totalKeys, totalBytes } = await summarizeSnapshot(path, io);
       const row = [hash.toString(16), String(revision), String(totalKeys), byteSize(totalBytes)];
       output.show({
         simple: () => output.line(row.join(", ")),
@@ -94,6 +96,7 @@ function addRestore(group: Command, io: CommandIo): void {
     summary: "make the data directory of a new cluster's member from a snapshot",
     details: `Takes snapshots of Quorate and of etcd. Run it once for each member of --initial-cluster, with the same file; started
 together, they form a new cluster that goes on from it. The directory must be empty or missing; it is made whole or not at all.
+The file may be compressed with gzip, or be a pipe; - is standard input.
 
 Clients that watched the old cluster may have seen later revisions than the snapshot has. --bump-revision 1000000000
 --mark-compacted leaves out as many, so that none comes twice, and tells watches to begin anew.`,
@@ -106,6 +109,7 @@ Clients that watched the old cluster may have seen later revisions than the snap
       const [path] = args;
       if (path === undefined || args.length > 1)
         throw badArguments("snapshot restore requires exactly one argument");
+      refuseOtherFormats(output);
       const { restoreFile } = await import("./snapshot-restore.ts");
       const { dataDir, name, revision, id, clusterId, kind } = await restoreFile(path, flags, io);
       const ids = { clusterId: hex(clusterId), memberId: hex(BigInt(id)) };

@@ -2,20 +2,15 @@
  * `snapshot restore`: the data directory of a new member, with etcdctl's flags. `snapshot convert`: a file for etcd.
  */
 
-import {
-  convertToEtcd,
-  type ProgressSettings,
-  type RestoreReport,
-  restoreSnapshot,
-} from "@quorate/store-member/node";
+import { realpath } from "node:fs/promises";
+import { convertToEtcd, type RestoreReport, restoreSnapshot } from "@quorate/store-member/node";
+import { checkWritable, isStandardOutput, removeAbandoned } from "../../files/output-file.ts";
 import { areSamePlaces, normalizeUrl, parseMembers } from "../../serve/settings/urls.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
-import { type CommandIo, interruptSignal } from "../command-io.ts";
+import type { CommandIo } from "../command-io.ts";
 import type { FlagValues } from "../flags.ts";
-import { byteSize } from "../output/go-text.ts";
-import { ProgressBar } from "../output/progress-bar.ts";
 import type { restoreFlags } from "./restore-flags.ts";
-import { snapshotFailure } from "./snapshot-status.ts";
+import { readSnapshot } from "./snapshot-status.ts";
 
 type RestoreFlags = FlagValues<typeof restoreFlags>;
 
@@ -31,9 +26,9 @@ export async function restoreFile(path: string, flags: RestoreFlags, io: Command
   if (leap > 0 !== flags["mark-compacted"])
     throw badArguments("--bump-revision and --mark-compacted are given together, or neither");
   const members = readMembers(flags);
-  const report = await followed(path, "restore", io, (progress) =>
+  const report = await readSnapshot(path, "restore", io, (file, progress) =>
     restoreSnapshot({
-      ...{ file: path, dataDir, name, members, token, leap },
+      ...{ file, dataDir, name, members, token, leap },
       skipsDigest: flags["skip-hash-check"],
       ...(walDir === "" ? {} : { walDir }),
       ...progress,
@@ -43,39 +38,21 @@ export async function restoreFile(path: string, flags: RestoreFlags, io: Command
 }
 
 /** Writes a snapshot of Quorate as one of etcd; returns its revision. Throws a CommandFailure. */
-export function convertFile(path: string, target: string, io: CommandIo): Promise<number> {
-  return followed(path, "convert", io, (progress) => convertToEtcd({ file: path, target, ...progress }));
-}
-
-/** Does long work on a file with a bar, which Ctrl-C breaks off. */
-async function followed<Value>(
-  path: string,
-  label: string,
-  io: CommandIo,
-  work: (progress: Required<ProgressSettings>) => Promise<Value>,
-): Promise<Value> {
-  const bar = new ProgressBar(io, label, 0, byteSize);
-  const interrupt = interruptSignal(io);
-  let shownBytes = 0;
-  try {
-    return await work({
-      signal: interrupt.signal,
-      onProgress(doneBytes, totalBytes) {
-        bar.total = totalBytes;
-        bar.add(doneBytes - shownBytes);
-        shownBytes = doneBytes;
-      },
+export async function convertFile(path: string, target: string, io: CommandIo): Promise<number> {
+  if (isStandardOutput(target))
+    throw badArguments("snapshot convert cannot write to standard output; name a file");
+  const [source, existing] = await Promise.all(
+    [path, target].map((each) => realpath(each).catch(() => null)),
+  );
+  if (source !== null && source === existing)
+    throw badArguments(`${target} is the snapshot that is being converted; name another file to write`);
+  await checkWritable(target).catch((cause: unknown) => {
+    throw new CommandFailure(clientExitCode.failure, `${target} cannot be written: ${messageOf(cause)}`, {
+      cause,
     });
-  } catch (cause) {
-    if (interrupt.signal.aborted)
-      throw new CommandFailure(clientExitCode.signalled, "it was broken off; nothing was made");
-    const known = snapshotFailure(path, cause);
-    if (known instanceof CommandFailure || !(cause instanceof Error) || !("code" in cause)) throw known;
-    throw new CommandFailure(clientExitCode.failure, messageOf(cause), { cause });
-  } finally {
-    interrupt.dispose();
-    bar.finish();
-  }
+  });
+  await removeAbandoned(target);
+  return readSnapshot(path, "convert", io, (file, progress) => convertToEtcd({ file, target, ...progress }));
 }
 
 /** The members of the new cluster, with etcd's rule: this one is among them, where it says that it is reached. */

@@ -3,12 +3,13 @@
  */
 
 import { createHash } from "node:crypto";
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
-import { dirname } from "node:path";
-import { maintenanceService, SnapshotRequest } from "@quorate/etcd-api";
+import { maintenanceService, SnapshotRequest, StatusRequest } from "@quorate/etcd-api";
+import { type WriteOutput, writeOutput } from "../../files/output-file.ts";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
+import type { CommandIo } from "../command-io.ts";
 import type { Connection } from "../connection.ts";
-import type { ProgressBar } from "../output/progress-bar.ts";
+import { byteSize } from "../output/go-text.ts";
+import { ProgressBar } from "../output/progress-bar.ts";
 
 /** Bytes of the SHA-256 that ends a snapshot, over everything before it. */
 export const digestBytes = 32;
@@ -22,37 +23,41 @@ export const blockBytes = 512;
 export async function saveSnapshot(
   connection: Connection,
   path: string,
-  bar: ProgressBar,
+  io: CommandIo,
   signal: AbortSignal,
 ): Promise<number> {
-  const partPath = `${path}.part`;
-  const file = await open(partPath, "w", 0o600).catch((cause: unknown) => {
-    const text = `could not open ${partPath} (${messageOf(cause)}); choose a place that can be written to`;
-    throw new CommandFailure(clientExitCode.interrupted, text, { cause });
-  });
+  const bar = new ProgressBar(io, "snapshot", 0, byteSize);
+  let isOpen = false;
   try {
-    const size = await fetchInto(file, connection, bar, signal);
-    await file.sync();
-    await file.close();
-    await rename(partPath, path);
-    await syncFolder(dirname(path));
-    return size;
+    return await writeOutput(path, { stdout: io.stdout, mode: 0o600, signal }, (write) => {
+      isOpen = true;
+      return fetchInto(write, connection, bar, signal);
+    });
   } catch (cause) {
-    await file.close().catch(() => {});
-    await rm(partPath, { force: true });
     if (signal.aborted)
       throw new CommandFailure(clientExitCode.signalled, "the snapshot was broken off; nothing was saved");
     if (cause instanceof CommandFailure) throw cause;
-    const text = `the snapshot could not be saved: ${messageOf(cause)}`;
+    const text = isOpen
+      ? `the snapshot could not be saved: ${messageOf(cause)}`
+      : `could not open ${path} (${messageOf(cause)}); choose a place that can be written to`;
     throw new CommandFailure(clientExitCode.interrupted, text, { cause });
   } finally {
     bar.finish();
   }
 }
 
+/** A member serves snapshots without a leader too, which is how a survivor is saved; but a scheduled backup should not look current then. */
+export async function warnIfLeaderless(connection: Connection, io: CommandIo): Promise<void> {
+  const status = await connection
+    .call(maintenanceService.methods.status, StatusRequest.create())
+    .catch(() => null);
+  if (status?.leader === 0n)
+    io.stderr.write("Warning: this member has no leader, so the snapshot may lack the latest writes.\n");
+}
+
 /** Writes what comes, and compares its last bytes with the SHA-256 of the rest. */
 async function fetchInto(
-  file: FileHandle,
+  write: WriteOutput,
   connection: Connection,
   bar: ProgressBar,
   signal: AbortSignal,
@@ -66,7 +71,7 @@ async function fetchInto(
   })) {
     const { blob, remainingBytes } = response;
     bar.total = size + blob.length + remainingBytes;
-    await writeAll(file, blob);
+    await write(blob);
     size += blob.length;
     // The last 32 bytes are the digest; which those are is known at the end only.
     const unhashed = Buffer.concat([tail, blob]);
@@ -86,18 +91,4 @@ async function fetchInto(
     );
   }
   return size;
-}
-
-async function writeAll(file: FileHandle, bytes: Uint8Array): Promise<void> {
-  for (let at = 0; at < bytes.length; ) at += (await file.write(bytes, at)).bytesWritten;
-}
-
-/** Makes the new name durable, too. */
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
 }

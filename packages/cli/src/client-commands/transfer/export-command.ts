@@ -3,9 +3,9 @@
  */
 
 import { createHash, type Hash } from "node:crypto";
-import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
 import type { Command } from "commander";
+import { isStandardOutput, type WriteOutput, writeOutput } from "../../files/output-file.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, badFeature, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -50,18 +50,13 @@ export function addExportCommand(program: Command, io: CommandIo): void {
     },
     async run({ args, flags }, context) {
       const [path] = args;
-      if (path === undefined || args.length > 1) {
+      if (path === undefined || path === "" || args.length > 1) {
         throw badArguments("export needs one argument: a file's name, or - for standard output");
       }
       if (flags.consistency !== "l" && flags.consistency !== "s")
         throw badFeature(`unknown consistency flag "${flags.consistency}"; use l or s`);
-      const connection = await context.connect();
-      if (path === "-") {
-        const sink = { write: (line: string) => writeOut(context, line) };
-        await exportTo(context, connection, flags, sink, neverAborted);
-      } else {
-        await exportToFile(context, connection, flags, path);
-      }
+      if (flags.rev < 0) throw badArguments(`--rev ${flags.rev}: give a revision, or 0 for the newest`);
+      await exportToFile(context, await context.connect(), flags, path);
     },
   });
 }
@@ -72,14 +67,6 @@ type ExportFlags = {
   readonly consistency: string;
   readonly plain: boolean;
 };
-type LineSink = { write(text: string): Promise<void> };
-
-const neverAborted = new AbortController().signal;
-
-async function writeOut({ output }: CommandContext, lines: string): Promise<void> {
-  output.raw(Buffer.from(lines));
-  await output.drained();
-}
 
 async function exportToFile(
   context: CommandContext,
@@ -87,28 +74,26 @@ async function exportToFile(
   flags: ExportFlags,
   path: string,
 ): Promise<void> {
-  const partPath = `${path}.part`;
-  const interrupt = interruptSignal(context.io);
-  let file: FileHandle | null = null;
+  const { io } = context;
+  const interrupt = interruptSignal(io);
   try {
-    file = await open(partPath, "w", 0o600);
-    const target = file;
-    const sink = { write: (lines: string) => target.appendFile(lines) };
-    const keys = await exportTo(context, connection, flags, sink, interrupt.signal);
-    await file.sync();
-    await file.close();
-    file = null;
-    await rename(partPath, path);
-    context.io.stderr.write(`${keys} keys exported to ${path}\n`);
+    const keys = await writeOutput(
+      path,
+      { stdout: io.stdout, mode: 0o600, signal: interrupt.signal },
+      (write) => exportTo(context, connection, flags, write, interrupt.signal),
+    );
+    if (!isStandardOutput(path)) io.stderr.write(`${keys} keys exported to ${path}\n`);
   } catch (cause) {
-    await file?.close().catch(() => {});
-    await rm(partPath, { force: true });
     if (interrupt.signal.aborted)
       throw new CommandFailure(clientExitCode.signalled, "interrupted; nothing was saved");
     if (!(cause instanceof Error && "syscall" in cause)) throw cause;
-    throw new CommandFailure(clientExitCode.io, `the export could not be saved: ${messageOf(cause)}`, {
-      cause,
-    });
+    throw new CommandFailure(
+      clientExitCode.io,
+      `the export could not be saved to ${path}: ${messageOf(cause)}`,
+      {
+        cause,
+      },
+    );
   } finally {
     interrupt.dispose();
   }
@@ -119,7 +104,7 @@ async function exportTo(
   context: CommandContext,
   connection: Connection,
   flags: ExportFlags,
-  sink: LineSink,
+  write: WriteOutput,
   signal: AbortSignal,
 ): Promise<number> {
   const prefix = bytesOf(flags.prefix);
@@ -154,7 +139,7 @@ async function exportTo(
         lines.push({ kind: "record", record });
       }
       keys += page.kvs.length;
-      await sink.write(sum(hash, lines));
+      await write(sum(hash, lines));
       bar.add(page.kvs.length);
     }
   } catch (cause) {
@@ -163,7 +148,7 @@ async function exportTo(
     bar.finish();
   }
   if (isStale) context.io.stderr.write("as one member has it: writes that had not reached it are missing\n");
-  await sink.write(formatLine({ kind: "end", keys, sha256: hash.digest("hex") }));
+  await write(formatLine({ kind: "end", keys, sha256: hash.digest("hex") }));
   return keys;
 }
 

@@ -148,8 +148,9 @@ class Fields {
 
   id(name: string): bigint {
     const text = this.text(name);
-    if (!/^[0-9a-f]{1,16}$/i.test(text)) throw badInput(`"${name}" is no ID in hex`);
-    return BigInt(`0x${text}`);
+    // Clients may choose the ID of a lease, and it is signed.
+    if (!/^-?[0-9a-f]{1,16}$/i.test(text)) throw badInput(`"${name}" is no ID in hex`);
+    return text.startsWith("-") ? -BigInt(`0x${text.slice(1)}`) : BigInt(`0x${text}`);
   }
 
   bytes(name: string): Uint8Array {

@@ -1,9 +1,10 @@
-import { kvService, RangeRequest } from "@quorate/etcd-api";
+import { clusterService, kvService, MemberListRequest, RangeRequest } from "@quorate/etcd-api";
 import type { Command } from "commander";
+import { withRegularFile } from "../../files/input-file.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, refuseSurplus } from "../command-definition.ts";
-import { badArguments, badFeature, CommandFailure, clientExitCode } from "../command-failure.ts";
-import type { CommandIo } from "../command-io.ts";
+import { badArguments, badFeature, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
+import { type CommandIo, interruptSignal } from "../command-io.ts";
 import type { Connection } from "../connection.ts";
 import { parseEndpoints, parseUser, readTlsFiles } from "../connection-flags.ts";
 import { type FlagValues, text, toggle } from "../flags.ts";
@@ -11,7 +12,7 @@ import { bytesOf, prefixRange } from "../keys/key-range.ts";
 import { quote } from "../output/go-text.ts";
 import { ProgressBar } from "../output/progress-bar.ts";
 import { askPassword } from "../users/password-prompt.ts";
-import { type ImportSource, openClusterSource, openFileSource, openStreamSource } from "./import-source.ts";
+import { type ImportSource, openClusterSource, openFileSource } from "./import-source.ts";
 import {
   type ConflictMode,
   type ImportCounts,
@@ -30,7 +31,7 @@ import { openRecords } from "./sealed-records.ts";
 
 const importFlags = {
   from: text("urls", "endpoints of the cluster to read from, separated by commas", { adds: true }),
-  file: text("file", "file of 'quorate export' to read instead; - for standard input"),
+  file: text("file", "file of 'quorate export' to read instead, gzipped or not; - for standard input"),
   prefix: text("prefix", "only keys that begin with it", { isBytes: true }),
   leases: text(
     "mode",
@@ -73,11 +74,24 @@ export function addImportCommand(program: Command, io: CommandIo): void {
     async run({ args, flags }, context) {
       refuseSurplus(args, 0, "import takes flags only: --from or --file");
       const modes = readModes(flags);
-      const source = await openSource(context, flags);
+      if ((flags.from === "") === (flags.file === ""))
+        throw badArguments(
+          "import needs one of --from URL,URL (a running cluster) and --file FILE (an export)",
+        );
+      if (context.output.format === "protobuf") throw badFeature("protobuf not supported as output format");
+      const { signal, dispose } = interruptSignal(io);
       try {
-        await importFrom(context, source, flags, modes);
+        await withSource(context, flags, signal, (source) =>
+          importFrom(context, source, flags, modes, signal),
+        );
+      } catch (error) {
+        if (!signal.aborted) throw error;
+        const details = error instanceof CommandFailure ? error.details : [];
+        throw new CommandFailure(clientExitCode.signalled, "interrupted; the import is not complete", {
+          details,
+        });
       } finally {
-        await source.close();
+        dispose();
       }
     },
   });
@@ -95,20 +109,25 @@ function readModes(flags: ImportFlags): Modes {
   return { leases, conflicts };
 }
 
-async function openSource(context: CommandContext, flags: ImportFlags): Promise<ImportSource> {
-  const { from, file } = flags;
-  if ((from === "") === (file === "")) {
-    throw badArguments("import needs one of --from URL,URL (a running cluster) and --file FILE (an export)");
-  }
+async function withSource(
+  context: CommandContext,
+  flags: ImportFlags,
+  signal: AbortSignal,
+  use: (source: ImportSource) => Promise<void>,
+): Promise<void> {
   const prefix = bytesOf(flags.prefix);
-  if (file === "-") return opened(context, await openStreamSource(context.io.stdin, prefix));
-  if (file !== "") return opened(context, await openFileSource(file, prefix));
+  const useAndClose = (source: ImportSource): Promise<void> => use(source).finally(() => source.close());
+  if (flags.file !== "") {
+    return withRegularFile(flags.file, { stdin: () => context.io.stdin, signal }, async (path) =>
+      useAndClose(opened(context, await openFileSource(path, prefix, signal))),
+    );
+  }
   const connection = await connectToSource(context, flags);
-  const source = await openClusterSource(connection, prefix).catch(async (error: unknown) => {
+  try {
+    await useAndClose(await openClusterSource(connection, prefix));
+  } finally {
     await connection.close();
-    throw error;
-  });
-  return { ...source, close: () => connection.close() };
+  }
 }
 
 /** A file whose encrypted values the cluster opens that takes them. */
@@ -152,22 +171,30 @@ async function importFrom(
   source: ImportSource,
   flags: ImportFlags,
   modes: Modes,
+  signal: AbortSignal,
 ): Promise<void> {
   const connection = await context.connect();
-  if (flags.from !== "") await refuseSameCluster(connection, source);
+  await refuseSameCluster(connection, source);
   const writer = new ImportWriter(connection, source, modes.leases, modes.conflicts);
   const bar = new ProgressBar(context.io, "import", source.keys);
   try {
     for await (const page of source.pages()) {
-      await writer.write(page);
+      await writer.write(page, signal);
       bar.add(page.length);
     }
+  } catch (cause) {
+    if (writer.counts.written === 0) throw cause;
+    const details = [
+      `At least ${writer.counts.written} of ${source.keys} keys were written and stay. Run the import again to continue.`,
+    ];
+    const exitCode = cause instanceof CommandFailure ? cause.exitCode : clientExitCode.failure;
+    throw new CommandFailure(exitCode, messageOf(cause), { cause, details });
   } finally {
     bar.finish();
   }
   const verification = flags["skip-verification"]
     ? null
-    : await verify(context, connection, source, flags, modes);
+    : await verify(context, connection, source, flags, modes, signal);
   report(context, source, writer.counts, verification);
   if (verification === null) return;
   const { missing, different, examples } = verification;
@@ -180,11 +207,25 @@ async function importFrom(
   );
 }
 
-/** Importing a cluster into itself would do nothing but look right. */
+/**
+ * Importing a cluster into itself would do nothing but look right. The cluster ID does not decide it: clusters with the same token
+ * share one.
+ */
 async function refuseSameCluster(connection: Connection, source: ImportSource): Promise<void> {
+  if (source.connection === null) return;
   const request = RangeRequest.create({ key: Uint8Array.of(0), countOnly: true });
   const { header } = await connection.call(kvService.methods.range, request);
   if (header?.clusterId !== source.clusterId) return;
+  const [here, there] = await Promise.all(
+    [connection, source.connection].map(async ({ call }) => {
+      const { members } = await call(clusterService.methods.memberList, MemberListRequest.create());
+      const described = members.map(({ id, peerURLs, clientURLs }) =>
+        [id, ...peerURLs, ...clientURLs].join(),
+      );
+      return described.toSorted().join(" ");
+    }),
+  );
+  if (here !== there) return;
   const id = source.clusterId.toString(16);
   throw badArguments(
     `--from and --endpoints are the same cluster ${id}; name the one to write to with --endpoints`,
@@ -197,10 +238,11 @@ async function verify(
   source: ImportSource,
   flags: ImportFlags,
   modes: Modes,
+  signal: AbortSignal,
 ): Promise<Verification> {
   const bar = new ProgressBar(context.io, "verify", source.keys);
   try {
-    return await verifyImport(connection, source, bytesOf(flags.prefix), modes.leases, bar);
+    return await verifyImport(connection, source, bytesOf(flags.prefix), modes.leases, bar, signal);
   } finally {
     bar.finish();
   }
@@ -280,11 +322,13 @@ export async function verifyImport(
   prefix: Uint8Array,
   leaseMode: LeaseMode,
   bar: ProgressBar,
+  signal: AbortSignal,
 ): Promise<Verification> {
   const counts = { equal: 0, missing: 0, different: 0, expired: 0 };
   const examples: string[] = [];
   for await (const page of source.pages()) {
     for (const batch of splitBatches(await keepWanted(source, leaseMode, page))) {
+      signal.throwIfAborted();
       const present = await readPresent(connection, batch);
       for (const [index, record] of batch.entries()) {
         const found = present[index] ?? null;

@@ -4,13 +4,10 @@
  */
 
 import { createHash } from "node:crypto";
-import { createReadStream, createWriteStream } from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { type FileHandle, open } from "node:fs/promises";
 import { createInterface } from "node:readline";
-import type { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
+import { Readable } from "node:stream";
+import { savedEncoding } from "@quorate/bytes";
 import { badInput, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { Connection } from "../connection.ts";
 import { prefixRange } from "../keys/key-range.ts";
@@ -22,6 +19,8 @@ import { readKeyPages } from "./key-pages.ts";
 export type ImportSource = {
   readonly revision: number;
   readonly clusterId: bigint;
+  /** The cluster, if the source is one. */
+  readonly connection: Connection | null;
   /** How many keys {@link pages} gives, as far as is known: for progress. */
   readonly keys: number;
   /** Seconds that a lease of a record was granted; 0 if it has ended. */
@@ -44,6 +43,7 @@ export async function openClusterSource(connection: Connection, prefix: Uint8Arr
   return {
     revision,
     clusterId,
+    connection,
     keys: count,
     leaseSeconds(id) {
       const known = seconds.get(id) ?? grantedSeconds(connection, id);
@@ -57,40 +57,43 @@ export async function openClusterSource(connection: Connection, prefix: Uint8Arr
   };
 }
 
-/** A file, checked from its first to its last line before it is given out. Throws a CommandFailure that names the line. */
-export async function openFileSource(path: string, prefix: Uint8Array): Promise<ImportSource> {
-  const { header, leases, keys } = await checkFile(path, prefix);
-  return {
-    revision: header.revision,
-    clusterId: header.clusterId,
-    keys,
-    leaseSeconds: async (id) => leases.get(id) ?? 0,
-    pages: () => filePages(path, prefix),
-    async close() {},
-  };
-}
+/** An open file. It stays the same while it is read three times, even if a new export takes its name. */
+type ExportFile = { readonly path: string; readonly handle: FileHandle; readonly signal: AbortSignal };
 
-/** Standard input, by way of a file: it can be read once only, and must be whole before anything is written. */
-export async function openStreamSource(stream: Readable, prefix: Uint8Array): Promise<ImportSource> {
-  const folder = await mkdtemp(join(tmpdir(), "quorate-import-"));
-  const path = join(folder, "input.jsonl");
+/** A regular file, checked from its first to its last line before it is given out. Throws a CommandFailure that names the line. */
+export async function openFileSource(
+  path: string,
+  prefix: Uint8Array,
+  signal: AbortSignal,
+): Promise<ImportSource> {
+  const handle = await open(path, "r").catch((cause: unknown) => {
+    throw new CommandFailure(clientExitCode.io, `${path}: ${messageOf(cause)}`, { cause });
+  });
+  const file = { path, handle, signal };
   try {
-    await pipeline(stream, createWriteStream(path, { mode: 0o600 }));
-    const source = await openFileSource(path, prefix);
-    return { ...source, close: () => rm(folder, { recursive: true, force: true }) };
+    const { header, leases, keys } = await checkFile(file, prefix);
+    return {
+      revision: header.revision,
+      clusterId: header.clusterId,
+      connection: null,
+      keys,
+      leaseSeconds: async (id) => leases.get(id) ?? 0,
+      pages: () => filePages(file, prefix),
+      close: () => handle.close(),
+    };
   } catch (error) {
-    await rm(folder, { recursive: true, force: true });
+    await handle.close();
     throw error;
   }
 }
 
 async function* filePages(
-  path: string,
+  file: ExportFile,
   prefix: Uint8Array,
 ): AsyncGenerator<readonly ExportRecord[], void, undefined> {
   let page: ExportRecord[] = [];
   let bytes = 0;
-  for await (const { line } of readLines(path)) {
+  for await (const { line } of readLines(file)) {
     if (line.kind !== "record" || !beginsWith(line.record.key, prefix)) continue;
     page.push(line.record);
     bytes += line.record.key.length + line.record.value.length;
@@ -108,14 +111,15 @@ type CheckedFile = {
   readonly keys: number;
 };
 
-async function checkFile(path: string, prefix: Uint8Array): Promise<CheckedFile> {
+async function checkFile(file: ExportFile, prefix: Uint8Array): Promise<CheckedFile> {
+  const { path } = file;
   const hash = createHash("sha256");
   const leases = new Map<bigint, number>();
   let header: ExportHeader | null = null;
   let all = 0;
   let wanted = 0;
   let end: Extract<ExportLine, { kind: "end" }> | null = null;
-  for await (const { line, text, number } of readLines(path)) {
+  for await (const { line, text, number } of readLines(file)) {
     if (end !== null) throw badInput(`${path}: line ${number}: there is something behind the last line`);
     if ((header === null) !== (line.kind === "header")) {
       throw badInput(
@@ -139,21 +143,37 @@ async function checkFile(path: string, prefix: Uint8Array): Promise<CheckedFile>
       `${path}: the export is not whole: its last line is missing or counts other keys; export again`,
     );
   }
-  if (end.sha256 !== hash.digest("hex"))
+  if (end.sha256.toLowerCase() !== hash.digest("hex"))
     throw badInput(`${path}: the bytes do not fit the SHA-256 in the last line`);
   return { header, leases, keys: wanted };
 }
 
 type NumberedLine = { readonly line: ExportLine; readonly text: string; readonly number: number };
 
-async function* readLines(path: string): AsyncGenerator<NumberedLine, void, undefined> {
-  const input = createReadStream(path);
+async function* readText({ handle, signal }: ExportFile): AsyncGenerator<string, void, undefined> {
+  const buffer = Buffer.alloc(256 * 1024);
+  await handle.read(buffer, 0, 2, 0);
+  const decoder = new TextDecoder(savedEncoding(buffer));
+  for (let position = 0; ; ) {
+    signal.throwIfAborted();
+    const { bytesRead } = await handle.read(buffer, 0, buffer.length, position);
+    position += bytesRead;
+    yield decoder.decode(buffer.subarray(0, bytesRead), { stream: bytesRead > 0 });
+    if (bytesRead === 0) return;
+  }
+}
+
+/** Blank lines, and spaces around a line, are ignored and do not count for the checksum. */
+async function* readLines(file: ExportFile): AsyncGenerator<NumberedLine, void, undefined> {
+  const { path } = file;
+  const input = Readable.from(readText(file));
   const lines = createInterface({ input, crlfDelay: Infinity });
   let number = 0;
   try {
-    for await (const text of lines) {
+    for await (const saved of lines) {
       number += 1;
-      yield { line: parseNumbered(path, text, number), text, number };
+      const text = saved.trim();
+      if (text !== "") yield { line: parseNumbered(path, text, number), text, number };
     }
   } catch (cause) {
     if (cause instanceof CommandFailure) throw cause;
@@ -168,7 +188,11 @@ function parseNumbered(path: string, text: string, number: number): ExportLine {
   try {
     return parseLine(text);
   } catch (cause) {
-    throw badInput(`${path}: line ${number}: ${messageOf(cause)}`);
+    const remedy =
+      number === 1
+        ? "; import reads files of 'quorate export', and 'quorate snapshot restore' reads snapshots"
+        : "";
+    throw badInput(`${path}: line ${number}: ${messageOf(cause)}${remedy}`);
   }
 }
 

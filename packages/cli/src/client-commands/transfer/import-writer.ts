@@ -69,13 +69,17 @@ export class ImportWriter {
   }
 
   /** Brings the records here. Throws a CommandFailure on a conflict, if that is the mode. */
-  async write(records: readonly ExportRecord[]): Promise<void> {
+  async write(records: readonly ExportRecord[], signal: AbortSignal): Promise<void> {
     this.counts.read += records.length;
     const wanted = await keepWanted(this.source, this.leaseMode, records);
     this.counts.skipped += records.length - wanted.length;
     const batches = Array.from(splitBatches(wanted));
     for (let at = 0; at < batches.length; at += concurrency) {
-      await Promise.all(batches.slice(at, at + concurrency).map((batch) => this.writeBatch(batch)));
+      signal.throwIfAborted();
+      const writing = batches.slice(at, at + concurrency).map((batch) => this.writeBatch(batch));
+      // Nothing is still being written when a failure is reported.
+      await Promise.allSettled(writing);
+      await Promise.all(writing);
     }
   }
 

@@ -46,7 +46,7 @@ export async function* readKeyPages(
       count: left,
     } = await connection
       .call(kvService.methods.range, request)
-      .catch((cause: unknown) => explainCompaction(cause, pinned));
+      .catch((cause: unknown) => explainCompaction(cause, pinned, key === range.key));
     if (pinned === 0) pinned = header?.revision ?? 0;
     if (count === 0) count = left;
     yield { kvs, revision: pinned, count, clusterId: header?.clusterId ?? 0n };
@@ -70,8 +70,10 @@ function keyBehind(key: Uint8Array): Uint8Array {
   return next;
 }
 
-function explainCompaction(cause: unknown, revision: number): never {
+function explainCompaction(cause: unknown, revision: number, isFirstPage: boolean): never {
   if (!messageOf(cause).includes("has been compacted")) throw cause;
-  const text = `revision ${revision} was compacted while its keys were read: start again; what is there already is not written twice`;
+  const text = isFirstPage
+    ? `revision ${revision} has been compacted: use a later one`
+    : `revision ${revision} was compacted while its keys were read: run the command again`;
   throw new CommandFailure(clientExitCode.failure, text, { cause });
 }
