@@ -74,7 +74,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   assert.match(unconfirmed.stderr, /add --yes if the old cluster's majority is lost for ever/);
   const made = await rescue("--new-data-dir", newDir, "--yes", "--initial-cluster-token", "second");
   assert.equal(made.code, 0, made.stderr);
-  assert.match(made.stdout, /new cluster with the token second: member a, revision 3\n$/);
+  assert.match(made.stdout, /new cluster with the token second: member a, revision 1000000003\n$/);
   assert.match(made.stderr, /--data-dir \S+a2 --initial-cluster-token second/);
   const again = await rescue("--new-data-dir", newDir, "--yes");
   assert.match(again.stderr, /is not empty/);
@@ -226,7 +226,7 @@ test("two disks of three are lost: three members serve again, and the lost ones 
     /could be missing: what b and c acknowledged without the others, behind term \d+, index \d+/,
   );
   assert.match(looked.stdout, /plan: a new cluster of one member, a, from a copy of \S+\/a\n/);
-  assert.equal(existsSync(trio.path("a-rescued/log")), false);
+  assert.equal(existsSync(trio.path("a-rescued")), false);
   assert.match((await rescue()).stderr, /add --yes if the old cluster's majority is lost for ever/);
   const made = await rescue("--yes", "--initial-cluster-token", "second");
   assert.equal(made.code, 0, made.stderr);
@@ -289,6 +289,9 @@ test("--force-new-cluster begins anew in place, once, and keeps the others out",
   await end([second, third]);
   let forced = trio.start("a", "a", "--force-new-cluster");
   await forced.line(/a new cluster was made from the data of a, which is its only member/);
+  await forced.line(
+    /continues at revision 21: .*fencing tokens can repeat.*--force-new-cluster-bump-revision/,
+  );
   await forced.line(ready);
   await trio.hasAllKeys("a");
   const grown = await trio.grow("b");

@@ -58,6 +58,7 @@ export const serverSettingNames: OptionNames<ServerSettings> = {
   strictReconfigCheck: true,
   learnersMax: true,
   forceNewCluster: true,
+  forceNewClusterBumpRevision: true,
   metrics: true,
   pprof: true,
   auth: {

@@ -92,6 +92,11 @@ export type ServerSettings = HandedSettings & {
   readonly strictReconfigCheck: boolean;
   readonly learnersMax: number;
   readonly forceNewCluster: boolean;
+  /**
+   * Revisions to skip when `forceNewCluster` takes effect; all history is then compacted. Default 0, as in etcd: revisions and fencing
+   * tokens that only the lost members had are issued again.
+   */
+  readonly forceNewClusterBumpRevision?: number;
   readonly metrics: "basic" | "extensive";
   readonly pprof: boolean;
   readonly auth: AuthSettings;

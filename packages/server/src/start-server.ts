@@ -287,19 +287,31 @@ async function startMember(
 
 /** Makes a new cluster of one from the member's data, if that is wanted. @throws MemberError `refused`, StorageError */
 async function beginAnew(
-  { forceNewCluster: isWanted, dataDir, walDir }: ServerSettings,
+  {
+    forceNewCluster: isWanted,
+    forceNewClusterBumpRevision: bumpRevision = 0,
+    dataDir,
+    walDir,
+  }: ServerSettings,
   log: ServerLog | undefined,
 ): Promise<void> {
   if (!isWanted) {
     await allowNewCluster(dataDir);
     return;
   }
-  const made = await forceNewCluster({ dataDir, ...(walDir === null ? {} : { walDir }) });
+  const made = await forceNewCluster({ dataDir, bumpRevision, ...(walDir === null ? {} : { walDir }) });
   log?.write(
     "warn",
     made === null
       ? "no new cluster was made: there are no data, or it was made at an earlier start. Leave --force-new-cluster out from now on; after a start without it, it counts again"
       : `a new cluster was made from the data of ${made.self.name}, which is its only member, with everything up to entry ${made.index - 1}. Add the others with quorate member add and empty data directories, and leave --force-new-cluster out from now on`,
+  );
+  if (made === null) return;
+  log?.write(
+    "warn",
+    bumpRevision === 0
+      ? `the new cluster continues at revision ${made.revision}: later revisions that clients saw are issued again, so fencing tokens can repeat. To prevent that, start once without --force-new-cluster, then with it and --force-new-cluster-bump-revision 1000000000, before adding members`
+      : `the revision was bumped by ${bumpRevision} to ${made.revision} and the history was compacted: watchers must read again`,
   );
 }
 

@@ -23,6 +23,7 @@ import { Store, StoreMachine } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { isAnswering } from "@quorate/transport";
 import { makeDirectory } from "./new-directory.ts";
+import { bumpRevision, bumpRevisionDefault } from "./revision-bump.ts";
 
 /** Where a survivor's data are. */
 export type SurvivorPlace = {
@@ -48,6 +49,13 @@ export type NewClusterSettings = {
   readonly newDataDir: string;
   /** Where the new member is reached by others, `host:port`; default: the survivor's. */
   readonly addresses?: readonly string[];
+  /**
+   * Revisions to skip; all history is then compacted. Clients may have seen later revisions than the survivor has, and these must not
+   * be issued again. 0 keeps revision and history. Default 1,000,000,000.
+   */
+  readonly bumpRevision?: number;
+  /** Cancels it between two steps; nothing is left then. */
+  readonly signal?: AbortSignal;
 };
 
 /** Settings of {@link rescueStoreMember}. */
@@ -119,6 +127,7 @@ export async function rescueSurvivors(settings: RescueSurvivorsSettings): Promis
     const all: FoundSurvivor[] = [];
     let best: { readonly found: StoreSurvey; readonly copyDir: string } | null = null;
     for (const [number, place] of settings.places.entries()) {
+      settings.signal?.throwIfAborted();
       const copyDir = joinPath(draftDir, `copy-${number}`);
       try {
         await copySurvivor(disk, place, copyDir);
@@ -154,9 +163,13 @@ export async function rescueSurvivors(settings: RescueSurvivorsSettings): Promis
  * Makes a new cluster of one from a member's own directory, in place: it keeps its ID and its cluster's, and the others are out for
  * ever. Null if there are no data, or it was done already: a flag that is left where it was given must not take out members that were
  * added since. {@link allowNewCluster} lets it be done again.
+ *
+ * `bumpRevision` is as in {@link NewClusterSettings}, but its default is 0, as in etcd: revisions may then be issued twice.
  * @throws MemberError `refused` if another member answers; StorageError, StoreError
  */
-export async function forceNewCluster(place: SurvivorPlace): Promise<StoreRescueReport | null> {
+export async function forceNewCluster(
+  place: SurvivorPlace & Pick<NewClusterSettings, "bumpRevision">,
+): Promise<StoreRescueReport | null> {
   const disk = new NodeDisk();
   const hasData = (await readMemberIdentity(logOf(place))) !== null;
   if (!hasData || (await disk.list(place.dataDir)).includes(forcedName)) return null;
@@ -172,8 +185,8 @@ export async function forceNewCluster(place: SurvivorPlace): Promise<StoreRescue
     if (found.self === null)
       throw definitely("refused", "this member was taken out of its cluster: take the data of another one");
     const { self } = found;
-    const beginning = { birth: drawBirth(nodeRandom), former: null };
     return withMachine(joinPath(place.dataDir, "state"), async (machine, store) => {
+      const beginning = newBeginning(null, store, place.bumpRevision ?? 0);
       const made = await rescue(log, log, machine, self, memberLimitsDefault.sessionsMax, beginning);
       return { ...made, self, revision: store.revision };
     });
@@ -219,7 +232,7 @@ async function surveyOpen(place: SurvivorPlace, identity: Identity, log: LogStor
 async function build(
   disk: NodeDisk,
   draftDir: string,
-  { newToken, name: givenName, addresses: givenAddresses }: NewClusterSettings,
+  { newToken, name: givenName, addresses: givenAddresses, bumpRevision: bump, signal }: NewClusterSettings,
   { clusterId: former, memberId }: Identity,
   source: LogStore,
 ): Promise<StoreRescueReport> {
@@ -229,7 +242,7 @@ async function build(
       `the token "${newToken}" is the old cluster's: with it, old members could come back and disagree; choose another`,
     );
   }
-  const beginning: NewBeginning = { birth: drawBirth(nodeRandom), former };
+  signal?.throwIfAborted();
   const stateDir = joinPath(draftDir, "state");
   const logDir = joinPath(draftDir, "log");
   return withMachine(stateDir, async (machine, store) => {
@@ -245,12 +258,18 @@ async function build(
     const target = await LogStore.open(disk, logDir, { identity });
     try {
       const { sessionsMax } = memberLimitsDefault;
+      const beginning = newBeginning(former, store, bump ?? bumpRevisionDefault);
       const made = await rescue(source, target, machine, self, sessionsMax, beginning);
+      signal?.throwIfAborted();
       return { ...made, self: { clientUrls: [], awaitsVote: false, ...self }, revision: store.revision };
     } finally {
       await target.close();
     }
   });
+}
+
+function newBeginning(former: bigint | null, store: Store, revisions: number): NewBeginning {
+  return { birth: drawBirth(nodeRandom), former, amendState: () => bumpRevision(store, revisions) };
 }
 
 async function withMachine<Value>(
@@ -284,7 +303,13 @@ async function copySurvivor(disk: NodeDisk, place: SurvivorPlace, copyDir: strin
 }
 
 function checkSameCluster(one: StoreSurvey, other: StoreSurvey, { dataDir }: SurvivorPlace): void {
-  if (one.identity.clusterId === other.identity.clusterId) return;
+  if (one.identity.clusterId === other.identity.clusterId) {
+    if (one.birth === other.birth) return;
+    throw definitely(
+      "refused",
+      `${dataDir} belongs to another cluster with the same token, or is from the other side of a restore or of --force-new-cluster: give directories of one cluster`,
+    );
+  }
   throw definitely(
     "refused",
     `${dataDir} is of cluster ${other.identity.clusterId.toString(16)}, the others are of ${one.identity.clusterId.toString(16)}: give directories of one cluster`,

@@ -42,6 +42,8 @@ export type Survey = {
   /** Entries behind the known commit index. */
   readonly uncommitted: number;
   readonly members: readonly MemberInfo[];
+  /** Distinguishes clusters that have the same token and therefore the same ID; see `birth.ts`. */
+  readonly birth?: number;
 };
 
 /** What was done. */
@@ -58,6 +60,11 @@ export type NewBeginning = {
   readonly birth: number;
   /** The old cluster's ID, if the new one has another. */
   readonly former: bigint | null;
+  /**
+   * Changes the machine in memory, after the survivor's last entry was applied. The change is part of the new cluster's first
+   * snapshot: it becomes durable together with the new cluster, and members that join receive it.
+   */
+  readonly amendState?: () => void;
 };
 
 const pageBytes = 1024 * 1024;
@@ -100,6 +107,7 @@ export async function rescue<Result>(
   const isInPlace = source === target;
   // In place nothing may be on the machine's disk before the log has the new beginning: the old member would go on from it.
   await applyAll(replica, source, isInPlace ? Number.POSITIVE_INFINITY : bufferedBytesMax);
+  beginning?.amendState?.();
   const newTerm = found.term + 1;
   // And the new beginning is an entry further, so that an old state is seen to be behind it.
   const index = replica.applied + (isInPlace ? 1 : 0);
@@ -153,6 +161,7 @@ function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Sur
     commit,
     uncommitted: lastIndex - commit,
     members: replica.roster.list(),
+    birth: replica.roster.birth,
   };
 }
 

@@ -3,10 +3,13 @@
  */
 
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { shellWord } from "@quorate/doctor";
 import type { NewClusterSettings, StoreRescueReport, StoreSurvey } from "@quorate/store-member/node";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
-import type { CommandIo } from "../command-io.ts";
-import { type FlagValues, text, toggle } from "../flags.ts";
+import { type CommandIo, interruptSignal } from "../command-io.ts";
+import { confirm } from "../confirmation.ts";
+import { type FlagValues, integer, text, toggle } from "../flags.ts";
 import { hex } from "../output/go-text.ts";
 import type { Output } from "../output/output.ts";
 
@@ -14,6 +17,11 @@ export const newClusterFlags = {
   "initial-cluster-token": text("token", "token of the new cluster; left out, one is drawn"),
   name: text("name", "name of the new member; left out, the survivor's"),
   "initial-advertise-peer-urls": text("urls", "where others reach the new member; left out, as before"),
+  "bump-revision": integer(
+    "number",
+    1_000_000_000,
+    "revisions to skip, so that none is issued twice; compacts the history. 0 keeps both",
+  ),
   yes: toggle("do not ask: the old cluster's majority is lost for ever"),
   "despite-answers": toggle("go on although something answers at the address of another old member"),
 } as const;
@@ -23,7 +31,13 @@ export function newClusterOf(
   flags: FlagValues<typeof newClusterFlags>,
 ): Omit<NewClusterSettings, "newDataDir"> {
   const addresses = readAddresses(flags["initial-advertise-peer-urls"]);
+  const bumpRevision = flags["bump-revision"];
+  if (bumpRevision < 0)
+    throw badArguments(`--bump-revision ${bumpRevision}: give a positive number, or 0 for none`);
+  if (/[=,\s]/.test(flags.name))
+    throw badArguments(`--name ${flags.name}: a member's name has no "=", comma or space`);
   return {
+    bumpRevision,
     newToken: flags["initial-cluster-token"] || `rescued-${randomBytes(6).toString("hex")}`,
     ...(flags.name === "" ? {} : { name: flags.name }),
     ...(addresses.length === 0 ? {} : { addresses }),
@@ -67,7 +81,7 @@ export async function refuseAnswering(found: StoreSurvey, isIgnored: boolean, io
   );
 }
 
-export const confirmation = {
+const confirmation = {
   question: `
 Members of the old cluster must never be started again: clients could write to both clusters.
 Is the majority of the old cluster lost for ever? Type yes to make the new one: `,
@@ -75,29 +89,81 @@ Is the majority of the old cluster lost for ever? Type yes to make the new one: 
   refusal: "not confirmed; nothing was made",
 };
 
+/** Asks whether the old cluster is lost. Throws if the answer is not yes, or Ctrl-C is pressed. */
+export async function confirmLoss(io: CommandIo, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
+  const interrupted = once(signal, "abort").then(() => {
+    io.stdin.destroy();
+    signal.throwIfAborted();
+  });
+  await Promise.race([confirm(io, confirmation), interrupted]);
+}
+
+/** Runs a rescue so that Ctrl-C removes its copies before the command exits. */
+export async function untilInterrupted(
+  io: CommandIo,
+  run: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const { signal, dispose } = interruptSignal(io);
+  try {
+    await run(signal);
+  } catch (error) {
+    throw signal.aborted
+      ? new CommandFailure(clientExitCode.signalled, "interrupted; nothing was made")
+      : error;
+  } finally {
+    dispose();
+  }
+}
+
+/** What happens to revisions, as a line of the plan and of the report. */
+export function revisionNote({ bumpRevision = 0 }: Pick<NewClusterSettings, "bumpRevision">): string {
+  return bumpRevision === 0
+    ? "revisions: not bumped. Revisions and fencing tokens that only the lost members had are issued again"
+    : `revisions: bumped by ${bumpRevision} and compacted, so fencing tokens keep rising and watchers must read again`;
+}
+
 /** Tells what was made. */
-export function showReport(output: Output, report: StoreRescueReport, token: string): void {
+export function showReport(output: Output, report: StoreRescueReport, cluster: NewClusterSettings): void {
   const { self, index, newTerm, revision } = report;
+  const { newToken: token, newDataDir: dataDir, bumpRevision = 0 } = cluster;
   output.show({
     simple() {
       output.line("");
       output.line(`new cluster with the token ${token}: member ${self.name}, revision ${revision}`);
     },
-    json: () => ({ token, name: self.name, memberId: hex(BigInt(self.id)), index, term: newTerm, revision }),
+    json: () => ({
+      token,
+      name: self.name,
+      memberId: hex(BigInt(self.id)),
+      index,
+      term: newTerm,
+      revision,
+      bumpRevision,
+      dataDir,
+    }),
   });
 }
 
-/** How the new cluster is started, and grows again. */
+/** How the new cluster is started, and grows again. `peerUrls`: what `--initial-advertise-peer-urls` said. */
 export function nextSteps(
   { self }: StoreRescueReport,
   { newToken, newDataDir }: NewClusterSettings,
   found: StoreSurvey,
+  peerUrls: string,
 ): string {
+  const flags = [
+    ...["--data-dir", newDataDir, "--initial-cluster-token", newToken],
+    ...(self.name === found.self?.name ? [] : ["--name", self.name]),
+    ...(peerUrls === "" ? [] : ["--initial-advertise-peer-urls", peerUrls]),
+  ];
   const lost = found.members.filter(({ id }) => id !== found.identity.memberId).map(({ name }) => name);
+  const growing = `Then add the others (${lost.join(", ")}), one at a time, with the same token and empty directories:
+  quorate member add NAME --peer-urls URL
+`;
   return `
 Start ${self.name} as before, but with
-  --data-dir ${newDataDir} --initial-cluster-token ${newToken}
-and without --wal-dir, or move ${newDataDir}/log there. Then add the others (${lost.join(", ")}), one at a time, with the same token and
-empty directories: quorate member add
-`;
+  ${flags.map(shellWord).join(" ")}
+and without --wal-dir, or move ${newDataDir}/log there.
+${lost.length === 0 ? "" : growing}`;
 }

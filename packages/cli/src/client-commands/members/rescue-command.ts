@@ -13,18 +13,20 @@ import type { CommandContext } from "../command-context.ts";
 import { defineCommand, refuseSurplus } from "../command-definition.ts";
 import { badArguments } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
-import { confirm } from "../confirmation.ts";
 import { type FlagValues, text } from "../flags.ts";
 import { hex } from "../output/go-text.ts";
 import type { Output } from "../output/output.ts";
+import { refuseOtherFormats } from "../output/simple-or-json.ts";
 import {
-  confirmation,
+  confirmLoss,
   explain,
   newClusterFlags,
   newClusterOf,
   nextSteps,
   refuseAnswering,
+  revisionNote,
   showReport,
+  untilInterrupted,
 } from "./new-cluster.ts";
 
 const details = `For a cluster that has lost the majority of its members for ever. While a majority can be started again, start it: then
@@ -33,7 +35,7 @@ entry has the highest term, and among equals the highest index: it has every ack
 
 With --new-data-dir that member's data are copied into a new cluster with one member. The old data stay as they are. The
 new cluster has another token, so members of the old one are refused by it; but clients could still write to them, so they
-must never be started again.`;
+must never be started again. The revision is bumped and the history compacted, unless --bump-revision is 0.`;
 
 const rescueFlags = {
   "data-dir": text("dir", "data directory of the survivor, which must be stopped"),
@@ -59,12 +61,13 @@ export function addRescueCommand(group: Command, io: CommandIo): void {
     async run({ args, flags }, context) {
       refuseSurplus(args, 0, "member rescue takes flags only");
       if (flags["data-dir"] === "") throw badArguments("member rescue needs --data-dir, the survivor's");
-      await rescueFrom(flags, context);
+      refuseOtherFormats(context.output);
+      await untilInterrupted(io, (signal) => rescueFrom(flags, context, signal));
     },
   });
 }
 
-async function rescueFrom(flags: RescueFlags, context: CommandContext): Promise<void> {
+async function rescueFrom(flags: RescueFlags, context: CommandContext, signal: AbortSignal): Promise<void> {
   const { io, output } = context;
   const { rescueStoreMember, surveyStoreMember } = await import("@quorate/store-member/node");
   const place = {
@@ -73,20 +76,24 @@ async function rescueFrom(flags: RescueFlags, context: CommandContext): Promise<
   };
   if (!existsSync(place.dataDir))
     throw badArguments(`--data-dir ${place.dataDir}: there is no such directory`);
-  const found = await surveyStoreMember(place).catch(explain);
   const newDataDir = flags["new-data-dir"];
+  const cluster = { ...newClusterOf(flags), newDataDir, signal };
+  const found = await surveyStoreMember(place).catch(explain);
   if (newDataDir === "") {
     showSurvey(output, found);
     io.stderr.write("\nNothing was changed. With --new-data-dir this member becomes a new cluster.\n");
     return;
   }
-  if (output.format === "simple") showSurvey(output, found);
+  if (output.format === "simple") {
+    showSurvey(output, found);
+    output.line(revisionNote(cluster));
+  }
   await refuseAnswering(found, flags["despite-answers"], io);
-  if (!flags.yes) await confirm(io, confirmation);
-  const cluster = { ...newClusterOf(flags), newDataDir };
+  if (!flags.yes) await confirmLoss(io, signal);
   const report = await rescueStoreMember({ ...place, ...cluster }).catch(explain);
-  showReport(output, report, cluster.newToken);
-  if (output.format === "simple") io.stderr.write(nextSteps(report, cluster, found));
+  showReport(output, report, cluster);
+  if (output.format === "simple")
+    io.stderr.write(nextSteps(report, cluster, found, flags["initial-advertise-peer-urls"]));
 }
 
 function showSurvey(output: Output, found: StoreSurvey): void {

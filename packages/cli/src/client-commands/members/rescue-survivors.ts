@@ -3,24 +3,31 @@
  */
 
 import { existsSync } from "node:fs";
-import type { FoundSurvivor, StoreSurvey, SurvivorPlace } from "@quorate/store-member/node";
+import type {
+  FoundSurvivor,
+  NewClusterSettings,
+  StoreSurvey,
+  SurvivorPlace,
+} from "@quorate/store-member/node";
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
-import { confirm } from "../confirmation.ts";
 import { type FlagValues, text, toggle } from "../flags.ts";
 import { type Column, columnTable, type RowColour, styleOf } from "../output/column-table.ts";
 import { hex } from "../output/go-text.ts";
+import { refuseOtherFormats } from "../output/simple-or-json.ts";
 import {
-  confirmation,
+  confirmLoss,
   explain,
   newClusterFlags,
   newClusterOf,
   nextSteps,
   refuseAnswering,
+  revisionNote,
   showReport,
+  untilInterrupted,
 } from "./new-cluster.ts";
 
 const details = `For a cluster that has lost the majority of its members for ever. While a majority can be started again, start it: then
@@ -29,7 +36,10 @@ nothing is lost.
 Stop the survivors and give their data directories, or copies of them; one whose log is elsewhere is written DIR,WAL-DIR. Each is
 copied before it is looked at, and stays as it is. The one with the latest last entry has every acknowledged write that any of them
 has: from it a new cluster of one member is made, under a token of its own. Members of the old cluster that come back are refused by
-it, and stop.`;
+it, and stop.
+
+Clients may have seen later revisions than any survivor has. So that no revision or fencing token is issued twice, the new cluster
+skips --bump-revision revisions and compacts its history.`;
 
 const rescueFlags = {
   "new-data-dir": text(
@@ -54,7 +64,8 @@ export function addRescueSurvivorsCommand(program: Command, io: CommandIo): void
     flags: rescueFlags,
     async run({ args, flags }, context) {
       if (args.length === 0) throw badArguments("rescue needs the data directories of the survivors");
-      await rescueFrom(args.map(placeOf), flags, context);
+      refuseOtherFormats(context.output);
+      await untilInterrupted(io, (signal) => rescueFrom(args.map(placeOf), flags, context, signal));
     },
   });
 }
@@ -73,10 +84,11 @@ async function rescueFrom(
   places: readonly SurvivorPlace[],
   flags: FlagValues<typeof rescueFlags>,
   { io, output }: CommandContext,
+  signal: AbortSignal,
 ): Promise<void> {
   const { rescueSurvivors } = await import("@quorate/store-member/node");
   const newDataDir = flags["new-data-dir"] || `${places[0]?.dataDir.replace(/(?<!\/)\/+$/, "")}-rescued`;
-  const cluster = { ...newClusterOf(flags), newDataDir };
+  const cluster = { ...newClusterOf(flags), newDataDir, signal };
   let chosen: StoreSurvey | null = null;
   const settings = {
     ...cluster,
@@ -107,7 +119,7 @@ async function rescueFrom(
       }
       if (flags["dry-run"]) throw new OnlyLooked();
       await refuseAnswering(best, flags["despite-answers"], io);
-      if (!flags.yes) await confirm(io, confirmation);
+      if (!flags.yes) await confirmLoss(io, signal);
     },
   };
   const report = await rescueSurvivors(settings).catch((error: unknown) =>
@@ -117,8 +129,9 @@ async function rescueFrom(
     io.stderr.write("\nNothing was changed.\n");
     return;
   }
-  showReport(output, report, cluster.newToken);
-  if (output.format === "simple") io.stderr.write(nextSteps(report, cluster, chosen));
+  showReport(output, report, cluster);
+  if (output.format === "simple")
+    io.stderr.write(nextSteps(report, cluster, chosen, flags["initial-advertise-peer-urls"]));
 }
 
 function columnsFor(best: StoreSurvey): readonly Column<FoundSurvivor>[] {
@@ -158,7 +171,7 @@ function lostNames(all: readonly FoundSurvivor[], { members }: StoreSurvey): rea
 function planOf(
   all: readonly FoundSurvivor[],
   best: StoreSurvey,
-  { newToken, newDataDir }: { readonly newToken: string; readonly newDataDir: string },
+  cluster: NewClusterSettings,
 ): readonly string[] {
   const { members, lastTerm, lastIndex, self } = best;
   const lost = lostNames(all, best);
@@ -176,7 +189,8 @@ function planOf(
     "",
     ...all.flatMap(({ damage }) => (damage === null ? [] : [messageOf(damage)])),
     ...missing,
-    `plan: a new cluster of one member, ${self?.name ?? "without a name"}, from a copy of ${from}`,
-    `      in ${newDataDir}, with the token ${newToken}`,
+    `plan: a new cluster of one member, ${cluster.name ?? self?.name ?? "without a name"}, from a copy of ${from}`,
+    `      in ${cluster.newDataDir}, with the token ${cluster.newToken}`,
+    revisionNote(cluster),
   ];
 }

@@ -23,7 +23,7 @@ export const limitFlags = [
     least: 1,
   }),
   limits.works("max-request-bytes", "whole", "1572864", "size of one request", {
-    least: 1024,
+    least: 256,
     // What a record of the log and of a snapshot can hold.
     most: 536_870_912,
   }),
@@ -138,6 +138,13 @@ export const recoveryFlags = [
     "switch",
     "false",
     "the majority is lost for ever: begin anew with this member's data, once",
+  ),
+  recovery.own(
+    "force-new-cluster-bump-revision",
+    "whole",
+    "0",
+    "with --force-new-cluster: revisions to skip, such as 1000000000, so that none is issued twice; compacts the history",
+    { most: 1e15 },
   ),
   recovery.refused(
     "unsafe-no-fsync",

@@ -91,6 +91,9 @@ export function readSettings(given: Given, hasData: HasData, readFile: ReadFile)
     corruptCheckMs: values.durationMs("corrupt-check-time"),
     initialCorruptCheck: values.isOn("initial-corrupt-check") || readGates(values, notices),
     forceNewCluster: values.isOn("force-new-cluster"),
+    ...(values.has("force-new-cluster-bump-revision")
+      ? { forceNewClusterBumpRevision: values.number("force-new-cluster-bump-revision") }
+      : {}),
     backups: readBackups(values),
     leaseReads: values.isOn("lease-reads"),
     auth: readAuth(values, readFile),
