@@ -119,7 +119,7 @@ test(
     ];
     assert.equal((await runCommand([...restore, "-w", "table"])).code, 4);
     const results = await Promise.all([runCommand(restore), runCommand(restore)]);
-    assert.deepEqual(results.map(({ code }) => code).toSorted(), [0, 1]);
+    assert.deepEqual(new Set(results.map(({ code }) => code)), new Set([0, 1]));
     assert.match(
       results.map(({ stderr }) => stderr).join(""),
       /another restore or rescue is writing|is not empty/,
@@ -144,7 +144,7 @@ test(
     const events = target.client.watch({ prefix: "k" });
     await events.started;
     const command = startCommand(args);
-    for await (const _event of events.events()) break;
+    for await (const event of events.events()) if (event.type === "put") break;
     command.interrupt();
     const interrupted = await command.result;
     assert.equal(interrupted.code, 130);

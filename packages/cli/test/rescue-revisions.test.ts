@@ -122,7 +122,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
     renameSync(path("a-rescued/log"), path("a-rescued/draft/log"));
     await assert.rejects(start("a", "--data-dir", path("a-rescued")), /do it again/);
     const results = await Promise.all([1, 2].map(() => runCommand(["rescue", path("a"), "--yes"])));
-    assert.deepEqual(results.map(({ code }) => code).toSorted(), [0, 1]);
+    assert.deepEqual(new Set(results.map(({ code }) => code)), new Set([0, 1]));
     const hint = results.find(({ code }) => code === 0)?.stderr ?? "";
     const printed = /but with\n {2}(.*)\n/.exec(hint)?.[1]?.split(" ") ?? [];
     const rescued = await start("a", ...printed);

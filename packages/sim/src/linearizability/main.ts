@@ -8,7 +8,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
-import { decodeSavedText } from "@quorate/bytes";
 import { historyPage } from "../report/history-page.ts";
 import { checkHistory, type HistoryReport } from "./check-history.ts";
 import { type RecordedHistory, readHistory, registerModel, textMapModel } from "./recorded-history.ts";
@@ -57,9 +56,7 @@ function main(args: readonly string[]): number {
   let isBroken = false;
   for (const file of positionals) {
     try {
-      const text = decodeSavedText(readFileSync(file));
-      if (text === null) throw new Error("it is not text; save it as UTF-8");
-      const { verdict } = check(file, readHistory(text), stepsMax, values.html);
+      const { verdict } = check(file, readHistory(readFileSync(file, "utf8")), stepsMax, values.html);
       process.stdout.write(`${file} ${verdict}\n`);
       isBad ||= verdict === "bad";
       isUnknown ||= verdict === "unknown";

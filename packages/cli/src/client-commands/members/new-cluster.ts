@@ -104,7 +104,8 @@ export async function untilInterrupted(
   io: CommandIo,
   run: (signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const { signal, dispose } = interruptSignal(io);
+  const interrupt = interruptSignal(io);
+  const { signal } = interrupt;
   try {
     await run(signal);
   } catch (error) {
@@ -112,7 +113,7 @@ export async function untilInterrupted(
       ? new CommandFailure(clientExitCode.signalled, "interrupted; nothing was made")
       : error;
   } finally {
-    dispose();
+    interrupt.dispose();
   }
 }
 

@@ -34,7 +34,8 @@ export async function readSnapshot<Value>(
   work: (regular: string, progress: Required<ProgressSettings>) => Promise<Value>,
 ): Promise<Value> {
   const bar = new ProgressBar(io, label, 0, byteSize);
-  const { signal, dispose } = interruptSignal(io);
+  const interrupt = interruptSignal(io);
+  const { signal } = interrupt;
   let shownBytes = 0;
   const onProgress = (doneBytes: number, totalBytes: number): void => {
     bar.total = totalBytes;
@@ -52,7 +53,7 @@ export async function readSnapshot<Value>(
       ? new CommandFailure(clientExitCode.signalled, "interrupted; nothing was written")
       : error;
   } finally {
-    dispose();
+    interrupt.dispose();
     bar.finish();
   }
 }

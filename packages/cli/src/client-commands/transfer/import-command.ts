@@ -79,7 +79,8 @@ export function addImportCommand(program: Command, io: CommandIo): void {
           "import needs one of --from URL,URL (a running cluster) and --file FILE (an export)",
         );
       if (context.output.format === "protobuf") throw badFeature("protobuf not supported as output format");
-      const { signal, dispose } = interruptSignal(io);
+      const interrupt = interruptSignal(io);
+      const { signal } = interrupt;
       try {
         await withSource(context, flags, signal, (source) =>
           importFrom(context, source, flags, modes, signal),
@@ -91,7 +92,7 @@ export function addImportCommand(program: Command, io: CommandIo): void {
           details,
         });
       } finally {
-        dispose();
+        interrupt.dispose();
       }
     },
   });
@@ -116,7 +117,13 @@ async function withSource(
   use: (source: ImportSource) => Promise<void>,
 ): Promise<void> {
   const prefix = bytesOf(flags.prefix);
-  const useAndClose = (source: ImportSource): Promise<void> => use(source).finally(() => source.close());
+  const useAndClose = async (source: ImportSource): Promise<void> => {
+    try {
+      await use(source);
+    } finally {
+      await source.close();
+    }
+  };
   if (flags.file !== "") {
     return withRegularFile(flags.file, { stdin: () => context.io.stdin, signal }, async (path) =>
       useAndClose(opened(context, await openFileSource(path, prefix, signal))),
