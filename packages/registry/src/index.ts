@@ -38,7 +38,13 @@ export {
   type Version,
   worstOf,
 } from "./records/instance.ts";
-export { readRecord, readRegistration } from "./records/read-record.ts";
+export {
+  clipText,
+  nameCharsMax,
+  readRecord,
+  readRegistration,
+  registrationLimits,
+} from "./records/read-record.ts";
 export {
   type Difference,
   type DrainReport,

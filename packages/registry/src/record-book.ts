@@ -9,6 +9,7 @@ import type { NodeId } from "@quorate/raft";
 import { Directory } from "./directory.ts";
 import { Catalog } from "./records/catalog.ts";
 import { type Instance, keyOf, type RegistryRecord, type Removal, type Version } from "./records/instance.ts";
+import { clipText } from "./records/read-record.ts";
 import type { RegistryJournal } from "./seams.ts";
 
 /** A record that changed here. */
@@ -66,6 +67,8 @@ export class RecordBook {
       owner: this.parts.self,
       changedUs: Math.max(this.nowUs(), (former?.changedUs ?? 0) + 1),
     };
+    if (draft.kind === "removal")
+      return this.keep({ ...draft, ...version, by: clipText(draft.by, "textChars") });
     return this.keep({ ...draft, ...version });
   }
 

@@ -24,6 +24,7 @@ import {
 import { Spread } from "./peers/spread.ts";
 import { RecordBook } from "./record-book.ts";
 import { removalLifeMs } from "./records/catalog.ts";
+import { RegistryFormatError } from "./records/field-reader.ts";
 import {
   type Check,
   type Instance,
@@ -32,6 +33,7 @@ import {
   type Registration,
   type RegistryRecord,
 } from "./records/instance.ts";
+import { clipText, readRegistration } from "./records/read-record.ts";
 import type { Mark } from "./records/version.ts";
 import type { RegistrySeams } from "./seams.ts";
 
@@ -109,7 +111,7 @@ export type RegisterOptions = {
 /** What came of a registration. `removed`: by hand a moment ago; `taken`: somebody else has the id; `full`: there is no room. */
 export type Registered =
   | { readonly ok: true; readonly instance: Instance }
-  | { readonly ok: false; readonly code: "removed" | "taken" | "full"; readonly message: string };
+  | { readonly ok: false; readonly code: "invalid" | "removed" | "taken" | "full"; readonly message: string };
 
 /** What this member's answers are worth. */
 export type Standing = {
@@ -172,7 +174,13 @@ export class RegistryNode {
     this.seams = seams;
     this.timing = { ...registryTimingDefault, ...settings.timing };
     this.limits = { ...registryLimitsDefault, ...settings.limits };
-    this.emit = settings.onEvent ?? (() => undefined);
+    this.emit = (event) => {
+      try {
+        settings.onEvent?.(event);
+      } catch {
+        // A log that fails must not stop health checks halfway through a change.
+      }
+    };
     const { timing, limits, emit } = this;
     const { removalsMax, probesMax } = limits;
     this.book = new RecordBook({ self: links.self, wallNow, removalsMax, journal });
@@ -195,7 +203,15 @@ export class RegistryNode {
       awake: this.awake,
       signs: this.signs,
       random,
-      prober,
+      // A failed probe is a result like any other: it is shown, and the check runs again. It says nothing about silence.
+      prober: async (instance, check) => {
+        try {
+          return await prober(instance, check);
+        } catch (error) {
+          const output = clipText(`the health check could not be run: ${String(error)}`, "outputChars");
+          return { status: "critical", output, isSilent: false };
+        }
+      },
       timing,
       probesMax,
       emit,
@@ -267,6 +283,13 @@ export class RegistryNode {
       protection: former?.protection ?? null,
       flapping: former?.flapping ?? null,
     };
+    const excess = draft.checks.length > registration.checks.length ? excessOf(draft) : null;
+    if (excess !== null)
+      return {
+        ok: false,
+        code: "invalid",
+        message: `with the checks that ${draft.id} has already, ${excess}`,
+      };
     if (former !== null && former.owner === this.seams.links.self && isSame(draft, former)) {
       this.caretaker.hear(key);
       return { ok: true, instance: former };
@@ -694,6 +717,17 @@ function mergedChecks(
   });
   if (replaces || former === null) return merged;
   return [...merged, ...former.checks.filter(({ id }) => !merged.some((check) => check.id === id))];
+}
+
+/** Which limit a registration exceeds; null: none. */
+function excessOf(registration: Registration): string | null {
+  try {
+    readRegistration(registration);
+    return null;
+  } catch (error) {
+    if (error instanceof RegistryFormatError) return error.message;
+    throw error;
+  }
 }
 
 /** Whether a draft says nothing new. Both are plain values; the order of their fields is that of `draft`. */

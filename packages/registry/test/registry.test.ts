@@ -664,3 +664,38 @@ describe("a drain", () => {
     assert.deepEqual(late.unconfirmed, []);
   });
 });
+
+describe("failures and limits", () => {
+  test("a prober that throws, and a log that throws, fail one probe and nothing else", async () => {
+    const cluster = new RegistryCluster(1);
+    const fail = (): never => {
+      throw new Error("out of order");
+    };
+    const probe = cluster.probe.bind(cluster);
+    cluster.member(1).events.push = fail;
+    cluster.probe = fail;
+    cluster.node(1).register(lookedAt("a"));
+    const check = () => cluster.node(1).instance("default", "a")?.checks[0];
+    await cluster.clock.advance(60_000);
+    assert.match(check()?.output ?? "", /could not be run: Error: out of order/);
+    cluster.probe = probe;
+    await cluster.clock.advance(60_000);
+    assert.equal(check()?.status, "passing");
+  });
+
+  test("checks that are added one by one stay within what the other members accept", async () => {
+    const cluster = new RegistryCluster(2);
+    await cluster.clock.advance(1000);
+    const results = Array.from({ length: 17 }, (_, at) => {
+      const checks = reporting("a").checks.map((check) => ({ ...check, id: `c${at}` }));
+      return cluster.node(1).register({ ...reporting("a"), checks }, { replacesChecks: false });
+    });
+    cluster.node(1).register(reporting("b"));
+    await cluster.clock.advance(100);
+    assert.equal(cluster.seen(2), "a b");
+    assert.deepEqual(
+      results.flatMap((result) => (result.ok ? [] : [result.message])),
+      ["with the checks that a has already, checks has 17 items; at most 16 are allowed"],
+    );
+  });
+});

@@ -11,6 +11,7 @@ import { TestAuthority } from "@quorate/transport/test-certificates";
 import { Router } from "../src/calls/router.ts";
 import { RpcCode, RpcError } from "../src/calls/rpc-error.ts";
 import { Front } from "../src/listen/front.ts";
+import { NameResolver } from "../src/registry/probes/name-resolver.ts";
 import { makeProber } from "../src/registry/probes/prober.ts";
 import { closeLater } from "./front-fixture.ts";
 
@@ -397,5 +398,65 @@ describe("a look by gRPC", () => {
     const { status, output } = await look(grpc(port));
     assert.deepEqual([status, output], ["critical", "HTTP status 200, and no answer of gRPC"]);
     assert.match((await look(ping(port))).output, /^ping answered within/);
+  });
+});
+
+describe("failures", () => {
+  test("an instance that misbehaves fails its check, by every protocol", { timeout: 60_000 }, async () => {
+    const settings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
+    const behaviours: readonly ((socket: Socket) => unknown)[] = [
+      (socket) => socket.resetAndDestroy(),
+      (socket) => socket.once("data", () => socket.resetAndDestroy()),
+      (socket) => socket.end("nonsense\r\n\r\n"),
+      (socket) => socket.end("HTTP/1.1 101 Switching\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n"),
+      (socket) => socket.end("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n"),
+      (socket) => socket.write(settings, () => socket.resetAndDestroy()),
+      (socket) => socket.end(Buffer.concat([settings, Buffer.alloc(64, 0xff)])),
+      (socket) => socket.write(settings),
+    ];
+    const tls = { serverName: "", skipVerify: true };
+    const looks = behaviours.map(async (behave) => {
+      const plain = `127.0.0.1:${await listen(createTcpServer(behave))}`;
+      const secure = `127.0.0.1:${await listen(createTlsServer({ ...certificate, ALPNProtocols: ["h2", "http/1.1"] }, (socket) => socket.on("error", () => undefined).write(settings, () => socket.destroy())))}`;
+      const probes = [plain, secure].flatMap((target): Probe[] => [
+        http(`http://${target}/`),
+        http(`https://${target}/`, { tls }),
+        ...[null, tls].flatMap((each): Probe[] => [
+          { kind: "grpc", target, service: "", tls: each },
+          { kind: "h2ping", target, tls: each },
+        ]),
+      ]);
+      for (const probe of probes)
+        assert.equal((await look(probe, { timeoutMs: 200 })).status, "critical", JSON.stringify(probe));
+    });
+    await Promise.all(looks);
+  });
+
+  test("a timeout of a year does not fire at once", { timeout: 10_000 }, async () => {
+    const port = await serveHttp((_request, response) => void setTimeout(() => response.end(), 20));
+    assert.equal(
+      (await look(http(`http://127.0.0.1:${port}/`), { timeoutMs: 365 * 86_400_000 })).status,
+      "passing",
+    );
+  });
+
+  test("lookups do not pile up at a resolver that hangs, and are tried again after its error", async () => {
+    const asked: string[] = [];
+    const outage = Promise.withResolvers<never>();
+    const resolver = new NameResolver(async (host) => {
+      asked.push(host);
+      return asked.length <= 2 ? outage.promise : [{ address: "127.0.0.1", family: 4 }];
+    });
+    const [waiting, timedOut] = [new AbortController(), new AbortController()];
+    const failing = ["a", "a", "b"].map((host) => resolver.resolve(host, waiting.signal));
+    for (const host of ["c", "d", "e"]) void resolver.resolve(host, timedOut.signal);
+    const queued = resolver.resolve("e", waiting.signal);
+    assert.equal((await resolver.resolve("::1", waiting.signal))[0]?.family, 6);
+    timedOut.abort();
+    outage.reject(new Error("EAI_AGAIN"));
+    await Promise.all(failing.map((lookup) => assert.rejects(lookup, /EAI_AGAIN/)));
+    await queued;
+    await resolver.resolve("a", waiting.signal);
+    assert.deepEqual(asked, ["a", "b", "e", "a"]);
   });
 });

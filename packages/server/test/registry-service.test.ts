@@ -225,3 +225,43 @@ describe("a consistent namespace", () => {
     await until(async () => (await listed(client, "core")) === "10.0.0.2:81 one");
   });
 });
+
+describe("input beyond the limits of a record", () => {
+  test("does not keep records from reaching the other members", { timeout: 30_000 }, async () => {
+    const [a, b] = (await startCluster()).map(connect);
+    assert.ok(a !== undefined && b !== undefined);
+    for (const id of ["one", "two"])
+      answered(await unary(a, methods.register, { registration: reporting(id) }));
+    answered(await unary(a, methods.setMaintenance, { id: "one", on: true, reason: "x".repeat(513) }));
+    const { serialize, deserialize } = codecs(methods.report);
+    const reports = a.makeBidiStreamRequest(methods.report.path, serialize, deserialize, new Metadata());
+    reports.end(methods.report.request.create({ id: "two", status: "warning", output: "y".repeat(4097) }));
+    await reports.toArray();
+    answered(await unary(a, methods.register, { registration: reporting("three") }));
+    await until(async () => (await listed(b)) === "one three two");
+    const [one, , two] = answered(await unary(b, methods.listInstances, { service: "web" })).instances;
+    assert.equal(one?.maintenance, "x".repeat(512));
+    assert.equal(two?.registration?.checks[0]?.output, "y".repeat(4096));
+  });
+
+  test("headers of a check are counted first, and may have any name", { timeout: 30_000 }, async () => {
+    const client = connect(await startTestServer(await singleSettings()));
+    const register = (keys: readonly string[]) => {
+      const checks = [
+        RegistryCheck.create({ kind: "http", headers: keys.map((key) => ({ key, value: "" })) }),
+      ];
+      return unary(client, methods.register, {
+        registration: { ...reporting("one"), address: "", port: 0, checks },
+      });
+    };
+    assert.match(
+      textOf(await register(Array<string>(30_000).fill("a"))),
+      /headers has 30000 items; at most 256/,
+    );
+    const { instance } = answered(await register(["constructor", "__proto__"]));
+    assert.deepEqual(
+      instance?.registration?.checks[0]?.headers.map(({ key }) => key),
+      ["constructor", "__proto__"],
+    );
+  });
+});

@@ -23,18 +23,20 @@ import type {
 export const nameCharsMax = 255;
 /** Longest registration, in characters of JSON: a hundred of them, with outputs, must fit into a message. */
 const registrationCharsMax = 128 * 1024;
-/** Bounds of its parts. */
-const limits = {
+/** Limits of the parts of a registration: items of its lists, and characters of its texts. */
+export const registrationLimits = {
   tags: 64,
   meta: 64,
   addresses: 16,
   checks: 16,
   headers: 32,
+  headerValues: 8,
   attributes: 32,
   textChars: 512,
   outputChars: 4096,
   bodyChars: 4096,
 } as const;
+const limits = registrationLimits;
 
 const healths: readonly Health[] = ["passing", "warning", "critical"];
 const reasons: readonly RemovalReason[] = ["client", "operator", "expired", "critical"];
@@ -42,6 +44,14 @@ const weightMax = 65_535;
 const portMax = 65_535;
 /** Longest time between two signs of life: a year. */
 const periodMsMax = 366 * 86_400_000;
+
+/**
+ * A free text cut to what a record may hold. A record beyond its limits would be rejected by every peer, together with
+ * all other records of its message, and by the journal at the next start.
+ */
+export function clipText(text: string, limit: "textChars" | "outputChars"): string {
+  return text.slice(0, limits[limit]).toWellFormed();
+}
 
 /** Reads a registration. @throws RegistryFormatError that names the field */
 export function readRegistration(value: unknown, path = ""): Registration {
@@ -186,7 +196,7 @@ function readProbe(check: FieldReader): Probe {
         url: fields.text("url", limits.bodyChars),
         method: fields.text("method", 32),
         headers: fields.map("headers", limits.headers, (value, path) =>
-          new FieldReader({ value }, path).list("value", 8, readText),
+          new FieldReader({ value }, path).list("value", limits.headerValues, readText),
         ),
         body: fields.text("body", limits.bodyChars),
         followsRedirects: fields.flag("followsRedirects"),

@@ -5,10 +5,12 @@
 import {
   type Beat,
   type BeatVerdict,
+  clipText,
   type Directory,
   type DrainReport,
   type Instance,
   keyOf,
+  nameCharsMax,
   namespacePrefix,
   type Registration,
   RegistryFormatError,
@@ -156,7 +158,7 @@ export class RegistryDesk {
     const consistent: Promise<BeatVerdict>[] = [];
     for (const [place, { namespace, id, ...beat }] of beats.entries()) {
       this.demandKnown("write", namespace, id, caller);
-      const complete = { ...beat, key: keyOf({ namespace, id }) };
+      const complete = { ...withinLimits(beat), key: keyOf({ namespace, id }) };
       if (modes[place] === "ap") available.push(complete);
       else consistent.push(this.parts.consistent.report(complete, namespace, id, caller.ask));
     }
@@ -174,10 +176,11 @@ export class RegistryDesk {
   async setMaintenance(
     namespace: string,
     id: string,
-    reason: string | null,
+    givenReason: string | null,
     caller: RegistryCaller,
   ): Promise<boolean> {
     this.demandKnown("write", namespace, id, caller);
+    const reason = givenReason === null ? null : clipText(givenReason, "textChars");
     if (this.modeOf(namespace) === "ap") return this.node.setMaintenance(namespace, id, reason);
     return this.parts.consistent.edit(
       namespace,
@@ -240,6 +243,16 @@ export class RegistryDesk {
   ): void {
     caller.demand(access, Buffer.from(`${namespacePrefix(namespace)}${service}/${id}`), noEnd);
   }
+}
+
+/** A report that the instance's owner can read. A check or fence that cannot exist becomes one that merely does not. */
+function withinLimits({ fence, check, status, output }: Omit<Beat, "key">): Omit<Beat, "key"> {
+  return {
+    fence: fence === null ? null : Math.max(0, fence),
+    check: check !== null && (check.length > nameCharsMax || !check.isWellFormed()) ? "" : check,
+    status,
+    output: output === null ? null : clipText(output, "outputChars"),
+  };
 }
 
 /** What a consistent namespace refuses, as fronts say it. */

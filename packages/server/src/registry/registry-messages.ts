@@ -24,6 +24,7 @@ import {
   RegistryFormatError,
   type RegistryRecord,
   readRegistration,
+  registrationLimits,
 } from "@quorate/registry";
 import type { SharedFrames } from "../calls/call.ts";
 import { RpcCode, RpcError } from "../calls/rpc-error.ts";
@@ -34,6 +35,7 @@ export function toRegistration(message: RegistrationMessage | null): Registratio
   if (message === null) throw new RpcError(RpcCode.invalidArgument, "there is no registration");
   const { weight, warningWeight } = message;
   try {
+    checkListLengths(message);
     return readRegistration({
       ...message,
       namespace: message.namespace || defaultNamespace,
@@ -50,6 +52,21 @@ export function toRegistration(message: RegistrationMessage | null): Registratio
     if (error instanceof RegistryFormatError) throw new RpcError(RpcCode.invalidArgument, error.message);
     throw error;
   }
+}
+
+/** Rejects a list that is too long before anything is built from it. @throws RegistryFormatError */
+function checkListLengths({ tags, meta, taggedAddresses, checks }: RegistrationMessage): void {
+  const check = (name: string, { length }: readonly unknown[], max: number): void => {
+    if (length > max)
+      throw new RegistryFormatError(`${name} has ${length} items; at most ${max} are allowed`);
+  };
+  const limits = registrationLimits;
+  check("tags", tags, limits.tags);
+  check("meta", meta, limits.meta);
+  check("taggedAddresses", taggedAddresses, limits.addresses);
+  check("checks", checks, limits.checks);
+  for (const [at, { headers }] of checks.entries())
+    check(`checks[${at}].probe.headers`, headers, limits.headers * limits.headerValues);
 }
 
 function toCheck(
@@ -77,8 +94,10 @@ function toProbe(message: RegistryCheck): Probe {
     case "ttl":
       return { kind, ttlMs: message.ttlMs };
     case "http": {
-      const headers: Record<string, string[]> = {};
-      for (const { key, value } of message.headers) headers[key] = [...(headers[key] ?? []), value];
+      const groups = Map.groupBy(message.headers, ({ key }) => key);
+      const headers = Object.fromEntries(
+        [...groups].map(([key, pairs]) => [key, pairs.map(({ value }) => value)]),
+      );
       const { body, method, followRedirects: followsRedirects } = message;
       return { kind, url: target, method: method || "GET", headers, body, followsRedirects, tls };
     }

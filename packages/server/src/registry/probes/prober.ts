@@ -7,6 +7,7 @@ import { AddressPolicy } from "./address-policy.ts";
 import { lookByHttp } from "./http-look.ts";
 import { lookByGrpc, lookByPing } from "./http2-looks.ts";
 import { type Look, LookError } from "./look.ts";
+import { NameResolver } from "./name-resolver.ts";
 import { type Place, Visit } from "./visit.ts";
 
 /** What a prober is told. */
@@ -36,6 +37,8 @@ export type Looker = (
 
 /** Longest output, in characters: as much as a record holds. */
 const outputCharsMax = 4096;
+/** Node fires a longer timer at once. */
+const timerMsMax = 2 ** 31 - 1;
 /** An output says within which of these it was answered: a figure that differs each time would be a change each time. */
 const tookMs = [100, 300, 1000, 3000, 10_000] as const;
 
@@ -54,10 +57,11 @@ export function makeProber(settings: ProberSettings): Prober {
  */
 export function makeLooker({ allowedNetworks, authorities }: ProberSettings): Looker {
   const policy = new AddressPolicy(allowedNetworks);
+  const resolver = new NameResolver();
   return async ({ attributes }, check) => {
-    const visit = new Visit({ policy, registeredFrom: attributes["registeredFrom"], authorities });
+    const visit = new Visit({ policy, resolver, registeredFrom: attributes["registeredFrom"], authorities });
     const late = Promise.withResolvers<null>();
-    const timer = setTimeout(() => late.resolve(null), check.timeoutMs);
+    const timer = setTimeout(() => late.resolve(null), Math.min(check.timeoutMs, timerMsMax));
     const beganMs = performance.now();
     try {
       const look = await Promise.race([lookAt(check, visit), late.promise]);

@@ -6,13 +6,13 @@
  */
 
 import type { LookupAddress } from "node:dns";
-import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { connect, isIP, type Socket } from "node:net";
 import { checkServerIdentity, connect as connectTls } from "node:tls";
 import type { ProbeTls } from "@quorate/registry";
 import type { AddressPolicy } from "./address-policy.ts";
 import { LookError } from "./look.ts";
+import type { NameResolver } from "./name-resolver.ts";
 
 /** Where to. */
 export type Place = { readonly host: string; readonly port: number };
@@ -23,6 +23,7 @@ export type VisitTls = ProbeTls & { readonly protocols: readonly string[] };
 /** What a {@link Visit} stands on. */
 export type VisitParts = {
   readonly policy: AddressPolicy;
+  readonly resolver: NameResolver;
   /** Address of the client that registered the instance. */
   readonly registeredFrom: string | undefined;
   /** Authorities of instances' certificates, in PEM; undefined: those that Node trusts. */
@@ -34,7 +35,7 @@ export class Visit {
   private readonly parts: VisitParts;
   private addresses: LookupAddress[] | null = null;
   private socket: Socket | null = null;
-  private isOver = false;
+  private readonly over = new AbortController();
 
   constructor(parts: VisitParts) {
     this.parts = parts;
@@ -48,7 +49,7 @@ export class Visit {
   /** Connects; the connection before goes. @throws LookError; what Node says */
   async connect({ host, port }: Place, tls: VisitTls | null): Promise<Socket> {
     const addresses = (this.addresses ??= await this.resolve(host));
-    if (this.isOver) throw new LookError("the look is over");
+    if (this.over.signal.aborted) throw new LookError("the look is over");
     this.socket?.destroy();
     const socket = connect({
       // Not `host`: an address there would be taken as it is, without a look at those that were checked.
@@ -66,14 +67,14 @@ export class Visit {
 
   /** Ends the look, and its connection. */
   close(): void {
-    this.isOver = true;
+    this.over.abort(null);
     this.socket?.destroy();
   }
 
   /** The addresses of a host to which a check may go. */
   private async resolve(host: string): Promise<LookupAddress[]> {
-    const { policy, registeredFrom } = this.parts;
-    const found = await lookup(host, { all: true });
+    const { policy, resolver, registeredFrom } = this.parts;
+    const found = await resolver.resolve(host, this.over.signal);
     const refusals = found.map(({ address }) => policy.refusal(address, registeredFrom));
     const allowed = found.filter((_address, at) => refusals[at] === null);
     if (allowed.length > 0) return allowed;
