@@ -193,3 +193,16 @@ describe("the gateway", () => {
 function kvOf(key: string, value: Uint8Array) {
   return { key: Buffer.from(key), createRevision: 0, modRevision: 0, version: 0, value, lease: 0n };
 }
+
+test("the gateway passes the trace context on", async () => {
+  const seen: (string | null)[] = [];
+  const { url } = await serveHttp({
+    range: (_request, context) => {
+      seen.push(context.metadata("traceparent"), context.metadata("tracestate"));
+      return RangeResponse.create();
+    },
+  });
+  const traceparent = `00-${"1".repeat(32)}-${"2".repeat(16)}-01`;
+  await ask(`${url}/v3/kv/range`, "POST", "{}", { traceparent, tracestate: "a=1,b=2" });
+  assert.deepEqual(seen, [traceparent, "a=1,b=2"]);
+});

@@ -71,6 +71,16 @@ export class AccessControl {
     return this.admitKnown(rule, request, context, identified, bound);
   }
 
+  /** Whether a caller shows a valid token or a certificate. Changes nothing in its context. */
+  async isIdentified(context: CallContext): Promise<boolean> {
+    try {
+      return (await this.parts.authenticator.identify(context, this.changes, false)) !== null;
+    } catch (error) {
+      if (error instanceof RpcError) return false;
+      throw error;
+    }
+  }
+
   /** Why a watch on a range is refused now; null: it is not. Reading the keys is what it takes. */
   watchRefusal(context: CallContext, key: Uint8Array, rangeEnd: Uint8Array): RpcError | null {
     if (!this.view.enabled) return null;

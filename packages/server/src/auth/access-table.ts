@@ -254,3 +254,17 @@ export function accessRow(path: string): AccessRule | null {
 export function accessRule(path: string): AccessRule {
   return rules.get(path) ?? closedRow(path);
 }
+
+/** Changes to the registry make a member run health checks, or redirect other programs' calls. */
+const registryWrites: ReadonlySet<string> = new Set(
+  [registry.register, registry.deregister, registry.report, registry.drain, registry.setMaintenance].map(
+    ({ path }) => path,
+  ),
+);
+
+/** Whether a web page needs an origin that `--cors` names, rather than `*`, to call a method. */
+export function needsNamedOrigin(path: string): boolean {
+  const { need } = accessRule(path);
+  const isEncryption = path === encryption.seal.path || path === encryption.open.path;
+  return need === "root" || need === "own" || isEncryption || registryWrites.has(path);
+}

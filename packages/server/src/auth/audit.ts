@@ -89,14 +89,19 @@ export function describeRange({ key, rangeEnd }: KeyRange): AuditedParts {
 
 /** What a transaction touches: `compare a; put a; range [b, c)`. */
 export function describeTxn(txn: etcd.TxnRequest): AuditedParts {
-  const all = [...txn.compare.map((each) => `compare ${rangeText(each)}`), ...operationsOf(txn)];
-  const surplus = all.length - operationsMax;
-  const operations = all.slice(0, operationsMax).join("; ");
+  const { compare, success, failure } = txn;
+  const first = <Item>(items: readonly Item[]): readonly Item[] => items.slice(0, operationsMax);
+  const named = [
+    ...first(compare).map((each) => `compare ${rangeText(each)}`),
+    ...operationsOf([...first(success), ...first(failure)]),
+  ];
+  const surplus = compare.length + success.length + failure.length - operationsMax;
+  const operations = first(named).join("; ");
   return { operations: surplus > 0 ? `${operations}; … (${surplus} more)` : operations };
 }
 
-function operationsOf({ success, failure }: etcd.TxnRequest): string[] {
-  return [...success, ...failure].map(({ request }) => {
+function operationsOf(operations: readonly etcd.RequestOp[]): string[] {
+  return operations.map(({ request }) => {
     switch (request?.case) {
       case "requestRange":
         return `range ${rangeText(request.value)}`;

@@ -38,6 +38,7 @@ export function acceptCall(
     const decompress = decompressorOf(head.encoding);
     const timeoutMs = timeoutOf(head.timeout);
     const context = new RequestContext(head.path, "grpc", timeoutMs, head.rawHeaders, connection);
+    checkOrigin(environment, context);
     return makeCall(environment, route, protobufCodec, context, wire, decompress);
   } catch (error) {
     return refuse(environment, head.path, wire, error);
@@ -65,6 +66,15 @@ export function acceptJsonCall(
 
 function mustServe({ gate }: CallEnvironment): void {
   if (gate.refusal !== null) throw gate.refusal;
+}
+
+/** Over TLS a browser speaks HTTP/2, so a page can send a well-formed gRPC request. */
+function checkOrigin({ gate }: CallEnvironment, context: RequestContext): void {
+  const origin = context.metadata("origin");
+  if (origin === null) return;
+  const refusal =
+    gate.refusalOfPage?.(context.path, { origin, host: context.metadata(":authority") ?? "" }) ?? null;
+  if (refusal !== null) throw new RpcError(RpcCode.permissionDenied, refusal);
 }
 
 function refuse(environment: CallEnvironment, path: string, wire: CallWire, error: unknown): null {

@@ -25,6 +25,8 @@ export type CallGate = {
   refusal: RpcError | null;
   /** Decides who may pass; null: everybody. Set before calls are served. */
   gatekeeper: Gatekeeper | null;
+  /** Why a gRPC call with an `Origin` header is rejected; null: it is not. Default: no such call is. */
+  refusalOfPage?: (path: string, headers: Readonly<Record<string, string>>) => string | null;
   /** Streams that run, to be ended from the server's side. */
   readonly streams: Set<{ readonly path: string; end(status: RpcError): void }>;
 };

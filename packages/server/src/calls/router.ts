@@ -20,7 +20,14 @@ export type Route =
  * Decides, before any handler sees a request, whether it may pass. Throws RpcError if not. The one place for auth. Of a
  * method whose client streams, it is asked for each message; `makeGatekeeper` in services/gatekeeper.ts makes it.
  */
-export type Gatekeeper = (route: Route, request: object, context: CallContext) => void | Promise<void>;
+export type Gatekeeper = {
+  (route: Route, request: object, context: CallContext): void | Promise<void>;
+  /** Called before a large message is decoded: rejects a caller who would be rejected whatever the message says. */
+  readonly beforeDecoding?: (route: Route, context: CallContext) => void | Promise<void>;
+};
+
+/** From this size a message is decoded only after its caller has been identified. */
+export const largeMessageBytes = 16 * 1024;
 
 /** All routes of a server. */
 export class Router {

@@ -3,12 +3,12 @@
  */
 
 import type { ResponseSink, SharedFrames } from "./call.ts";
-import type { CallCodec, MessageSource } from "./call-codec.ts";
+import { type CallCodec, doInTurns, type MessageSource } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
 import type { RequestContext } from "./request-context.ts";
-import type { Route } from "./router.ts";
+import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode, type RpcError } from "./rpc-error.ts";
 
 /** Received bytes that wait before the stream is stopped. */
@@ -138,7 +138,20 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
 
   private parse(message: Uint8Array): object | Promise<object> {
     this.environment.observer.received(this.route, message.length);
-    const request = this.codec.decode(this.route, message, this.environment.decodeLimits);
+    if (message.length >= largeMessageBytes) return this.parseLarge(message);
+    return this.admit(this.codec.decode(this.route, message, this.environment.decodeLimits));
+  }
+
+  private async parseLarge(message: Uint8Array): Promise<object> {
+    const { environment, route, codec } = this;
+    await environment.gate.gatekeeper?.beforeDecoding?.(route, this.context);
+    const parts = codec.decodeInParts(route, message);
+    return this.admit(
+      parts === null ? codec.decode(route, message, environment.decodeLimits) : await doInTurns(parts),
+    );
+  }
+
+  private admit(request: object): object | Promise<object> {
     const passed = this.environment.gate.gatekeeper?.(this.route, request, this.context);
     return passed instanceof Promise ? passed.then(() => request) : request;
   }

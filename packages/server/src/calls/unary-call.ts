@@ -8,7 +8,7 @@ import type { TracedCall } from "./call-tracer.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
 import type { RequestContext } from "./request-context.ts";
-import type { Route } from "./router.ts";
+import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode } from "./rpc-error.ts";
 
 /** A route of this kind. */
@@ -104,6 +104,22 @@ export class UnaryCall implements CallReceiver {
     this.timer = null;
     this.isStarted = true;
     this.environment.observer.received(this.route, message.length);
+    const { gatekeeper } = this.environment.gate;
+    const identified =
+      message.length < largeMessageBytes ? undefined : gatekeeper?.beforeDecoding?.(this.route, this.context);
+    if (!(identified instanceof Promise)) {
+      this.decode(message);
+      return;
+    }
+    this.armDeadline();
+    identified
+      .then(() => {
+        if (!this.isEnded) this.decode(message);
+      })
+      .catch((error: unknown) => this.fail(error));
+  }
+
+  private decode(message: Uint8Array): void {
     const parts = this.codec.decodeInParts(this.route, message);
     if (parts === null) {
       this.run(this.codec.decode(this.route, message, this.environment.decodeLimits));

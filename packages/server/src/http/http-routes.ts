@@ -4,7 +4,7 @@
 
 import type { Duplex } from "node:stream";
 import type { Router } from "../calls/router.ts";
-import type { RpcError } from "../calls/rpc-error.ts";
+import { RpcCode, type RpcError } from "../calls/rpc-error.ts";
 import type { Dashboard } from "../dashboard/dashboard.ts";
 import type { OperatorRoutes } from "../operator/operator-routes.ts";
 import type { Gateway } from "./gateway.ts";
@@ -20,6 +20,7 @@ import {
   respondWrongMethod,
   type UpgradeHandler,
 } from "./http-exchange.ts";
+import { isHttpRoute } from "./http-route-table.ts";
 import type { OriginGuard } from "./origin-guard.ts";
 import type { Profiles } from "./profiles.ts";
 import { wantsWebSocket } from "./web-socket.ts";
@@ -68,14 +69,13 @@ export function clientHttp(parts: HttpParts): HttpHandler {
     const { path, query } = split(request);
     const name = begin(parts, request, response, path);
     if (parts.origins.handles(request, response)) return;
-    if (serveStatus(parts, path, query, request, response)) return;
-    if (serveAbout(parts, path, query, request, response)) return;
-    if (parts.dashboard?.handles(path, query, request, response, parts.origins) === true) return;
-    if (parts.operator?.handles(path, query, request, response) === true) return;
+    if (isHttpRoute(path) && serveRoute(parts, path, query, request, response)) return;
     const route = parts.gateway?.find(path);
     if (route !== undefined) {
       name.handler = route.method.path;
-      parts.gateway?.serve(route, request, response);
+      const foreign = parts.origins.refusalOfCall(route.method.path, request);
+      if (foreign === null) parts.gateway?.serve(route, request, response);
+      else rejectOrigin(request, response, foreign);
       return;
     }
     closeAfter(request, response);
@@ -92,6 +92,32 @@ export function clientHttp(parts: HttpParts): HttpHandler {
   };
 }
 
+/** Serves a route of the table; false: it is turned off. The dashboard and the operator's routes check origins themselves. */
+function serveRoute(
+  parts: HttpParts,
+  path: string,
+  query: URLSearchParams,
+  request: HttpRequest,
+  response: HttpResponse,
+): boolean {
+  const foreign = path.startsWith("/debug/") ? parts.origins.refusalOfAct(request) : null;
+  if (foreign !== null) {
+    rejectOrigin(request, response, foreign);
+    return true;
+  }
+  return (
+    serveStatus(parts, path, query, request, response) ||
+    serveAbout(parts, path, query, request, response) ||
+    parts.dashboard?.handles(path, query, request, response, parts.origins) === true ||
+    parts.operator?.handles(path, query, request, response) === true
+  );
+}
+
+function rejectOrigin(request: HttpRequest, response: HttpResponse, reason: string): void {
+  closeAfter(request, response);
+  respondStatus(response, RpcCode.permissionDenied, reason);
+}
+
 /** WebSockets on the paths of the gateway. */
 export function clientUpgrade(parts: HttpParts): UpgradeHandler {
   return (request, socket, rest) => {
@@ -102,7 +128,7 @@ export function clientUpgrade(parts: HttpParts): UpgradeHandler {
     const startedAt = performance.now();
     const note = (status: number): void =>
       observe(route.method.path, "GET", status, performance.now() - startedAt);
-    const refusal = origins.refusalOfSocket(request);
+    const refusal = origins.refusalOfCall(route.method.path, request);
     if (refusal !== null) {
       refuseUpgrade(socket, "403 Forbidden", refusal);
       note(403);

@@ -44,6 +44,11 @@ export class MemberHealth implements HealthSource {
     return this.storeMember?.member.status() ?? null;
   }
 
+  /** Whether authentication is known to be disabled. */
+  get isOpen(): boolean {
+    return this.storeMember?.auth.view.enabled === false;
+  }
+
   async readLinearizable(): Promise<void> {
     await asClientsSeeIt(() => this.needMember().confirm({ timeoutMs: this.timeoutMs }));
   }

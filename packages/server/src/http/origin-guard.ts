@@ -5,7 +5,22 @@
  * is refused unless that name is on the list.
  */
 
+import { needsNamedOrigin } from "../auth/access-table.ts";
+import type { ServerSettings } from "../settings.ts";
 import { type HttpRequest, type HttpResponse, respondText } from "./http-exchange.ts";
+
+/** The part of a request that is judged. */
+type Headed = Pick<HttpRequest, "headers">;
+
+/** The guard that a server's settings describe. */
+export function originGuardOf({
+  corsOrigins,
+  hostWhitelist,
+  advertiseClientUrls,
+}: ServerSettings): OriginGuard {
+  const ownHosts = advertiseClientUrls.flatMap((url) => URL.parse(url)?.hostname ?? []);
+  return new OriginGuard(corsOrigins, hostWhitelist, ownHosts);
+}
 
 /** Judges requests by their origin and by the host that they ask for. */
 export class OriginGuard {
@@ -28,7 +43,7 @@ export class OriginGuard {
    * server's own, under a name that nobody else can have pointed here, or of an origin that is allowed by name: `*` is not
    * enough.
    */
-  refusalOfAct(request: HttpRequest): string | null {
+  refusalOfAct(request: Headed): string | null {
     const host = hostOf(request);
     if (!this.allowsHost(host)) return "this server does not go by the host name that was asked for";
     const { origin } = request.headers;
@@ -42,17 +57,16 @@ export class OriginGuard {
   }
 
   /**
-   * Why a request for a WebSocket is refused; null: it is not. Browsers leave it to the server whose pages may open one; a
-   * client that is no browser says no origin.
+   * Why a request for keys is rejected; null: it is not. As {@link refusalOfAct}, but `*` allows every page. CORS headers
+   * alone would not do: a browser sends a form's POST, and opens a WebSocket, without a preflight request.
    */
-  refusalOfSocket(request: HttpRequest): string | null {
-    if (!this.allowsHost(hostOf(request)))
-      return "this server does not go by the host name that was asked for";
-    const { origin } = request.headers;
-    if (typeof origin !== "string" || this.origins.has("*") || this.origins.has(origin)) return null;
-    return isOwnOrigin(request)
-      ? null
-      : `pages of ${JSON.stringify(origin)} may not open a WebSocket here; --cors allows them`;
+  refusalOfKeys(request: Headed): string | null {
+    return this.origins.has("*") && this.allowsHost(hostOf(request)) ? null : this.refusalOfAct(request);
+  }
+
+  /** Why a call of a gRPC method is rejected, by whichever protocol it comes; null: it is not. */
+  refusalOfCall(path: string, request: Headed): string | null {
+    return needsNamedOrigin(path) ? this.refusalOfAct(request) : this.refusalOfKeys(request);
   }
 
   /** Adds the headers; true if the request was answered here. */
@@ -88,14 +102,14 @@ function isAddress(host: string): boolean {
 }
 
 /** Whether a page asks the server that it came from. */
-function isOwnOrigin({ headers }: HttpRequest): boolean {
+function isOwnOrigin({ headers }: Headed): boolean {
   const { origin } = headers;
   const asked = headers[":authority"] ?? headers.host;
   return typeof origin === "string" && URL.canParse(origin) && new URL(origin).host === asked;
 }
 
 /** The host that the client asked for, without its port. */
-function hostOf(request: HttpRequest): string {
+function hostOf(request: Headed): string {
   const value = request.headers[":authority"] ?? request.headers.host ?? "";
   const text = Array.isArray(value) ? (value[0] ?? "") : value;
   return /^\[([^\]]*)\]/.exec(text)?.[1] ?? text.replace(/:\d*$/, "");

@@ -19,12 +19,13 @@ import { type AdmittedRequest, OperatorRoutes } from "../operator/operator-route
 import type { Callers, OutsideRequest } from "../services/callers.ts";
 import { clusterVersion, serverVersion, storageVersion } from "../services/version.ts";
 import type { ServerSettings } from "../settings.ts";
+import { shownCommandLine, shownStatus } from "./debug-variables.ts";
 import { Gateway } from "./gateway.ts";
 import { HealthChecks } from "./health-checks.ts";
-import type { HttpRequest } from "./http-exchange.ts";
+import { type HttpHandler, type HttpRequest, respondText } from "./http-exchange.ts";
 import { clientHttp, clientUpgrade, type HttpParts, metricsHttp } from "./http-routes.ts";
 import type { MemberHealth } from "./member-health.ts";
-import { OriginGuard } from "./origin-guard.ts";
+import { originGuardOf } from "./origin-guard.ts";
 import { Profiles } from "./profiles.ts";
 
 /** The HTTP side of one server. */
@@ -87,10 +88,8 @@ export class ServerHttp {
       this.profiles = new Profiles({ admit: (request) => this.admitRoot(request), work: () => this.work() });
     }
     this.calls.foresee(() => router.all());
-    const ownHosts = settings.advertiseClientUrls.flatMap((url) =>
-      URL.canParse(url) ? [new URL(url).hostname] : [],
-    );
-    const origins = new OriginGuard(settings.corsOrigins, settings.hostWhitelist, ownHosts);
+    const origins = originGuardOf(settings);
+    environment.gate.refusalOfPage = (path, headers) => origins.refusalOfCall(path, { headers });
     const parts: HttpParts = {
       health: new HealthChecks(health, this.process.observeHealth),
       version: () => ({
@@ -117,7 +116,22 @@ export class ServerHttp {
       refusal: () => environment.gate.refusal,
       observe: this.process.observeRequest,
     };
-    return { client: clientHttp(parts), upgrade: clientUpgrade(parts), metrics: metricsHttp(parts) };
+    const guarded =
+      (handle: HttpHandler): HttpHandler =>
+      (request, response) => {
+        try {
+          handle(request, response);
+        } catch (error) {
+          environment.report(request.url?.replace(/\?.*/s, "") ?? "", error);
+          if (response.headersSent) response.destroy();
+          else respondText(response, 500, "internal error; see the member's log\n");
+        }
+      };
+    return {
+      client: guarded(clientHttp(parts)),
+      upgrade: clientUpgrade(parts),
+      metrics: guarded(metricsHttp(parts)),
+    };
   }
 
   /** Ends what measures. */
@@ -166,13 +180,14 @@ export class ServerHttp {
   }
 
   private variables(): object {
+    const { isOpen } = this.health;
     return {
-      cmdline: process.argv,
+      cmdline: shownCommandLine(process.argv, isOpen),
       node: process.version,
       uptimeSeconds: process.uptime(),
       memory: process.memoryUsage(),
       connections: this.front?.connectionCount ?? 0,
-      "raft.status": this.health.status(),
+      "raft.status": shownStatus(this.health.status(), isOpen),
     };
   }
 }

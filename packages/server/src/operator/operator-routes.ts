@@ -101,12 +101,14 @@ export class OperatorRoutes {
       respondWrongMethod(response, "GET");
       return;
     }
-    this.answer(request, response, async () => {
-      const revision = /^[0-9]{1,16}$/.test(text) ? Number(text) : 0;
-      if (revision < 1 || !Number.isSafeInteger(revision))
-        throw badRequest('"revision" must be a whole number, from 1');
-      return this.look(request, "/state/sha256", (desk) => desk.digest(revision));
-    });
+    this.answer(request, response, () =>
+      this.look(request, "/state/sha256", (desk) => {
+        const revision = /^[0-9]{1,16}$/.test(text) ? Number(text) : 0;
+        if (revision < 1 || !Number.isSafeInteger(revision))
+          throw badRequest('"revision" must be a whole number, from 1');
+        return desk.digest(revision);
+      }),
+    );
   }
 
   private answer(request: HttpRequest, response: HttpResponse, run: () => Promise<object>): void {
@@ -116,25 +118,29 @@ export class OperatorRoutes {
     );
   }
 
-  private look(
+  private async look(
     request: HttpRequest,
     path: string,
     run: (desk: OperatorDesk) => Promise<object>,
   ): Promise<object> {
+    this.demandOrigin(request);
     const desk = this.desk();
     return this.parts.admit({ request, what: `GET ${path}`, isAct: false, run: async () => run(desk) });
   }
 
   private async act(request: HttpRequest, read: (fields: Fields) => Act): Promise<object> {
-    const { origins, admit } = this.parts;
-    const refusal = origins.refusalOfAct(request);
-    if (refusal !== null) throw new OperatorRefusal(403, "foreign-origin", refusal);
+    this.demandOrigin(request);
     if (!/^application\/json\s*(;|$)/i.test(String(request.headers["content-type"] ?? ""))) {
       throw new OperatorRefusal(415, "not-json", "this needs content-type: application/json");
     }
     const desk = this.desk();
     const { what, run } = read(parseFields(await readBody(request)));
-    return admit({ request, what, isAct: true, run: (by) => run(desk, by) });
+    return this.parts.admit({ request, what, isAct: true, run: (by) => run(desk, by) });
+  }
+
+  private demandOrigin(request: HttpRequest): void {
+    const refusal = this.parts.origins.refusalOfAct(request);
+    if (refusal !== null) throw new OperatorRefusal(403, "foreign-origin", refusal);
   }
 
   private desk(): OperatorDesk {

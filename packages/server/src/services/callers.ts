@@ -13,6 +13,7 @@ import type { StoreCallOptions } from "@quorate/store-member";
 import { outsidePath } from "../auth/access-table.ts";
 import type { CallContext } from "../calls/call.ts";
 import { etcdError, refusalError } from "../calls/error-table.ts";
+import { type OriginGuard, originGuardOf } from "../http/origin-guard.ts";
 import { makeCaller } from "../registry/registry-caller.ts";
 import type { RegistryCaller } from "../registry/registry-desk.ts";
 import type { ServerCore } from "./core.ts";
@@ -48,6 +49,8 @@ const loginsMax = 1000;
 
 /** Finds out who asks. */
 export class Callers {
+  /** Which web pages may call. */
+  readonly origins: OriginGuard;
   private readonly core: ServerCore;
   private readonly key = randomBytes(32);
   /** Tokens by digests of names and passwords; the one that was used last is the last. */
@@ -55,6 +58,7 @@ export class Callers {
 
   constructor(core: ServerCore) {
     this.core = core;
+    this.origins = originGuardOf(core.settings);
   }
 
   /** Lets a request pass, or throws. @throws RpcError; MemberError */

@@ -13,7 +13,7 @@ import type { ServerCore } from "./core.ts";
 /** Makes the gatekeeper of a server; the front asks it. */
 export function makeGatekeeper(core: ServerCore): Gatekeeper {
   // Who is refused here is on record; what handlers refuse is so by their routes.
-  return (route, request, context) => {
+  const admit: Gatekeeper = (route, request, context) => {
     try {
       if (core.isLearner && !isForLearners(route, request)) throw etcdError("notSupportedForLearner");
       if (
@@ -35,6 +35,14 @@ export function makeGatekeeper(core: ServerCore): Gatekeeper {
       throw error;
     }
   };
+  // A caller without an identity is judged by an empty request, for the usual error, rate limit and audit record.
+  const beforeDecoding: Gatekeeper["beforeDecoding"] = (route, context) => {
+    if (!core.access.view.enabled || context.identity !== null) return;
+    return core.access
+      .isIdentified(context)
+      .then((isKnown) => (isKnown ? undefined : admit(route, route.method.request.create(), context)));
+  };
+  return Object.assign(admit, { beforeDecoding });
 }
 
 /** Whether the client only wants to be served by a member that knows a leader. */

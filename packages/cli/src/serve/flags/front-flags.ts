@@ -10,7 +10,12 @@ const oldProxy = "Quorate is no proxy";
 export const frontFlags = [
   front.works("enable-grpc-gateway", "switch", "true", "answer JSON under /v3/"),
   front.works("enable-dashboard", "switch", "true", "show the cluster on a page, /dashboard"),
-  front.works("cors", "list", "*", "origins whose pages may call; empty or * for all"),
+  front.works(
+    "cors",
+    "list",
+    "*",
+    "origins whose pages may call; empty or * lets all use keys, but not administer",
+  ),
   front.works(
     "host-whitelist",
     "list",

@@ -1,0 +1,50 @@
+/**
+ * Every HTTP route of a client URL besides the JSON gateway, whose routes come from the schema. A path that has no row is
+ * not served, so the tests that walk this table (access, origins, growth) cover every route.
+ */
+
+/** One route. */
+export type HttpRoute = {
+  /** A segment that begins with a colon matches any segment. */
+  readonly path: string;
+  readonly methods: readonly ("GET" | "POST")[];
+  /** Who may call it while authentication is enabled. Its handler enforces that. */
+  readonly access: "public" | "user" | "root";
+};
+
+const get = (access: HttpRoute["access"], ...paths: readonly string[]): readonly HttpRoute[] =>
+  paths.map((path) => ({ path, methods: ["GET"], access }));
+
+/** All routes. */
+export const httpRoutes: readonly HttpRoute[] = [
+  ...get("public", "/", "/version", "/metrics", "/debug/vars"),
+  ...get("public", "/health", "/livez", "/livez/:check", "/readyz", "/readyz/:check"),
+  ...get("public", "/dashboard", "/dashboard/", "/dashboard/playground"),
+  ...get(
+    "user",
+    "/dashboard/cluster",
+    "/dashboard/history",
+    "/dashboard/findings",
+    "/dashboard/configurations",
+  ),
+  { path: "/dashboard/snapshot", methods: ["POST"], access: "root" },
+  ...get(
+    "root",
+    "/debug/pprof",
+    "/debug/pprof/",
+    "/debug/pprof/profile",
+    "/debug/pprof/heap",
+    "/debug/pprof/goroutine",
+  ),
+  ...get("root", "/nodes", "/state/sha256"),
+  { path: "/nodes/:id/status", methods: ["GET", "POST"], access: "root" },
+  { path: "/nodes/:id/replace", methods: ["POST"], access: "root" },
+  { path: "/raft/stepdown", methods: ["GET", "POST"], access: "root" },
+];
+
+const pattern = new RegExp(`^(?:${httpRoutes.map(({ path }) => path.replace(/:\w+/, "[^/]+")).join("|")})$`);
+
+/** Whether a path has a row. */
+export function isHttpRoute(path: string): boolean {
+  return pattern.test(path);
+}
