@@ -5,9 +5,11 @@
  * given one it says that there is no leader, which clients take for a reason to come again.
  */
 
+import type { MemberClock } from "@quorate/member";
 import { makeNodeClock, nodeRandom } from "@quorate/member/node";
 import {
   Front,
+  frontLimitsDefault,
   type HttpHandler,
   logFrontEvents,
   Router,
@@ -19,10 +21,11 @@ import {
 } from "@quorate/server";
 import { Agent, type NodeSettings } from "./agent.ts";
 import { DnsServer, type DnsSettings } from "./dns/dns-server.ts";
+import { failureReporter, guardedClock, type ReportFailure, safeLog } from "./failures.ts";
 import { textAnswer } from "./http/answer.ts";
 import { Api } from "./http/api.ts";
-import { serveRequest } from "./http/http-front.ts";
-import type { ConsulRequest } from "./http/request.ts";
+import { type BodyBudget, serveRequest } from "./http/http-front.ts";
+import type { ConsulRequest, RequestHead } from "./http/request.ts";
 import type { Route } from "./http/routes.ts";
 import { clusterRoutes } from "./routes/cluster-routes.ts";
 import { admit, kvRoutes } from "./routes/kv-routes.ts";
@@ -60,16 +63,29 @@ export type ConsulSettings = {
 /** The member behind the front, and who may ask it what. */
 export type ConsulBackend = Pick<Server, "storeMember" | "callers" | "registry">;
 
+/** Routes that need no user, as in Consul: clients and probes ask them before they have a token. */
+const publicPaths: ReadonlySet<string> = new Set([
+  "/",
+  "/v1/status/leader",
+  "/v1/status/peers",
+  "/v1/catalog/datacenters",
+]);
+
 const datacenterDefault = "dc1";
 /** Every client that waits has a connection. */
 const connectionsMax = 50_000;
 /** How long answers may still take when the front stops. */
 const stopGraceMs = 5000;
 
+const requestFailed = "a request of Consul's API failed unexpectedly";
+
 /** The front of one member. */
 export class ConsulServer {
   private readonly settings: ConsulSettings;
-  private readonly clock = makeNodeClock();
+  private readonly report: ReportFailure;
+  private readonly clock: MemberClock;
+  private readonly bodies: BodyBudget = { freeBytes: frontLimitsDefault.bufferedRequestBytesMax };
+  private served: readonly Route[] = [];
   private front: Front | null = null;
   private dns: DnsServer | null = null;
   /** Null: there is no member yet, or none any more. */
@@ -79,13 +95,16 @@ export class ConsulServer {
 
   private constructor(settings: ConsulSettings) {
     this.settings = settings;
+    this.report = failureReporter(settings.log);
+    this.clock = guardedClock(makeNodeClock(), this.report);
   }
 
   /** Begins to listen, everywhere or nowhere. @throws Error that names the URL or file, and what to do; for DNS the system's */
   static async listen(settings: ConsulSettings): Promise<ConsulServer> {
-    const { urls, tls = null, log } = settings;
+    const { urls, tls = null } = settings;
+    const log = safeLog(settings.log);
     const server = new ConsulServer(settings);
-    const emit = log === undefined ? () => undefined : logFrontEvents(log);
+    const emit = logFrontEvents(log);
     server.front = await Front.start({
       urls,
       tls,
@@ -93,14 +112,18 @@ export class ConsulServer {
       http: () => ({ client: server.handle, metrics: server.handle }),
       limits: { connectionsMax },
       onEvent: (event) => {
-        if (event.kind === "listening") log?.write("info", `listens for Consul's clients at ${event.url}`);
+        if (event.kind === "listening") log.write("info", `listens for Consul's clients at ${event.url}`);
         else emit(event);
       },
     });
     try {
       const { datacenter = datacenterDefault, dns = null } = settings;
       if (dns !== null)
-        server.dns = await DnsServer.listen({ ...dns, datacenter, ...(log === undefined ? {} : { log }) });
+        server.dns = await DnsServer.listen({
+          ...dns,
+          datacenter,
+          ...(settings.log === undefined ? {} : { log }),
+        });
     } catch (error) {
       await server.stop();
       throw error;
@@ -118,20 +141,27 @@ export class ConsulServer {
     return this.dns?.addresses ?? [];
   }
 
+  /** The routes that are served; none before {@link open}. */
+  get routes(): readonly Route[] {
+    return this.served;
+  }
+
   /** Answers in front of this member from now on. */
   async open({ storeMember, callers, registry }: ConsulBackend): Promise<void> {
-    const { datacenter = datacenterDefault, node = {}, routes = [], log } = this.settings;
+    const { datacenter = datacenterDefault, node = {}, routes = [] } = this.settings;
+    const log = safeLog(this.settings.log);
     const agent = new Agent(storeMember, datacenter, node);
     const surroundings = {
       datacenter,
       knowsLeader: () => agent.knowsLeader,
       lastContactMs: () => agent.lastContactMs,
       isOpen: () => !storeMember.auth.view.enabled,
-      report: (path: string, error: unknown) =>
-        log?.write("error", "a request of Consul's API failed unexpectedly", {
-          path,
-          error: error instanceof Error ? (error.stack ?? error.message) : String(error),
-        }),
+      refusalOfPage: ({ method, allowsAnyOrigin }: Route, head: RequestHead) =>
+        // No CORS headers are sent here, so a page of another origin cannot read what a GET returns.
+        method === "GET" || allowsAnyOrigin === true
+          ? callers.origins.refusalOfKeys(head)
+          : callers.origins.refusalOfAct(head),
+      report: (path: string, error: unknown) => this.report(requestFailed, error, { path }),
     };
     const callerOf = async (request: ConsulRequest) => (await admit(callers, request)).registry;
     const services = openServices({
@@ -139,23 +169,29 @@ export class ConsulServer {
       cluster: agent,
       registry: registry.node,
       desk: registry,
-      warn: (message) => log?.write("warn", message),
+      warn: (message) => log.write("warn", message),
       callerOf,
     });
-    const keys = new ConsulKeys(storeMember, this.clock, new CatalogHealth(services.catalog));
-    const all = [
-      welcome,
-      ...clusterRoutes(agent),
+    const keys = new ConsulKeys(storeMember, this.clock, new CatalogHealth(services.catalog), this.report);
+    const keyRoutes = [
       ...kvRoutes(keys.kv, callers),
       ...txnRoutes(keys.kv, callers),
       ...sessionRoutes(keys, callers),
+    ];
+    const own = [
+      welcome,
+      ...clusterRoutes(agent),
+      ...keyRoutes.map((route) => ({ ...route, allowsAnyOrigin: true })),
       ...services.routes,
       ...prometheusRoutes({ catalog: services.catalog, desk: registry, callerOf }),
+    ];
+    this.served = [
+      ...own.map((route) => (publicPaths.has(route.path) ? route : { ...route, admit: callerOf })),
       ...routes,
     ];
     this.keys = keys;
     this.catalog = services.catalog;
-    this.api = new Api(all, surroundings, { clock: this.clock, random: nodeRandom });
+    this.api = new Api(this.served, surroundings, { clock: this.clock, random: nodeRandom });
     const { directory } = registry;
     const { catalog } = services;
     this.dns?.open({ catalog, directory, clock: this.clock, wallNow: Date.now, random: nodeRandom });
@@ -172,6 +208,9 @@ export class ConsulServer {
   }
 
   private readonly handle: HttpHandler = (request, response) => {
-    void serveRequest(this.api, request, response);
+    serveRequest(this.api, this.bodies, request, response).catch((error: unknown) => {
+      this.report(requestFailed, error, { path: request.url?.replace(/\?.*/s, "") });
+      response.destroy();
+    });
   };
 }

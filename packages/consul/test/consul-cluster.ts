@@ -76,7 +76,9 @@ export class ConsulCluster {
     const time = this.all.cluster.clock;
     const storeMember = this.all.on(host);
     const agent = new Agent(storeMember, "dc1", {});
-    const keys = new ConsulKeys(storeMember, clockOf(time), this.healthAt(agent));
+    const keys = new ConsulKeys(storeMember, clockOf(time), this.healthAt(agent), (_what, error) => {
+      throw error;
+    });
     const routes = [
       ...kvRoutes(keys.kv, anybody),
       ...txnRoutes(keys.kv, anybody),

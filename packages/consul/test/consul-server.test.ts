@@ -123,3 +123,36 @@ describe("the front", () => {
     session.close();
   });
 });
+
+describe("failures", () => {
+  it("of a route, of writing its answer and of the log end one request", { timeout: 20_000 }, async () => {
+    const errors: string[] = [];
+    const log = {
+      write(level: string, _message: string, fields?: Readonly<Record<string, unknown>>): never {
+        if (level === "error") errors.push(String(fields?.["path"]));
+        throw new Error("the disk is full");
+      },
+    };
+    const broken: readonly Route[] = [
+      { method: "GET", path: "/throws", handle: () => Promise.reject(new Error("out of order")) },
+      { method: "GET", path: "/bad-header", handle: () => ({ ...emptyAnswer(), headers: { X: "a\nb" } }) },
+    ];
+    const { url } = await serving({ routes: broken, log });
+    assert.equal((await fetch(`${url}/throws`)).status, 500);
+    await assert.rejects(fetch(`${url}/bad-header`));
+    assert.deepEqual(errors, ["/throws", "/bad-header"]);
+    assert.equal((await fetch(`${url}/v1/status/leader`)).status, 200);
+  });
+
+  it("a body is measured before it is parsed", { timeout: 20_000 }, async () => {
+    const { url } = await serving();
+    const register = async (body: string): Promise<string> => {
+      const answer = await fetch(`${url}/v1/catalog/register`, { method: "PUT", body });
+      return `${answer.status} ${await answer.text()}`;
+    };
+    assert.match(await register(`[${"0,".repeat(30_000)}0]`), /^400 .*more than 20000 values/);
+    assert.match(await register("[".repeat(100)), /^400 .*deeper than 64/);
+    const service = `{"Service":"a","Tags":["\\"${"[".repeat(100)}"],"Proxy":{"N":18446744073709551615}}`;
+    assert.equal(await register(`{"Node":"b","Address":"127.0.0.1","Service":${service}}`), "200 true");
+  });
+});

@@ -186,3 +186,25 @@ describe("a server", () => {
     for (const line of lines.slice(2)) assert.match(line, /cannot be found by DNS/);
   });
 });
+
+test("a registry and a log that throw cost one answer", { timeout: 10_000 }, async (context) => {
+  const lines: string[] = [];
+  const log = {
+    write(_level: string, message: string): never {
+      lines.push(message);
+      throw new Error("the disk is full");
+    },
+  };
+  const { server, kit, port } = await serving(context, { log });
+  kit.register("b", { service: "no name" });
+  const { catalog, directory, clock, random } = kit;
+  const wallNow = (): never => {
+    throw new Error("out of order");
+  };
+  server.open({ catalog, directory, clock, random, wallNow });
+  const code = async (): Promise<number> => (await askUdp(port, question())).readUInt16BE(2) & 0xf;
+  assert.equal(await code(), 2);
+  assert.ok(lines.includes("DNS: cannot answer a question"));
+  server.open(kit);
+  assert.equal(await code(), 0);
+});

@@ -25,7 +25,9 @@ async function start(): Promise<{
   for (const prefix of ["consul/kv/app/", "consul/kv-meta/app/"])
     await grant(server, "ab", prefix, prefix.replace(/\/$/, "0"), PermissionType.readWrite, root);
   const health = { name: "a", hasMember: () => true, trouble: () => null, watch: () => () => undefined };
-  const keys = new ConsulKeys(server.storeMember, clockOf(kit.time), health);
+  const keys = new ConsulKeys(server.storeMember, clockOf(kit.time), health, (_what, error) => {
+    throw error;
+  });
   const callers = new Callers(server.core);
   const routes = [
     kvRoutes(keys.kv, callers),

@@ -10,7 +10,8 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, isIPv6, type Socket, type Server as TcpServer } from "node:net";
 import { pipeline } from "node:stream/promises";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { LineLimit, type ServerLog } from "@quorate/server";
+import type { ServerLog } from "@quorate/server";
+import { failureReporter, type ReportFailure, safeLog } from "../failures.ts";
 import { Answerer, type AnswerSettings, type DnsSource } from "./answer.ts";
 import { respond, type UdpLimits } from "./message.ts";
 import { watchNames } from "./name-watch.ts";
@@ -62,7 +63,8 @@ type Listener = { readonly udp: UdpSocket; readonly tcp: TcpServer };
 export class DnsServer {
   private readonly settings: DnsSettings;
   private readonly udpLimits: UdpLimits;
-  private readonly lines = new LineLimit();
+  private readonly log: ServerLog;
+  private readonly report: ReportFailure;
   private readonly listeners: Listener[] = [];
   /** Time limits of open connections; who asked last is last. */
   private readonly connections = new Map<Socket, NodeJS.Timeout>();
@@ -71,6 +73,8 @@ export class DnsServer {
 
   private constructor(settings: DnsSettings) {
     this.settings = settings;
+    this.log = safeLog(settings.log);
+    this.report = failureReporter(settings.log);
     this.udpLimits = { bytesMax: 1232, answersMax: 3, ...settings.udp };
   }
 
@@ -101,7 +105,7 @@ export class DnsServer {
       ttls: new Map([...ttls].map(([name, ttl]) => [name.toLowerCase(), ttl])),
     });
     this.endWatch();
-    this.endWatch = watchNames(source.directory, (text) => this.settings.log?.write("warn", text));
+    this.endWatch = watchNames(source.directory, (text) => this.log.write("warn", text));
   }
 
   /** Ends, with its connections. Safe to call twice. */
@@ -129,6 +133,7 @@ export class DnsServer {
       await once(udp, "listening");
     } catch (error) {
       tcp.close();
+      udp.close();
       if (port !== 0 || tries === portTriesMax) throw error;
       return this.listenAt({ host, port }, tries + 1);
     }
@@ -138,8 +143,9 @@ export class DnsServer {
       // Nobody is there any more to be told that an answer could not be sent.
       if (answer !== null) udp.send(answer, peerPort, peer, () => undefined);
     });
-    for (const each of [udp, tcp]) each.on("error", (error: Error) => this.report("cannot receive", error));
-    this.settings.log?.write("info", `answers DNS questions at ${textOf(udp.address())}`);
+    for (const each of [udp, tcp])
+      each.on("error", (error: Error) => this.report("DNS: cannot receive", error));
+    this.log.write("info", `answers DNS questions at ${textOf(udp.address())}`);
     return { udp, tcp };
   }
 
@@ -147,16 +153,14 @@ export class DnsServer {
     try {
       return respond(message, carrier, this.udpLimits, (question) => this.answerer?.answer(question) ?? null);
     } catch (error) {
-      this.report("cannot answer a question", error);
-      return respond(message, carrier, this.udpLimits, () => null);
+      this.report("DNS: cannot answer a question", error);
     }
-  }
-
-  private report(what: string, error: unknown): void {
-    const leftOut = this.lines.take("dns");
-    if (leftOut === null) return;
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-    this.settings.log?.write("error", `DNS: ${what}`, { error: text, ...(leftOut > 0 && { leftOut }) });
+    try {
+      return respond(message, carrier, this.udpLimits, () => null);
+    } catch {
+      // The message itself is the cause, so not even SERVFAIL can be built from it.
+      return null;
+    }
   }
 
   /** Answers the questions of one connection, one after the other, as fast as it takes the answers. */

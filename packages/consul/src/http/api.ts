@@ -18,6 +18,8 @@ export type Surroundings = {
   readonly lastContactMs: () => number;
   /** Whether anonymous clients may do anything. */
   readonly isOpen: () => boolean;
+  /** Why a request with an `Origin` header is rejected; null: it is not. Default: none is. */
+  readonly refusalOfPage?: (route: Route, head: RequestHead) => string | null;
   /** Told of what no route foresaw. */
   readonly report: (path: string, error: unknown) => void;
 };
@@ -46,6 +48,19 @@ export class Api {
   find(head: RequestHead): Found | Answer {
     try {
       return this.routes.find(head.method, splitUrl(head.url).path);
+    } catch (error) {
+      return this.complete(this.failure(head, error));
+    }
+  }
+
+  /** Checks the origin and the caller of a request before its body is read. Returns the rejection, or null. */
+  async admit({ route, name }: Found, head: RequestHead): Promise<Answer | null> {
+    try {
+      const isPage = head.headers["origin"] !== undefined;
+      const refusal = isPage ? (this.surroundings.refusalOfPage?.(route, head) ?? null) : null;
+      if (refusal !== null) throw new ConsulError(403, `Permission denied: ${refusal}`);
+      await route.admit?.(new ConsulRequest(head, name, new Uint8Array()));
+      return null;
     } catch (error) {
       return this.complete(this.failure(head, error));
     }

@@ -5,15 +5,37 @@
 
 import { parseDurationMs } from "@quorate/bytes";
 import { badRequest } from "./answer.ts";
-import { parseJson } from "./json.ts";
+import { parsedToJson, parseJson } from "./json.ts";
 
 /** Reads a body. Empty: no fields, or null. @throws ConsulError 400 */
 export function parseBody(body: Uint8Array): unknown {
   if (body.length === 0) return null;
+  checkStructure(body);
   try {
     return parseJson(Buffer.from(body.buffer, body.byteOffset, body.length).toString("utf8"));
   } catch (error) {
     throw badRequest(`Request decode failed: ${(error as Error).message}`);
+  }
+}
+
+/** Far above what a registration or a transaction can use; a body of 2 MiB could have a million values. */
+const valuesMax = 20_000;
+const depthMax = 64;
+
+/** Counts values and nesting before anything is built from them. Whether the text is JSON is left to the parser. */
+function checkStructure(body: Uint8Array): void {
+  let [values, depth, isInString] = [0, 0, false];
+  for (let at = 0; at < body.length; at++) {
+    const char = String.fromCharCode(body[at] as number);
+    if (char === '"') isInString = !isInString;
+    else if (isInString) at += char === "\\" ? 1 : 0;
+    else if (char === "]" || char === "}") depth--;
+    else if (char === "," || char === "[" || char === "{") {
+      if (++values > valuesMax)
+        throw badRequest(`Request decode failed: the body has more than ${valuesMax} values`);
+      if (char !== "," && ++depth > depthMax)
+        throw badRequest(`Request decode failed: the body is nested deeper than ${depthMax} levels`);
+    }
   }
 }
 
@@ -80,7 +102,7 @@ export class Fields {
         : null;
     if (durationMs === null || durationMs < 0)
       throw badRequest(
-        `Request decode failed: ${this.nameIn(name)}: invalid duration ${JSON.stringify(value)}; write it as in 10s`,
+        `Request decode failed: ${this.nameIn(name)}: invalid duration ${parsedToJson(value)}; write it as in 10s`,
       );
     return durationMs;
   }

@@ -15,9 +15,15 @@ const bodyMs = 60_000;
 /** What is said while there is no member behind the API. */
 const noMember = textAnswer(500, "No cluster leader", { "X-Consul-KnownLeader": "false" });
 
-/** Answers one request; never throws. `api`: null while there is none. */
+const overloaded = textAnswer(429, "the server holds too many unfinished requests; try again");
+
+/** Bytes that the bodies of all unfinished requests of a listener may still take. */
+export type BodyBudget = { freeBytes: number };
+
+/** Answers one request. `api`: null while there is none. @throws Error if the answer cannot be written */
 export async function serveRequest(
   api: Api | null,
+  budget: BodyBudget,
   request: HttpRequest,
   response: HttpResponse,
 ): Promise<void> {
@@ -31,16 +37,18 @@ export async function serveRequest(
     respond(request, response, found);
     return;
   }
-  const bodyBytesMax = found.route.bodyBytesMax ?? bodyBytesDefault;
-  const body = await readBody(request, bodyBytesMax);
-  if (body === "gone") return;
-  if (body !== "too-large") {
-    const answer = await api.answer(found, head, body);
-    respond(request, response, answer, api.isClosing);
+  const rejection = await api.admit(found, head);
+  if (rejection !== null) {
+    respond(request, response, rejection);
     return;
   }
-  const text = `Request body too large, max size: ${bodyBytesMax} bytes`;
-  respond(request, response, textAnswer(413, text));
+  const bodyBytesMax = found.route.bodyBytesMax ?? bodyBytesDefault;
+  const body = await readBody(request, bodyBytesMax, budget);
+  if (body === "gone") return;
+  if (body === "overloaded") respond(request, response, overloaded);
+  else if (body === "too-large")
+    respond(request, response, textAnswer(413, `Request body too large, max size: ${bodyBytesMax} bytes`));
+  else respond(request, response, await api.answer(found, head, body), api.isClosing);
 }
 
 function headOf(request: HttpRequest, response: HttpResponse): RequestHead {
@@ -52,12 +60,19 @@ function headOf(request: HttpRequest, response: HttpResponse): RequestHead {
     headers,
     peer: remoteAddress.includes(":") ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`,
     connection: socket,
-    onClose: (callback) => void response.once("close", callback),
+    onClose: (callback) => {
+      // The client may have left while its request waited for something else.
+      if (response.destroyed) callback();
+      else response.once("close", callback);
+    },
   };
 }
 
-function readBody(request: HttpRequest, bytesMax: number): Promise<Uint8Array | "too-large" | "gone"> {
+type Body = Uint8Array | "too-large" | "overloaded" | "gone";
+
+function readBody(request: HttpRequest, bytesMax: number, budget: BodyBudget): Promise<Body> {
   const { "content-length": length, "transfer-encoding": encoding } = request.headers;
+  if (request.destroyed) return Promise.resolve("gone");
   if (Number(length ?? 0) > bytesMax) return Promise.resolve("too-large");
   if (Number(length ?? 0) === 0 && encoding === undefined && request.httpVersionMajor === 1)
     return Promise.resolve(new Uint8Array());
@@ -65,15 +80,22 @@ function readBody(request: HttpRequest, bytesMax: number): Promise<Uint8Array | 
     const pieces: Uint8Array[] = [];
     let bytes = 0;
     const timer = setTimeout(() => request.destroy(), bodyMs);
-    const end = (body: Uint8Array | "too-large" | "gone"): void => {
+    const end = (body: Body): void => {
       clearTimeout(timer);
+      request.off("data", take);
+      budget.freeBytes += bytes;
+      bytes = 0;
+      pieces.length = 0;
       resolve(body);
     };
-    request.on("data", (piece: Uint8Array) => {
+    const take = (piece: Uint8Array): void => {
+      pieces.push(piece);
       bytes += piece.length;
-      if (bytes <= bytesMax) pieces.push(piece);
-      else end("too-large");
-    });
+      budget.freeBytes -= piece.length;
+      if (bytes > bytesMax) end("too-large");
+      else if (budget.freeBytes < 0) end("overloaded");
+    };
+    request.on("data", take);
     request.once("end", () => end(pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces)));
     request.once("error", () => end("gone"));
     request.once("close", () => end("gone"));

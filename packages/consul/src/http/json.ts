@@ -26,12 +26,19 @@ export function toJson(value: unknown, isPretty: boolean): string {
   return isPretty ? `${JSON.stringify(value, null, indentation)}\n` : JSON.stringify(value);
 }
 
+/** A value that came from {@link parseJson} as text again. */
+export function parsedToJson(value: unknown): string {
+  return JSON.stringify(value, (_name, part: unknown) =>
+    typeof part === "bigint" ? exact.rawJSON(String(part)) : part,
+  );
+}
+
 /** What a text says; whole numbers that a `number` does not hold are `bigint`. @throws SyntaxError */
 export function parseJson(text: string): unknown {
   // Texts without long numbers, which most are, need no second look at each value.
   if (!/\d{16}/.test(text)) return JSON.parse(text) as unknown;
   return exact.parse(text, (_name, value, { source = "" }) =>
-    typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source)
+    typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d{1,20}$/.test(source)
       ? BigInt(source)
       : value,
   );

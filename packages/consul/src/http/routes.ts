@@ -14,6 +14,13 @@ export type Route = {
    * empty. Requests for exactly another route's path go there.
    */
   readonly path: string;
+  /**
+   * Identifies the caller before the body is read and the handler runs. Default: the handler sees every request.
+   * @throws ConsulError; RpcError; MemberError
+   */
+  readonly admit?: (request: ConsulRequest) => Promise<unknown>;
+  /** Whether `--cors *` lets any web page call it. Default false: a page needs an origin that is allowed by name. */
+  readonly allowsAnyOrigin?: boolean;
   /** A longer body is refused (413). Default: what registrations and the like need. */
   readonly bodyBytesMax?: number;
   /** Answers at once; or says what there is to look at, for clients that may wait for it to change. */

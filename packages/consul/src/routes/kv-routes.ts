@@ -5,7 +5,7 @@
 import { type Caller, type OutsideRequest, RpcCode, RpcError } from "@quorate/server";
 import { type Answer, badRequest, ConsulError, emptyAnswer, jsonAnswer } from "../http/answer.ts";
 import type { Resource } from "../http/blocking.ts";
-import type { ConsulRequest } from "../http/request.ts";
+import type { ConsulRequest, RequestHead } from "../http/request.ts";
 import type { Route } from "../http/routes.ts";
 import { describeEntry, type Entry } from "../store/entry.ts";
 import type { KvEntries, KvStore } from "../store/kv-store.ts";
@@ -17,12 +17,18 @@ export const valueBytesMax = 512 * 1024;
 /** Who asks, and what is asked for. */
 export type Asking<Known extends Caller = Caller> = { admit(request: OutsideRequest): Promise<Known> };
 
+/** A request is admitted before its body is read and again by its handler, but must count once against rate limits. */
+const admitted = new WeakMap<RequestHead, Promise<Caller>>();
+
 /** Lets a request in. @throws RpcError; MemberError */
 export function admit<Known extends Caller>(
   callers: Asking<Known>,
   { head, path, credentials }: ConsulRequest,
 ): Promise<Known> {
-  return callers.admit({ what: `${head.method} ${path}`, credentials, peer: head.peer });
+  const caller =
+    admitted.get(head) ?? callers.admit({ what: `${head.method} ${path}`, credentials, peer: head.peer });
+  admitted.set(head, caller);
+  return caller as Promise<Known>;
 }
 
 /** The same for requests about keys of the store: who lacks a permission is told for which. */

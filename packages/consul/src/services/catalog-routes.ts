@@ -38,6 +38,9 @@ export type CatalogRoutesParts = {
 /** Something of the catalog that has an index of its own. */
 type Topic = Pick<Resource, "watch"> & Partial<Pick<Resource, "answered">> & { readonly index: () => number };
 
+/** Checks in one `catalog/register`: each one that belongs to another service is a registration of its own. */
+const checksMax = 256;
+
 /** All of `/v1/catalog` and `/v1/health`. */
 export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
   const { catalog, registrar, desk, callerOf } = parts;
@@ -138,21 +141,21 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
         value: () => {
           const names = catalog.serviceNames();
           if (isPlain) return Object.fromEntries(names);
+          // Filtered in one pass, so that the filter's CPU limit holds for the whole request.
+          const described = names
+            .flatMap(([name]) => catalog.instances(name))
+            .map((instance) => [instance, nodes.of(instance)] as const)
+            .filter(([, node]) => hasNodeMeta(request, node))
+            .map(([instance, node]) => describeCatalogService(instance, node));
+          const kept = keep(request, shapes.catalogService, described) as readonly {
+            readonly ServiceName: string;
+            readonly ServiceTags: readonly string[];
+          }[];
           return Object.fromEntries(
-            names.flatMap(([name]) => {
-              const placed = catalog
-                .instances(name)
-                .map((instance) => [instance, nodes.of(instance)] as const);
-              const described = placed
-                .filter(([, node]) => hasNodeMeta(request, node))
-                .map(([instance, node]) => describeCatalogService(instance, node));
-              const kept = keep(request, shapes.catalogService, described) as readonly {
-                readonly ServiceTags: readonly string[];
-              }[];
-              return kept.length === 0
-                ? []
-                : [[name, [...new Set(kept.flatMap(({ ServiceTags }) => ServiceTags))].sort()]];
-            }),
+            [...Map.groupBy(kept, ({ ServiceName }) => ServiceName)].map(([name, instances]) => [
+              name,
+              [...new Set(instances.flatMap(({ ServiceTags }) => ServiceTags))].sort(),
+            ]),
           );
         },
       };
@@ -297,6 +300,8 @@ async function registerExternal(
   if (address === "" && !isKept) throw badRequest("Must provide address if SkipNodeUpdate is not set");
   checkDatacenter(fields, datacenter);
   const bodies = [fields.object("Check"), ...(fields.objects("Checks") ?? [])];
+  if (bodies.length > checksMax + 1)
+    throw badRequest(`Invalid Checks: at most ${checksMax} are allowed in one request`);
   const checks = bodies.flatMap((body) =>
     body === null || body.isEmpty
       ? []

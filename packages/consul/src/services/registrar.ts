@@ -265,7 +265,7 @@ export class Registrar {
   ): Instance | null {
     const points = (instance: Instance): number =>
       (this.isOwn(instance) ? 2 : 0) + (instance.attributes[attributeNames.registeredFrom] === from ? 1 : 0);
-    const most = Math.max(...found.map(points));
+    const most = found.reduce((best, each) => Math.max(best, points(each)), 0);
     const [instance = null, other] = found.filter((each) => points(each) === most);
     if (instance === null || other === undefined) return instance;
     const names = found.slice(0, namesMax).map(({ id }) => id);

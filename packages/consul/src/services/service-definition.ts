@@ -7,6 +7,7 @@
 import { type Registration, RegistryFormatError, readRegistration } from "@quorate/registry";
 import { badRequest } from "../http/answer.ts";
 import type { Fields } from "../http/fields.ts";
+import { parsedToJson } from "../http/json.ts";
 import { type DefinedCheck, readCheck, textOf } from "./check-definition.ts";
 
 /** Where services of Consul's clients are in the registry. */
@@ -70,7 +71,7 @@ export function readCatalogService(fields: Fields, checks: readonly DefinedCheck
     ["Connect", attributeNames.connect],
   ] as const) {
     const value = fields.value(field);
-    if (value !== null) attributes[attribute] = JSON.stringify(value);
+    if (value !== null) attributes[attribute] = parsedToJson(value);
   }
   return checked({ ...service, checks, attributes });
 }

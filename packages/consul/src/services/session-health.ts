@@ -35,8 +35,10 @@ export class CatalogHealth implements SessionHealth {
       [nodeChecks, ofNode],
       [serviceChecks, ofServices],
     ] as const) {
+      // Of two checks with one ID the first counts.
+      const byId = new Map(checks.toReversed().map((check) => [check.CheckID, check]));
       for (const id of ids) {
-        const trouble = troubleOf(id, checks);
+        const trouble = troubleOf(id, byId.get(id));
         if (trouble !== null) return trouble;
       }
     }
@@ -48,8 +50,7 @@ export class CatalogHealth implements SessionHealth {
   }
 }
 
-function troubleOf(id: string, checks: readonly HealthCheck[]): string | null {
-  const check = checks.find(({ CheckID }) => CheckID === id);
+function troubleOf(id: string, check: HealthCheck | undefined): string | null {
   if (check === undefined) return `Missing check '${id}' registration`;
   return check.Status === "critical" ? `Check '${id}' is in critical state` : null;
 }

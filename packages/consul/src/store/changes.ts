@@ -6,6 +6,7 @@
 import type { MemberClock } from "@quorate/member";
 import { EventType, type WatchEvent } from "@quorate/store";
 import type { OpenWatch, StoreMember } from "@quorate/store-member";
+import type { ReportFailure } from "../failures.ts";
 import { everything, type Place } from "./layout.ts";
 
 /** Batches that are taken in at once: a member that was held up has much to catch up with, and other things to do. */
@@ -59,6 +60,7 @@ class PrefixWakes {
 export class Changes {
   private readonly storeMember: StoreMember;
   private readonly clock: Pick<MemberClock, "defer">;
+  private readonly report: ReportFailure;
   private readonly listeners = new Set<ChangeListener>();
   private readonly byKey = new Map<string, Set<() => void>>();
   private readonly byPrefix = new PrefixWakes();
@@ -67,7 +69,8 @@ export class Changes {
   private floor = 0;
   private watch: OpenWatch;
 
-  constructor(storeMember: StoreMember, clock: Pick<MemberClock, "defer">) {
+  constructor(storeMember: StoreMember, clock: Pick<MemberClock, "defer">, report: ReportFailure) {
+    this.report = report;
     this.storeMember = storeMember;
     this.clock = clock;
     this.watch = this.begin();
@@ -118,7 +121,7 @@ export class Changes {
       if (batch === null) return;
       if (batch.kind === "canceled") {
         this.watch = this.begin();
-        for (const listener of this.listeners) listener.missed();
+        this.notify((listener) => listener.missed());
         for (const wakes of this.byKey.values()) for (const wake of wakes) wake();
         this.byPrefix.wakeAll();
         return;
@@ -139,9 +142,20 @@ export class Changes {
   private note(event: WatchEvent): void {
     const key = binaryOf(event.kv.key);
     if (event.type === EventType.delete) this.remember({ key, revision: event.kv.modRevision });
-    for (const listener of this.listeners) listener.changed(event);
+    this.notify((listener) => listener.changed(event));
     for (const wake of this.byKey.get(key) ?? []) wake();
     this.byPrefix.wake(key);
+  }
+
+  /** The store calls back from the member's loop, which a listener's exception would stop. */
+  private notify(call: (listener: ChangeListener) => void): void {
+    for (const listener of this.listeners) {
+      try {
+        call(listener);
+      } catch (error) {
+        this.report("a change of Consul's keys could not be processed", error);
+      }
+    }
   }
 
   private remember(deletion: Deletion): void {

@@ -4,6 +4,7 @@
 
 import type { MemberClock } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
+import type { ReportFailure } from "../failures.ts";
 import { Changes } from "./changes.ts";
 import { KvStore } from "./kv-store.ts";
 import { LockRelease } from "./lock-release.ts";
@@ -17,11 +18,11 @@ export class ConsulKeys {
   private readonly changes: Changes;
   private readonly locks: LockRelease;
 
-  constructor(storeMember: StoreMember, clock: MemberClock, health: SessionHealth) {
+  constructor(storeMember: StoreMember, clock: MemberClock, health: SessionHealth, report: ReportFailure) {
     this.health = health;
-    this.changes = new Changes(storeMember, clock);
+    this.changes = new Changes(storeMember, clock, report);
     const parts = { storeMember, clock, changes: this.changes };
-    this.locks = new LockRelease(parts);
+    this.locks = new LockRelease({ ...parts, report });
     this.kv = new KvStore({ ...parts, locks: this.locks });
     this.sessions = new Sessions({ ...parts, locks: this.locks, health });
     void this.locks.survey();

@@ -21,6 +21,7 @@ import {
   type WatchEvent,
 } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
+import type { ReportFailure } from "../failures.ts";
 import type { Changes } from "./changes.ts";
 import { EntryReader } from "./entry.ts";
 import { decodeMeta, delayAt, encodeMeta, metaAt, metasBelow, nameIn, sessionAt, valueAt } from "./layout.ts";
@@ -30,6 +31,7 @@ export type LockReleaseParts = {
   readonly storeMember: StoreMember;
   readonly changes: Changes;
   readonly clock: MemberClock;
+  readonly report: ReportFailure;
 };
 
 /** Locks that are freed by one transaction: four keys for each are looked at or written. */
@@ -40,6 +42,8 @@ const othersAfterMs = 300;
 const retryAfterMs = 1000;
 /** Bytes of records that are read at once when a front starts. */
 const pageBytes = 1024 * 1024;
+
+const releaseFailed = "the locks of ended sessions could not be released; trying again";
 
 /** As the cluster itself. */
 const options = { principal: systemPrincipal };
@@ -77,7 +81,7 @@ export class LockRelease {
       await this.readRecords();
       for (const session of this.held.keys()) if (!this.reader.hasSession(session)) this.releaseSoon(session);
     } catch (error) {
-      if (!(error instanceof MemberError)) throw error;
+      if (!(error instanceof MemberError)) this.parts.report(releaseFailed, error);
       this.later(retryAfterMs, () => void this.survey());
     }
   }
@@ -163,7 +167,7 @@ export class LockRelease {
 
   private tryRelease(session: string): void {
     this.releaseAll(session).catch((error: unknown) => {
-      if (!(error instanceof MemberError)) throw error;
+      if (!(error instanceof MemberError)) this.parts.report(releaseFailed, error);
       this.later(retryAfterMs, () => this.tryRelease(session));
     });
   }

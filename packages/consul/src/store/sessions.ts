@@ -175,7 +175,10 @@ export class Sessions {
     const { kvs, revision } = await caller.ask((options) =>
       storeMember.range(request, "serializable", options),
     );
-    const index = Math.max(changes.deletedAt(place, revision), ...kvs.map(({ modRevision }) => modRevision));
+    const index = kvs.reduce(
+      (last, { modRevision }) => Math.max(last, modRevision),
+      changes.deletedAt(place, revision),
+    );
     return { index, newest: revision, entries: kvs.flatMap((row) => entryOf(row) ?? []) };
   }
 
@@ -212,12 +215,13 @@ export class Sessions {
   private renewLater(): void {
     this.parts.clock.setTimer(() => {
       if (this.isStopped) return;
-      this.examine();
+      // First, so that a failure below does not end the renewals.
+      this.renewLater();
       for (const { session, lease } of this.kept.values()) {
         // Without a leader nothing expires, and the next one gives every lease its full time.
         if (session.ttl === "") this.parts.storeMember.keepLeaseAlive(lease).catch(() => undefined);
       }
-      this.renewLater();
+      this.examine();
     }, renewEveryMs);
   }
 }

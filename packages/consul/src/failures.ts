@@ -1,0 +1,54 @@
+/**
+ * Keeps failures of Consul's API and DNS away from the member: they are logged, and the process goes on.
+ */
+
+import type { MemberClock } from "@quorate/member";
+import { LineLimit, type ServerLog } from "@quorate/server";
+
+/** Logs a failure that nothing expected. Never throws. */
+export type ReportFailure = (
+  what: string,
+  error: unknown,
+  fields?: Readonly<Record<string, unknown>>,
+) => void;
+
+/** A log that never throws; a line that cannot be written is lost. */
+export function safeLog(log: ServerLog | undefined): ServerLog {
+  return {
+    write(...line) {
+      try {
+        log?.write(...line);
+      } catch {
+        // There is nowhere else to report it.
+      }
+    },
+  };
+}
+
+/** Reports failures to a log, at a limited rate for each kind. */
+export function failureReporter(log: ServerLog | undefined): ReportFailure {
+  const lines = new LineLimit();
+  const target = safeLog(log);
+  return (what, error, fields = {}) => {
+    const leftOut = lines.take(what);
+    if (leftOut === null) return;
+    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    target.write("error", what, { ...fields, error: text, ...(leftOut > 0 && { leftOut }) });
+  };
+}
+
+/** A clock whose callbacks may throw. */
+export function guardedClock(clock: MemberClock, report: ReportFailure): MemberClock {
+  const guarded = (callback: () => void) => (): void => {
+    try {
+      callback();
+    } catch (error) {
+      report("a background task of Consul's API failed", error);
+    }
+  };
+  return {
+    now: () => clock.now(),
+    setTimer: (callback, delayMs) => clock.setTimer(guarded(callback), delayMs),
+    defer: (callback) => clock.defer(guarded(callback)),
+  };
+}
