@@ -6,7 +6,15 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
@@ -295,6 +303,9 @@ describe("commands on a cluster of three", () => {
     ])
       await one.fails(["registry", name, ""], /an argument is empty/);
     await one.fails(["registry", "deregister", "web-1", "--namespace", ""], /bad --namespace ""/);
+    const role = "registry register db --address 127.0.0.1 --role primary --checks ttl=1m -n core";
+    await one.ok(/remedy: quorate (.*?) \(/.exec((await one.fails(role, /remedy/)).stderr)?.[1] ?? "");
+    await one.eventually(role, /is registered/);
     await one.fails("registry release wep", /wep has no instances/);
     const unverified = await one.fails("registry verify", /web-1 was not asked/);
     assert.deepEqual([unverified.code, unverified.stdout], [7, "no instance could be asked\n"]);
@@ -355,6 +366,45 @@ describe("commands on a member of their own", () => {
       "memberID:8 alarm:NOSPACE",
     ]);
     assert.equal(await shell.ok("alarm list"), "");
+  });
+
+  effect("doctor", "every command that it can suggest runs", async (context) => {
+    const { shell, members } = await startCluster(["a"], { pprof: true });
+    const dir = scratch(context);
+    const sources = globSync(join(import.meta.dirname, "../../doctor/src/**/*.ts"));
+    const suggested = sources.flatMap((file) =>
+      // Up to a comment or the end of the string; a name that is filled in becomes NAME.
+      Array.from(
+        readFileSync(file, "utf8")
+          .replaceAll(/\$\{(?:shellWord|prefixIn)\(.*?\)\}(?= |`[,\]])/g, "NAME")
+          .matchAll(/(?:["`]|: )quorate ([a-z][^"`#]*)/g),
+        ([, command = ""]) => command.trim(),
+      ),
+    );
+    assert.ok(suggested.length > 30, suggested.join("\n"));
+    const log = { level: "info", ts: "2026-01-01T00:00:00.000Z", service: "quorate", node: "a", msg: "" };
+    writeFileSync(join(dir, "log"), JSON.stringify(log));
+    const learner = await shell.ok(`member add x --learner --peer-urls http://127.0.0.1:${await freePort()}`);
+    // What the reader fills in, and flags that keep a command short.
+    const fill = async (command: string): Promise<string> =>
+      command
+        .replace("remove ID", `remove ${/Member +(\w+)/.exec(learner)?.[1]}`)
+        .replace(/ ID$/, ` ${members[0].id}`)
+        .replace("REVISION", revisionIn(await shell.ok("put k v -w fields")))
+        .replace("FILE…", join(dir, "log"))
+        .replace(/FILE|(?<=export )NAME/, join(dir, randomBytes(4).toString("hex")))
+        .replace(/(?<=--endpoints )\w+/, shell.endpoints)
+        .replace("add NAME", "add b")
+        .replace("NAME", "a")
+        .replace("URL", `http://127.0.0.1:${await freePort()}`)
+        .replace(/^profile$/, `profile --seconds 1 --output ${join(dir, "profile")}`)
+        .replace(/^check perf$/, "check perf --seconds 1");
+    // A member's flags are checked in remedies.test.ts. Removing comes before adding, as in the remedy.
+    for (const command of new Set(suggested.filter((each) => !each.startsWith("serve ")))) {
+      const { code, stdout, stderr } = await shell.run(await fill(command));
+      // The verdict of `check perf` depends on the machine.
+      assert.ok(code === 0 || /Throughput/.test(stdout), `${command}: ${stdout}${stderr}`);
+    }
   });
 
   effect("registry release", "protected instances are let go", async () => {

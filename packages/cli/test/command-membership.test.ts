@@ -140,6 +140,26 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
     });
   }
 
+  test("the commands that member isolate and member replace suggest work, whatever the member is called", async () => {
+    const name = "$(b);\u001b[0m'";
+    const { members } = await startCluster(["a", name, "c"]);
+    const [{ shell }, odd] = members;
+    const { stdout } = await shell.eventually(["member", "isolate", name], /is isolated/);
+    await shell.eventually("member list", /, isolated, /);
+    await shell.ok(printedCommand(stdout, "member reinstate"));
+    await odd.shell.eventually("endpoint health", /is healthy/);
+
+    await odd.server.stop();
+    const { stderr } = await shell.fails(
+      ["member", "replace", name, "d;", "--peer-urls", odd.peerUrl],
+      /itself/,
+    );
+    const [remove = "", add = ""] = stderr.split(", then ");
+    await shell.eventually(printedCommand(remove, "member remove"), /removed from/);
+    await shell.eventually(printedCommand(add, "member add"), /ETCD_NAME="d;"/);
+    assert.match(await shell.ok("member list"), new RegExp(`, unstarted, , ${odd.peerUrl},`));
+  });
+
   test("member replace removes nobody unless a new member takes the place", async (context) => {
     const { members, shell } = await startCluster(["a", "b", "c"]);
     const [a, b, c] = members;
@@ -160,7 +180,8 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
 
     // Added as a voter and never started: it has no vote to give.
     const absent = idIn((await shell.eventually(`member add d --peer-urls ${url}`, /added/)).stdout);
-    await shell.fails(`member replace c d --peer-urls ${url}`, /was not removed/);
+    const early = await shell.fails(`member replace c d --peer-urls ${url}`, /was not removed/);
+    assert.deepEqual(printedCommand(early.stderr, "member remove"), ["member", "remove", c.id]);
     await shell.ok(`member remove ${absent}`);
 
     const line = `member replace c d --peer-urls ${url}`;

@@ -12,7 +12,7 @@ import { clusterService, MemberAddRequest, MemberListRequest, MemberRemoveReques
 import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand, refuseSurplus } from "../command-definition.ts";
-import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
+import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import { type CommandIo, interruptSignal } from "../command-io.ts";
 import { text } from "../flags.ts";
 import { hex } from "../output/go-text.ts";
@@ -185,7 +185,10 @@ class Replacement {
   private async remove(old: ClusterNode): Promise<void> {
     const connection = await this.context.connect();
     const request = MemberRemoveRequest.create({ id: BigInt(`0x${old.id}`) });
-    await connection.call(clusterService.methods.memberRemove, request);
+    await connection.call(clusterService.methods.memberRemove, request).catch((error: unknown) => {
+      // A second run of this command was faster.
+      if (!messageOf(error).includes("member not found")) throw error;
+    });
   }
 
   private finish({ id, name, role }: ClusterNode): true {
