@@ -7,7 +7,7 @@ import { endWithReader } from "./broken-pipe.ts";
 import { CommandError } from "./command-error.ts";
 import { ExitCode } from "./exit-code.ts";
 import { followLauncher } from "./follow-launcher.ts";
-import { encodeLines } from "./terminal-text.ts";
+import { writeError } from "./terminal-text.ts";
 
 const description =
   "A replicated store that any etcd client can talk to: run members, and work with a cluster.";
@@ -91,8 +91,4 @@ async function tellError(error: unknown): Promise<number> {
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
   writeError(`quorate: this should not have happened; please report it:\n${text}\n`);
   return ExitCode.failure;
-}
-
-function writeError(text: string): void {
-  process.stderr.write(encodeLines(text, process.stderr.isTTY));
 }

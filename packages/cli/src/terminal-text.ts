@@ -45,6 +45,11 @@ export function encodeLines(text: string, isTerminal: boolean): Uint8Array {
   return Buffer.concat(lines.flatMap((line, at) => (at === 0 ? [line] : [Buffer.from("\n"), line])));
 }
 
+/** Writes a message to this process's standard error, for commands that have no `CommandIo`. */
+export function writeError(text: string): void {
+  process.stderr.write(encodeLines(text, process.stderr.isTTY));
+}
+
 /** A key or value for a terminal: its lines stay lines, and a byte that is not UTF-8 becomes `\xff`. */
 export function escapeBytes(bytes: Uint8Array): Uint8Array {
   return encodeLines(textOfBytes(Buffer.from(bytes)).replaceAll("\r\n", "\n"), true);

@@ -106,7 +106,11 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   doctor: { ...open, report: /^CRITICAL/ },
   "why-slow": { ...local, ...open },
   verify: { report: /^Keys at revision|^$/ },
-  "recover-check": { args: "--seconds 1 --workers 1", isSlow: true, report: /^Core paths/ },
+  "recover-check": {
+    args: "--seconds 1 --workers 1 --baseline DIR/baseline.json",
+    isSlow: true,
+    report: /^Core paths/,
+  },
 };
 
 /** Commands that work with files, and arguments with which they cannot. */

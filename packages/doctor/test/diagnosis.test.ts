@@ -417,6 +417,17 @@ test("a process's last words have no name and no time, and are its own", () => {
   assert.deepEqual(finding.members, ["c"]);
 });
 
+test("a key from a log is quoted in the command that is suggested", () => {
+  const request = 'key:"/a b/$(x)`y`" ';
+  const slow = [10, 11, 12, 13].map(
+    (at) => [at, "apply request took too long", { took: "1.2s", request }] as const,
+  );
+  const { findings } = examineLogs({
+    "n1.log": etcd([[0, "raft.node: 1a elected leader 1a at term 2"], ...slow]),
+  });
+  assert.equal(findings[0]?.remedy[0], "quorate get '/a b/$(x)`y`' --prefix --count-only");
+});
+
 test("terms tell who led and who voted for whom", () => {
   const { terms } = examineLogs(cluster({}));
   assert.deepEqual(

@@ -11,6 +11,7 @@ import type { OpenTracing } from "@quorate/tracing";
 import { CommandError } from "../command-error.ts";
 import { ExitCode } from "../exit-code.ts";
 import { isBelowDeafShell } from "../follow-launcher.ts";
+import { writeError } from "../terminal-text.ts";
 import { readVersions } from "../version-text.ts";
 import { watchClock } from "./clock-check.ts";
 import type { Given } from "./flags/assignment.ts";
@@ -218,7 +219,7 @@ async function start(settings: ServeSettings, options: ServerOptions): Promise<S
 function tellFailedMember(log: Log, { log: { targets } }: ServeSettings, error: Error): ExitCode {
   log.write("fatal", `the member ended: ${error.message}`);
   if (!targets.some(({ kind }) => kind === "stderr"))
-    process.stderr.write(`quorate: the member ended: ${error.message}\n`);
+    writeError(`quorate: the member ended: ${error.message}\n`);
   return ExitCode.memberFailed;
 }
 
@@ -229,9 +230,7 @@ function tellFailedStart(
   error: unknown,
 ): ExitCode {
   const told = startFailure(error, server, consul);
-  process.stderr.write(
-    `quorate: ${told instanceof CommandError ? told.message : (told.stack ?? told.message)}\n`,
-  );
+  writeError(`quorate: ${told instanceof CommandError ? told.message : (told.stack ?? told.message)}\n`);
   if (targets.some(({ kind }) => kind === "file")) log.write("fatal", told.message);
   return told instanceof CommandError ? told.exitCode : ExitCode.failure;
 }

@@ -13,6 +13,7 @@ import {
   studyLines,
 } from "@quorate/sim";
 import { usageError } from "../command-error.ts";
+import { encodeLines } from "../terminal-text.ts";
 import { loadExperiment, Strays } from "./experiment.ts";
 import { openRun } from "./open-run.ts";
 import { runCampaign } from "./run-campaign.ts";
@@ -84,7 +85,7 @@ function checkReach(options: SimOptions): void {
 }
 
 function print(text: string): void {
-  process.stdout.write(`${text}\n`);
+  process.stdout.write(encodeLines(`${text}\n`, process.stdout.isTTY));
 }
 
 /** The book's scenarios, a line each. */

@@ -3,12 +3,11 @@
  * lines here.
  */
 
-import { accessSync, constants, statSync, writeFileSync } from "node:fs";
-import { dirname } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { shellWord } from "@quorate/doctor";
 import type { Command } from "commander";
 import { Profile } from "pprof-format";
+import { checkWritable, isStandardOutput, writeOutput } from "../../files/output-file.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";
@@ -40,9 +39,12 @@ go tool pprof, speedscope and others; the functions that used most are printed.`
         throw badArguments(`profile takes one of ${Object.keys(kinds).join(", ")}, not ${args.join(" ")}`);
       if (flags.seconds < 1) throw badArguments(`--seconds ${flags.seconds}: it must be at least 1`);
       const target = flags.output.replace("KIND", kind);
-      const existing = statSync(target, { throwIfNoEntry: false });
       // Before the measurement, which takes its time.
-      if (existing === undefined) accessSync(dirname(target), constants.W_OK);
+      await checkWritable(target).catch((cause: unknown) => {
+        throw new CommandFailure(clientExitCode.failure, `--output ${target}: ${messageOf(cause)}`, {
+          cause,
+        });
+      });
       const seconds = kind === "cpu" ? flags.seconds : 0;
       const query = seconds === 0 ? "" : `&seconds=${seconds}`;
       const [endpoint = ""] = settings.endpoints;
@@ -59,9 +61,8 @@ go tool pprof, speedscope and others; the functions that used most are printed.`
         const text = `${endpoint}: the response is not a profile (${messageOf(cause)}); nothing was written`;
         throw new CommandFailure(clientExitCode.failure, text, { cause });
       }
-      const { replaceFile } = await import("@quorate/member/node");
-      if (existing?.isFile() === false) writeFileSync(target, file);
-      else await replaceFile(target, (handle) => handle.writeFile(file), { mode: 0o666 });
+      await writeOutput(target, { stdout: io.stdout }, (write) => write(file));
+      if (isStandardOutput(target)) return;
       for (const line of summary) output.line(line);
       output.line(`The whole is in ${target}: go tool pprof -http=: ${shellWord(target)}`);
     },
