@@ -21,12 +21,15 @@ export class QuorateProcess {
   readonly ended: Promise<Ended>;
   private readonly watchers = new Set<() => void>();
 
-  constructor(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
+  /** `limits`: shell commands that run first, such as `ulimit -n 200`. */
+  constructor(args: readonly string[], env: Readonly<Record<string, string>> = {}, limits = "") {
     const { PATH, HOME, NODE_COMPILE_CACHE } = process.env;
     // Whoever says what Node is told has a member begin as users do.
     const { flags, environment } =
       args[0] === "serve" && env["NODE_OPTIONS"] === undefined ? memberStart : { flags: [], environment: {} };
-    this.child = spawn(process.execPath, [...flags, program, ...args], {
+    const shell = limits === "" ? [] : ["sh", "-c", `${limits} && exec "$@"`, "sh"];
+    const [command = "", ...words] = [...shell, process.execPath, ...flags, program, ...args];
+    this.child = spawn(command, words, {
       env: { PATH, HOME, NODE_COMPILE_CACHE, ...environment, ...env },
       stdio: ["pipe", "pipe", "pipe"],
     });
@@ -73,8 +76,9 @@ export function quorate(
   context: TestContext,
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
+  limits = "",
 ): QuorateProcess {
-  const started = new QuorateProcess(args, env);
+  const started = new QuorateProcess(args, env, limits);
   context.after(async () => {
     started.child.kill("SIGKILL");
     await started.ended;

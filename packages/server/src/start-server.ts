@@ -282,6 +282,11 @@ async function startMember(
     ...(keyring === null ? {} : { encryption: memberEncryption(settings, keyring, log) }),
     exitOnFailure,
   });
+  const { sizeLimitBytes } = storeMember.store;
+  if (sizeLimitBytes !== null) {
+    const text = `the address space is limited (ulimit -v), so LMDB's map is smaller than 64 GiB: writes are rejected when the database file reaches ${Math.floor(sizeLimitBytes / 2 ** 20)} MiB`;
+    log?.write("warn", text);
+  }
   return { storeMember, clusterId: chosen.clusterId ?? clusterIdOf(settings.clusterToken) };
 }
 
@@ -325,7 +330,7 @@ function beginBackups(
   return new Backups(backups, {
     ...{ name, clock, wallNow: Date.now },
     usedBytes: () => storeMember.store.usedBytes(),
-    read: (signal) => storeMember.snapshot(signal),
+    read: (signal) => storeMember.snapshot(signal, "maintenance"),
     onEvent(event) {
       http.backups.note(event);
       log?.write(...lineOf(event));

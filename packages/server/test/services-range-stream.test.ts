@@ -71,6 +71,26 @@ describe("a range as a stream", () => {
     );
   });
 
+  it("begins with ten keys and doubles its parts, as etcd does", { timeout: 20_000 }, async () => {
+    const kit = await ServerKit.started();
+    const server = kit.server();
+    for (let at = 10; at < 85; at++) await server.put(`k${at}`, "v");
+    const cases = [
+      [0, [10, 20, 40, 5]],
+      [25, [10, 15]],
+      [10, [10]],
+      [3, [3]],
+    ] as const;
+    for (const [limit, sizes] of cases) {
+      const { parts } = await partsOf(kit, server, { ...wide, limit });
+      assert.deepEqual(
+        parts.map(({ kvs }) => kvs.length),
+        sizes,
+      );
+      assert.deepEqual(merged(parts), await server.call(range, { ...wide, limit }));
+    }
+  });
+
   it("stays at its first revision, and waits for a slow client", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();

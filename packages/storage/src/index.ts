@@ -3,6 +3,7 @@
  */
 
 export { crc32 } from "./checksum.ts";
+export { type AddressSpace, addressSpaceFor } from "./disk/address-space.ts";
 export {
   type Disk,
   DiskError,

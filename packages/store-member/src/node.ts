@@ -10,7 +10,7 @@ import {
   readMemberIdentity,
 } from "@quorate/member/node";
 import { warnOfUnknownOptions } from "@quorate/options";
-import { joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
+import { addressSpaceFor, joinPath, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { assembleStoreMember, type StoreMemberSettings } from "./assemble.ts";
 import { checkWhole } from "./new-directory.ts";
@@ -105,7 +105,11 @@ export async function startStoreMember(given: StartStoreSettings): Promise<Store
  * killed while it defragmented may not have lived to.
  */
 async function openState(disk: NodeDisk, dataDir: string, stateDir: string): Promise<LmdbBackend> {
-  const backend = new LmdbBackend({ path: joinPath(stateDir, "data.mdb"), disk });
+  const backend = new LmdbBackend({
+    path: joinPath(stateDir, "data.mdb"),
+    disk,
+    addressSpace: addressSpaceFor,
+  });
   try {
     await Promise.all([stateDir, dataDir].map((directory) => disk.syncDirectory(directory)));
   } catch (error) {

@@ -16,7 +16,11 @@ import {
   SortTarget,
   type Store,
   successorOf,
+  type TxnRequest,
+  type TxnResponse,
 } from "@quorate/store";
+import type { StoreCallOptions } from "./auth-calls.ts";
+import { finishedJob, type LongReads } from "./long-reads.ts";
 
 /** A piece of a range, for who hands it out piece by piece. */
 export type RangePage = {
@@ -26,8 +30,14 @@ export type RangePage = {
   readonly bytesMax: number;
 };
 
-/** An answer, or the job that makes it. */
-export type BegunRead = Result<RangeResponse | ReadJob<RangeResponse>>;
+/** A read that takes several turns. It has no effect, and pins nothing, until it is started: on the state as it is then. */
+type LongRead<Response> = {
+  readonly request: RangeRequest | TxnRequest;
+  readonly start: () => ReadJob<Response>;
+};
+
+/** A response, or the read that makes it. */
+export type BegunRead<Response = RangeResponse> = Result<Response | LongRead<Response>>;
 
 /** Bytes of keys and values that are read in one turn; one row always is. */
 const pageBytesMax = 4 * 1024 * 1024;
@@ -37,8 +47,10 @@ export class RangePages {
   private readonly store: Store;
   private readonly clock: MemberClock;
   private readonly pageRows: number;
+  private readonly longReads: LongReads;
 
-  constructor(store: Store, clock: MemberClock, pageRows: number) {
+  constructor(store: Store, clock: MemberClock, pageRows: number, longReads: LongReads) {
+    this.longReads = longReads;
     this.store = store;
     this.clock = clock;
     this.pageRows = pageRows;
@@ -59,23 +71,46 @@ export class RangePages {
   }
 
   private begin(request: RangeRequest, options?: RangeOptions): BegunRead {
-    const job = this.store.startRange(request, options);
-    return job === null ? this.store.range(request, options) : { ok: true, response: job };
+    const { store } = this;
+    if (!store.isLongRead(request)) return store.range(request, options);
+    const start = () => store.startRange(request, options) ?? finishedJob(store.range(request, options));
+    return { ok: true, response: { request, start } };
   }
 
-  /** What a read that has begun comes to. */
-  finish(begun: BegunRead): Result<RangeResponse> | Promise<Result<RangeResponse>> {
+  /** The same for a transaction that only reads. */
+  beginTxn(request: TxnRequest): BegunRead<TxnResponse> {
+    const { store } = this;
+    if (!store.isLongRead(request)) return store.readTxn(request);
+    const start = () => store.startReadTxn(request) ?? finishedJob(store.readTxn(request));
+    return { ok: true, response: { request, start } };
+  }
+
+  /** What a read that has begun comes to. A long one may wait for a slot, so its permission is checked when it starts. */
+  finish<Response extends RangeResponse | TxnResponse>(
+    begun: BegunRead<Response>,
+    call: StoreCallOptions,
+  ): Result<Response> | Promise<Result<Response>> {
     if (!begun.ok) return begun;
     const { response } = begun;
-    return "step" in response ? finishRead(this.clock, response) : { ok: true, response };
+    if (!("start" in response)) return { ok: true, response };
+    const { principal = null } = call;
+    const start = (): ReadJob<Response> => {
+      const code = this.store.auth.authorize(principal, response.request);
+      return code === null ? response.start() : finishedJob({ ok: false, code });
+    };
+    return this.longReads.run(principal?.kind === "system" ? "system-range" : "range", start, call);
   }
 
   /** What a request is answered, after its first page: that is nearly always all. Otherwise see {@link readOn}. */
-  rest(request: RangeRequest, first: BegunRead): Result<RangeResponse> | Promise<Result<RangeResponse>> {
-    const page = this.finish(first);
-    if (page instanceof Promise) return page.then((read) => this.rest(request, read));
+  rest(
+    request: RangeRequest,
+    first: BegunRead,
+    call: StoreCallOptions = {},
+  ): Result<RangeResponse> | Promise<Result<RangeResponse>> {
+    const page = this.finish(first, call);
+    if (page instanceof Promise) return page.then((read) => this.rest(request, read, call));
     return page.ok && page.response.more && this.isInPages(request)
-      ? this.readOn(request, page.response)
+      ? this.readOn(request, page.response, call)
       : page;
   }
 
@@ -83,7 +118,11 @@ export class RangePages {
    * Reads the pages behind the first one, at its revision, and puts all together. If that revision is compacted meanwhile,
    * everything is read once more, of a pinned state, unless the request asked for just that revision.
    */
-  private async readOn(request: RangeRequest, first: RangeResponse): Promise<Result<RangeResponse>> {
+  private async readOn(
+    request: RangeRequest,
+    first: RangeResponse,
+    call: StoreCallOptions,
+  ): Promise<Result<RangeResponse>> {
     const { revision } = first;
     const at = { ...request, revision: request.revision > 0 ? request.revision : revision };
     const wanted = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
@@ -93,19 +132,23 @@ export class RangePages {
       await ownTurn(this.clock);
       const after = (kvs.at(-1) as KeyValue).key;
       const limit = Math.min(this.pageRows, wanted - kvs.length);
-      const page = await this.finish(this.page({ ...at, limit }, { after, bytesMax: pageBytesMax }));
-      if (!page.ok) return this.again(request, page);
+      const page = await this.finish(this.page({ ...at, limit }, { after, bytesMax: pageBytesMax }), call);
+      if (!page.ok) return this.again(request, page, call);
       for (const kv of page.response.kvs) kvs.push(kv);
       more = page.response.more;
     }
     if (!more) return { ok: true, response: { kind: "range", revision, kvs, more, count: kvs.length } };
-    const counted = await this.finish(this.begin({ ...at, countOnly: true, limit: 0 }));
-    if (!counted.ok) return this.again(request, counted);
+    const counted = await this.finish(this.begin({ ...at, countOnly: true, limit: 0 }), call);
+    if (!counted.ok) return this.again(request, counted, call);
     return { ok: true, response: { kind: "range", revision, kvs, more, count: counted.response.count } };
   }
 
-  private async again(request: RangeRequest, refusal: Result<RangeResponse>): Promise<Result<RangeResponse>> {
-    return request.revision <= 0 ? this.finish(this.begin(request)) : refusal;
+  private async again(
+    request: RangeRequest,
+    refusal: Result<RangeResponse>,
+    call: StoreCallOptions,
+  ): Promise<Result<RangeResponse>> {
+    return request.revision <= 0 ? this.finish(this.begin(request), call) : refusal;
   }
 
   /** Whether rows come in the order in which they are stored, so that one page ends where the next begins. */
@@ -121,18 +164,5 @@ export class RangePages {
       request.minCreateRevision === 0 &&
       request.maxCreateRevision === 0
     );
-  }
-}
-
-/** Does a read in as many turns as it takes. */
-export async function finishRead<Response>(
-  clock: MemberClock,
-  job: ReadJob<Response>,
-): Promise<Result<Response>> {
-  try {
-    while (!job.step(0)) await ownTurn(clock);
-    return job.result();
-  } finally {
-    job.close();
   }
 }

@@ -18,7 +18,15 @@ import {
   survey,
 } from "@quorate/member";
 import { nodeRandom, readMemberIdentity } from "@quorate/member/node";
-import { DiskError, type Identity, joinPath, LogStore, NodeDisk, nodeSha256 } from "@quorate/storage";
+import {
+  addressSpaceFor,
+  DiskError,
+  type Identity,
+  joinPath,
+  LogStore,
+  NodeDisk,
+  nodeSha256,
+} from "@quorate/storage";
 import { Store, StoreMachine } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { isAnswering } from "@quorate/transport";
@@ -276,7 +284,7 @@ async function withMachine<Value>(
   stateDir: string,
   use: (machine: StoreMachine, store: Store) => Promise<Value>,
 ): Promise<Value> {
-  const backend = new LmdbBackend({ path: joinPath(stateDir, stateName) });
+  const backend = new LmdbBackend({ path: joinPath(stateDir, stateName), addressSpace: addressSpaceFor });
   try {
     const store = new Store({ backend, sha256: nodeSha256 });
     return await use(new StoreMachine(store), store);

@@ -11,8 +11,6 @@ import {
   definitely,
   type Member,
   type MemberClock,
-  ownTurn,
-  perhaps,
   type SourcedEvent,
 } from "@quorate/member";
 import type { NodeId, Random } from "@quorate/raft";
@@ -30,7 +28,6 @@ import {
   type Outcome,
   type RangeRequest,
   type RangeResponse,
-  type ReadJob,
   type Result,
   type Store,
   type StoreEvent,
@@ -46,9 +43,10 @@ import { CorruptionCheck } from "./corruption-check.ts";
 import { type EncryptionSettings, noKeys, ValueEncryption } from "./encryption/value-encryption.ts";
 import { type KeptAlive, LeaseCalls, type LeaseTime } from "./lease-calls.ts";
 import { LeaseKeeper } from "./lease-keeper.ts";
+import { type LongReadKind, LongReads, resultJob } from "./long-reads.ts";
 import { answerStoreRequest } from "./peer-answers.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
-import { type BegunRead, finishRead, type RangePage, RangePages } from "./range-pages.ts";
+import { type BegunRead, type RangePage, RangePages } from "./range-pages.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { Upkeep } from "./upkeep.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
@@ -95,6 +93,7 @@ export class StoreMember {
   readonly encryption: ValueEncryption;
   private readonly parts: StoreMemberParts;
   private readonly upkeep: Upkeep;
+  private readonly longReads: LongReads;
   private readonly pages: RangePages;
   private readonly pump: WatchPump;
   private readonly keeper: LeaseKeeper;
@@ -114,7 +113,8 @@ export class StoreMember {
     this.store = store;
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
     this.upkeep = new Upkeep(store, clock);
-    this.pages = new RangePages(store, clock, parts.rangePageRows);
+    this.longReads = new LongReads(clock, requestTimeoutMs);
+    this.pages = new RangePages(store, clock, parts.rangePageRows, this.longReads);
     this.pump = new WatchPump(store, clock);
     this.keeper = new LeaseKeeper({
       member,
@@ -147,7 +147,7 @@ export class StoreMember {
       member,
       store,
       clock,
-      hashKv: (revision) => this.hashKv(revision),
+      hashKv: (revision) => this.hashKvAs("maintenance", revision),
       raise: (memberId) => this.raiseAlarm(memberId, AlarmType.corrupt),
       periodMs: parts.corruptCheckMs,
       afterCompaction: parts.compactHashCheck,
@@ -162,7 +162,7 @@ export class StoreMember {
         keeper: this.keeper,
         calls: this.calls,
         check: this.check,
-        hashKv: (revision) => this.hashKv(revision),
+        hashKv: (revision) => this.hashKvAs("maintenance", revision),
         encryption: (key) => this.encryption.answer(key),
         askNeighbour: async (who, asker, question) => {
           const handler = this.neighbours.get(who);
@@ -249,7 +249,7 @@ export class StoreMember {
       return this.auth.guard(request, options, () => this.pages.first(request));
     };
     const first = await this.read(look, consistency, options);
-    const rest = this.pages.rest(request, first);
+    const rest = this.pages.rest(request, first, options);
     const whole = rest instanceof Promise ? await rest : rest;
     onWork("range", clock.now() - beganMs, whole.ok);
     return whole === rest ? whole : this.auth.guard(request, options, () => whole);
@@ -267,7 +267,7 @@ export class StoreMember {
     options: StoreCallOptions = {},
   ): Promise<Result<RangeResponse>> {
     const look = (): BegunRead => this.auth.guard(request, options, () => this.pages.page(request, page));
-    return this.pages.finish(await this.read(look, consistency, options));
+    return this.pages.finish(await this.read(look, consistency, options), options);
   }
 
   /** Runs a transaction that only reads, without the log. @throws MemberError */
@@ -280,19 +280,14 @@ export class StoreMember {
     if (malformed !== null) return { ok: false, code: malformed };
     const { clock, onWork } = this.parts;
     let beganMs = 0;
-    const look = (): Result<TxnResponse | ReadJob<TxnResponse>> => {
+    const look = (): BegunRead<TxnResponse> => {
       beganMs = clock.now();
-      const job = this.store.startReadTxn(request);
-      return job === null ? this.store.readTxn(request) : { ok: true, response: job };
+      return this.auth.guard(request, options, () => this.pages.beginTxn(request));
     };
-    const first = await this.read(() => this.auth.guard(request, options, look), consistency, options);
-    if (!first.ok) return first;
-    const { response } = first;
-    const isLong = "step" in response;
-    const whole = isLong ? await finishRead(clock, response) : { ok: true as const, response };
+    const rest = this.pages.finish(await this.read(look, consistency, options), options);
+    const whole = rest instanceof Promise ? await rest : rest;
     onWork("read-txn", clock.now() - beganMs, whole.ok);
-    if (!isLong) return whole;
-    return this.auth.guard(request, options, () => whole);
+    return whole === rest ? whole : this.auth.guard(request, options, () => whole);
   }
 
   /** Resolves when everything acknowledged before the call is applied here; with the revision. @throws MemberError */
@@ -341,8 +336,12 @@ export class StoreMember {
     const wantsKeys = withKeys && remainingSeconds >= 0;
     // What the leader told of may not be applied here yet.
     if (wantsKeys) await this.confirm(options);
-    const { revision } = this.store;
-    const keys = wantsKeys ? await this.upkeep.digest(this.store.startLeaseKeys(id)) : [];
+    let { revision } = this.store;
+    const start = () => {
+      revision = this.store.revision;
+      return this.store.startLeaseKeys(id);
+    };
+    const keys = wantsKeys ? await this.longReads.run("range", start, options) : [];
     return { revision, remainingSeconds, grantedSeconds, keys };
   }
 
@@ -366,43 +365,40 @@ export class StoreMember {
 
   // --- maintenance
 
-  /** CRC-32C over what is visible at a revision (0: now), in steps between turns. @throws MemberError `stopped` */
-  async hashKv(revision: number): Promise<Result<KvHash>> {
-    const job = this.store.startKvHash(revision);
-    if (!job.ok) return job;
-    const response = await this.measured("hash", () => this.upkeep.digest(job.response));
-    return { ok: true, response };
+  /** CRC-32C over what is visible at a revision (0: now), in steps between turns. @throws MemberError `stopped`, `too-many-requests` */
+  hashKv(revision: number): Promise<Result<KvHash>> {
+    return this.hashKvAs("hash", revision);
+  }
+
+  private hashKvAs(kind: LongReadKind, revision: number): Promise<Result<KvHash>> {
+    const start = () => resultJob(this.store.startKvHash(revision));
+    return this.measured("hash", () => this.longReads.run(kind, start));
   }
 
   /**
    * SHA-256 over the keys that live at a revision (0: now), in steps between turns: the same at every member that has the
-   * revision. @throws MemberError `stopped`
+   * revision. @throws MemberError `stopped`, `too-many-requests`
    */
-  async sha256(revision: number): Promise<Result<Uint8Array>> {
-    const job = this.store.startSha256(revision);
-    if (!job.ok) return job;
-    return { ok: true, response: await this.measured("hash", () => this.upkeep.digest(job.response)) };
+  sha256(revision: number): Promise<Result<Uint8Array>> {
+    const start = () => resultJob(this.store.startSha256(revision));
+    return this.measured("hash", () => this.longReads.run("hash", start));
   }
 
-  /** The whole state, chunk by chunk; ends early when `signal` is aborted. @throws MemberError `stopped` */
-  async *snapshot(signal?: AbortSignal): AsyncGenerator<Uint8Array, void, void> {
+  /**
+   * The whole state, chunk by chunk; ends early when `signal` is aborted. Snapshots for `maintenance`, such as backups, do not
+   * compete with clients' downloads.
+   * @throws MemberError `stopped`; `too-many-requests`; `failed` if the consumer takes more than a minute for one chunk
+   */
+  async *snapshot(
+    signal?: AbortSignal,
+    purpose: "download" | "maintenance" = "download",
+  ): AsyncGenerator<Uint8Array, void, void> {
     const { clock, onWork } = this.parts;
     const beganMs = clock.now();
-    const reader = this.store.snapshot();
     let isWhole = false;
     try {
-      for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) {
-        if (chunk.length > 0) yield chunk;
-        // A consumer that is always ready must not keep the loop to itself.
-        await ownTurn(this.parts.clock);
-        if (signal?.aborted === true) return;
-        // A snapshot that just ends would pass for a whole one.
-        if (this.stopping !== null)
-          throw perhaps("stopped", "this member stops; the snapshot is not complete");
-      }
-      isWhole = true;
+      isWhole = yield* this.longReads.snapshot(purpose, () => this.store.snapshot(), signal);
     } finally {
-      reader.close();
       onWork("snapshot", clock.now() - beganMs, isWhole);
     }
   }
@@ -477,6 +473,7 @@ export class StoreMember {
     this.encryption.stop();
     this.keeper.stop();
     this.pump.stop();
+    this.longReads.stop();
     this.upkeep.stop();
   }
 

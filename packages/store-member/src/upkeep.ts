@@ -1,10 +1,10 @@
 /**
- * Upkeep: what a store needs besides its log, in small portions between turns: commits, the physical half of compaction,
- * digests.
+ * Upkeep: what a store needs besides its log, in small portions between turns: commits and the physical half of
+ * compaction.
  */
 
 import { definitely, type MemberClock, ownTurn, perhaps } from "@quorate/member";
-import { type DigestJob, type Store, StoreError } from "@quorate/store";
+import { type Store, StoreError } from "@quorate/store";
 import { sleep } from "./call-deadline.ts";
 
 /** How often what was applied is committed, unless so much came that the store did it by itself. */
@@ -16,8 +16,6 @@ const compactionChanges = 1000;
 const bufferedBytesMax = 16 * 1024 * 1024;
 /** The same in records: whoever reads has to pass over all that are deleted and not committed, in one go. */
 const pendingRecordsMax = 5000;
-/** Versions that are hashed in one go: a few milliseconds. */
-const digestVersions = 1000;
 const defragmentTries = 10;
 const defragmentRetryMs = 100;
 
@@ -70,19 +68,6 @@ export class Upkeep {
           throw perhaps("failed", `the state was not defragmented: ${cause.message}`, { cause });
         await sleep(this.clock, defragmentRetryMs);
       }
-    }
-  }
-
-  /** Runs a digest to its end. @throws MemberError when the member stops meanwhile */
-  async digest<Value>(job: DigestJob<Value>): Promise<Value> {
-    try {
-      while (!job.step(digestVersions)) {
-        await ownTurn(this.clock);
-        this.checkRunning();
-      }
-      return job.result();
-    } finally {
-      job.close();
     }
   }
 

@@ -336,6 +336,13 @@ export class Store {
     }
   }
 
+  /** Whether a read would take several turns now, so that {@link Store.startRange} or {@link Store.startReadTxn} makes a job of it. */
+  isLongRead(request: RangeRequest | TxnRequest): boolean {
+    this.assertUsable();
+    const isRefused = (request.kind === "range" ? checkRange(request) : checkTxn(request)) !== null;
+    return !isRefused && !this.hasAlarm(AlarmType.corrupt) && this.reads.costOf(request) > portionKeys;
+  }
+
   /**
    * Begins to read a range that takes several turns, of the state as it is now, whatever is applied meanwhile. Null: it is
    * quick, {@link Store.range} reads it at once.
@@ -354,11 +361,8 @@ export class Store {
     request: RangeRequest | TxnRequest,
     begin: (operations: OperationExecutor, pace: Pace) => Steps<Result<Response>>,
   ): ReadJob<Response> | null {
-    this.assertUsable();
+    if (!this.isLongRead(request)) return null;
     const { keys } = this.state;
-    const isRefused = (request.kind === "range" ? checkRange(request) : checkTxn(request)) !== null;
-    if (isRefused || this.hasAlarm(AlarmType.corrupt) || this.reads.costOf(request) <= portionKeys)
-      return null;
     const view = this.buffer.pin();
     const steps = begin(
       new OperationExecutor(keys.pinned(view), null, this.counts, this.open),
@@ -385,16 +389,25 @@ export class Store {
    * is refused, the member proposes the NOSPACE alarm. Apply obeys the alarm only.
    */
   quotaRefusal(command: Command): "no-space" | null {
-    if (this.quotaBytes === 0) return null;
+    if (this.quotaBytes === 0 && this.sizeLimitBytes === null) return null;
     const cost = commandCostBytes(command);
     if (cost === 0) return null;
     if (this.hasAlarm(AlarmType.noSpace)) return "no-space";
-    return this.usedBytes() + cost > this.quotaBytes ? "no-space" : null;
+    return this.exceedsQuota(cost) ? "no-space" : null;
   }
 
   /** Whether more is in use than the quota allows: others' writes count, too, and pass by `quotaRefusal`. */
   get isOverQuota(): boolean {
-    return this.quotaBytes !== 0 && this.usedBytes() > this.quotaBytes;
+    return this.exceedsQuota(0);
+  }
+
+  private exceedsQuota(costBytes: number): boolean {
+    const { backend, buffer, quotaBytes, sizeLimitBytes } = this;
+    if (quotaBytes !== 0 && this.usedBytes() + costBytes > quotaBytes) return true;
+    return (
+      sizeLimitBytes !== null &&
+      backend.sizes().totalBytes + buffer.bufferedBytes + costBytes > sizeLimitBytes
+    );
   }
 
   /** Bytes that the quota counts: in use in the backend, and on their way to it. */
@@ -406,6 +419,13 @@ export class Store {
   figures(): StoreFigures {
     const { counts, buffer, defragmenting: isDefragmenting } = this;
     return { ...counts, keys: this.state.keys.counts.total, openReads: buffer.pins, isDefragmenting };
+  }
+
+  /** The size of the backend's file at which writes are rejected whatever the quota; null: there is none. */
+  get sizeLimitBytes(): number | null {
+    const { capacityBytes } = this.backend;
+    // Deletions and compactions need room, too.
+    return capacityBytes === undefined ? null : capacityBytes / 2;
   }
 
   /** Bytes of the backend. */

@@ -173,13 +173,16 @@ export class Dashboard {
     await callers.administer(asked, true, async () => undefined);
     const givenUp = new AbortController();
     response.once("close", () => givenUp.abort());
-    response.writeHead(200, {
-      "content-type": "application/octet-stream",
-      "cache-control": "no-store",
-      "x-content-type-options": "nosniff",
-    });
     for await (const blob of snapshotBlobs(core.storeMember.snapshot(givenUp.signal))) {
       if (givenUp.signal.aborted) return;
+      // With the first bytes, so that a download that gets no slot has an error status.
+      if (!response.headersSent) {
+        response.writeHead(200, {
+          "content-type": "application/octet-stream",
+          "cache-control": "no-store",
+          "x-content-type-options": "nosniff",
+        });
+      }
       if (!response.write(blob)) await drained(response);
     }
     response.end();

@@ -18,6 +18,8 @@ export type FrontEvent =
       readonly remedy: string;
     }
   | { readonly kind: "connections-full"; readonly url: string; readonly connectionsMax: number }
+  /** All listeners together have as many connections as the limit on open files leaves room for. */
+  | { readonly kind: "descriptors-low"; readonly url: string; readonly connectionsMax: number }
   | { readonly kind: "too-many-pings"; readonly peer: string }
   | { readonly kind: "keepalive-failed"; readonly peer: string }
   | {

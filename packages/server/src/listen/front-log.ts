@@ -19,11 +19,12 @@ export function logFrontEvents(log: ServerLog): FrontEventSink {
   const limit = new LineLimit();
   return (event) => {
     const { level, message, fields } = lineOf(event);
-    if (event.kind !== "client-refused" && event.kind !== "certificate-refused") {
+    const isFull = event.kind === "connections-full" || event.kind === "descriptors-low";
+    if (event.kind !== "client-refused" && event.kind !== "certificate-refused" && !isFull) {
       log.write(level, message, fields);
       return;
     }
-    const leftOut = limit.take(`${hostOf(event.peer)} ${event.what}`);
+    const leftOut = limit.take(isFull ? message : `${hostOf(event.peer)} ${event.what}`);
     if (leftOut !== null) log.write(level, message, leftOut === 0 ? fields : { ...fields, leftOut });
   };
 }
@@ -50,6 +51,14 @@ function lineOf(event: FrontEvent): Line {
         level: "warn",
         message: `a client did not get in: ${what}. ${remedy}`,
         fields: { peer, ...(subject === null ? {} : { subject }) },
+      };
+    }
+    case "descriptors-low": {
+      const { url, connectionsMax } = event;
+      return {
+        level: "warn",
+        message: `refuses connections at ${url}: ${connectionsMax} are open, and the remaining file descriptors are reserved for the log and for peers; raise ulimit -n (systemd: LimitNOFILE)`,
+        fields: {},
       };
     }
     case "connections-full": {

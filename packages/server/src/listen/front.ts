@@ -279,13 +279,14 @@ export class Front {
       );
     for (const address of httpAddresses) await this.openListener(address, all, false);
     for (const address of metricsAddresses)
-      await this.openListener(address, { http: metrics, upgrade: nobodyUpgrades }, false);
+      await this.openListener(address, { http: metrics, upgrade: nobodyUpgrades }, false, true);
   }
 
   private async openListener(
     address: ListenUrl,
     { http, upgrade }: { readonly http: HttpHandler; readonly upgrade: UpgradeHandler },
     withRpc: boolean,
+    isForProbes = false,
   ): Promise<void> {
     const onPlainStream = servePlainWith(http, this.limits, this.budget);
     const target = { ...this.target, onPlainStream, router: withRpc ? this.target.router : null };
@@ -298,6 +299,7 @@ export class Front {
         onHttp2: (socket, caller) => this.serveHttp2(target, socket, caller),
         onRequest: http,
         onUpgrade: upgrade,
+        isForProbes,
       },
       address.isTls ? this.credentials : null,
       host,

@@ -16,6 +16,7 @@ import type { FrontLimits } from "../front-limits.ts";
 import type { HttpHandler, UpgradeHandler } from "../http/http-exchange.ts";
 import { clientPreface } from "../http2/frame.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
+import { admitConnection, connectionBudget } from "./descriptor-budget.ts";
 import type { FrontEventSink } from "./front-event.ts";
 import type { TlsCredentials } from "./tls-credentials.ts";
 
@@ -33,6 +34,8 @@ export type ListenerTarget = {
   readonly onRequest: HttpHandler;
   /** Takes a request that asks for another protocol. */
   readonly onUpgrade: UpgradeHandler;
+  /** Whether only metrics and health are served here. */
+  readonly isForProbes: boolean;
 };
 
 type Serve = (socket: Socket) => void;
@@ -51,6 +54,8 @@ export class Listener {
   private readonly serveHttp1: Serve;
   private readonly sockets = new Set<Socket>();
   private readonly resolveClosed: () => void;
+  /** Takes the connections that were admitted. */
+  private dispatch: Serve = () => undefined;
   /** Another listener gives it its connections. */
   private isGuest = false;
   /** Resolves when nothing is listened on and no connection is open. */
@@ -101,6 +106,7 @@ export class Listener {
     host: Listener | null = null,
   ): Promise<Listener> {
     const listener = new Listener(address, target, credentials);
+    if (host === null) listener.guardDescriptors();
     if (host === null)
       await listenAt(listener.server, address, (error) => listener.refuse("a connection", error.message));
     else host.share(listener);
@@ -145,6 +151,28 @@ export class Listener {
       void credentials.look().then(() => {
         if (!socket.destroyed) begin?.call(this.server, socket);
       });
+    });
+  }
+
+  /** Closes a new connection, before anything else sees it, if the process is short of file descriptors. */
+  private guardDescriptors(): void {
+    const { server, target } = this;
+    const serve = server.listeners("connection");
+    let isFull = false;
+    this.dispatch = (socket) => {
+      for (const one of serve) one.call(server, socket);
+    };
+    server.removeAllListeners("connection");
+    server.on("connection", (socket: Socket) => {
+      const wasFull = isFull;
+      isFull = !admitConnection(socket, target.isForProbes);
+      if (!isFull) {
+        this.dispatch(socket);
+        return;
+      }
+      socket.destroy();
+      if (!wasFull)
+        target.emit({ kind: "descriptors-low", url: this.url, connectionsMax: connectionBudget() });
     });
   }
 
@@ -262,9 +290,8 @@ export class Listener {
   /** Gives a guest the connections that begin as its own do. */
   private share(guest: Listener): void {
     guest.isGuest = true;
-    const serve = this.server.listeners("connection");
-    this.server.removeAllListeners("connection");
-    this.server.on("connection", (socket: Socket) => {
+    const serve = this.dispatch;
+    this.dispatch = (socket) => {
       this.keep(socket);
       const timer = setTimeout(() => socket.destroy(), this.target.limits.handshakeMs);
       const onError = (): void => undefined;
@@ -279,11 +306,10 @@ export class Listener {
         }
         socket.unshift(first);
         socket.off("error", onError);
-        if ((first[0] === tlsHandshake) === this.address.isTls) {
-          for (const one of serve) one.call(this.server, socket);
-        } else guest.server.emit("connection", socket);
+        if ((first[0] === tlsHandshake) === this.address.isTls) serve(socket);
+        else guest.server.emit("connection", socket);
       });
-    });
+    };
   }
 
   private tell(peer: string, error: Error): void {

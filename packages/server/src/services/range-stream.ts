@@ -13,6 +13,8 @@ import { rangeResponse, toStoreRange } from "./kv-messages.ts";
 
 /** Keys and values of one part. One that is longer comes alone. */
 const partBytesMax = 512 * 1024;
+/** Keys of the first part. As in etcd, a client gets its first keys early, and each further part may have twice as many. */
+const firstPartKeys = 10;
 
 /** Answers with the parts of a range. @throws RpcError, MemberError */
 export async function rangeStream(
@@ -43,7 +45,10 @@ async function sendParts(
   sink: ResponseSink<etcd.RangeStreamResponse>,
 ): Promise<void> {
   const { signal } = context;
-  const first = await readPart(core, wanted, null, consistency, context);
+  let keysMax = firstPartKeys;
+  const limitAfter = (count: number): number =>
+    wanted.limit > 0 ? Math.min(keysMax, wanted.limit - count) : keysMax;
+  const first = await readPart(core, { ...wanted, limit: limitAfter(0) }, null, consistency, context);
   const at = { ...wanted, revision: wanted.revision > 0 ? wanted.revision : first.revision };
   let part = first;
   let count = part.kvs.length;
@@ -54,8 +59,8 @@ async function sendParts(
     });
     await (isRoom ? nextTurn(core) : sink.drained());
     if (signal.aborted) throw signal.reason;
-    const limit = wanted.limit > 0 ? wanted.limit - count : 0;
-    part = await readPart(core, { ...at, limit }, after, "serializable", context);
+    if (part.kvs.length === keysMax) keysMax *= 2;
+    part = await readPart(core, { ...at, limit: limitAfter(count) }, after, "serializable", context);
     count += part.kvs.length;
   }
   const { more, kvs } = part;

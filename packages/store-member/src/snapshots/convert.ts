@@ -3,7 +3,14 @@
  */
 
 import { definitely } from "@quorate/member";
-import { type DiskFile, joinPath, NodeDisk, nodeSha256, replaceFile } from "@quorate/storage";
+import {
+  addressSpaceFor,
+  type DiskFile,
+  joinPath,
+  NodeDisk,
+  nodeSha256,
+  replaceFile,
+} from "@quorate/storage";
 import { HistoryExport } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { BoltWriter } from "./bolt-writer.ts";
@@ -53,7 +60,7 @@ export async function convertToEtcd(settings: ConvertSettings): Promise<number> 
 }
 
 async function write(disk: NodeDisk, statePath: string, path: string, check: () => void): Promise<void> {
-  const backend = new LmdbBackend({ path: statePath });
+  const backend = new LmdbBackend({ path: statePath, addressSpace: addressSpaceFor });
   const file = await disk.open(path, "write");
   try {
     const target = new BoltWriter(file);

@@ -2,7 +2,7 @@
  * A database from a snapshot's file, Quorate's or etcd's.
  */
 
-import { NodeDisk, nodeSha256 } from "@quorate/storage";
+import { addressSpaceFor, NodeDisk, nodeSha256 } from "@quorate/storage";
 import { Store } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { bumpRevision } from "../revision-bump.ts";
@@ -43,7 +43,7 @@ async function fill(
   leap: number,
   progress: Progress,
 ): Promise<{ readonly index: number; readonly revision: number }> {
-  const backend = new LmdbBackend({ path, isDraft: true });
+  const backend = new LmdbBackend({ path, isDraft: true, addressSpace: addressSpaceFor });
   try {
     if (snapshot.kind === "etcd") {
       const before = progress.doneBytes;

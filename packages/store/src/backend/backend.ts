@@ -84,6 +84,8 @@ export type BackendSizes = {
 export type Backend = BackendView & {
   /** Whether what was committed outlives the process. */
   readonly isPersistent: boolean;
+  /** The size that `sizes().totalBytes` cannot exceed. Left out where only the disk bounds it. */
+  readonly capacityBytes?: number | undefined;
   /** True: it needs the byte strings of a commit only until it calls `done`, so they may be written over afterwards. */
   readonly copiesChanges?: boolean;
   /**

@@ -19,6 +19,7 @@ import {
   type PinnedView,
 } from "./backend.ts";
 import { explainLmdbFailure, LmdbFile } from "./lmdb-file.ts";
+import { type AddressSpace, checkMapFits, chooseMap, type LmdbMap } from "./lmdb-map.ts";
 
 /** What defragmenting needs of a file system; the log's disk (`NodeDisk` of `@quorate/storage`) has it. */
 export type LmdbDisk = {
@@ -44,6 +45,11 @@ export type LmdbBackendOptions = {
    */
   readonly mapBytes?: number;
   /**
+   * Reports the address space that is left for a file, or null if the process has no limit on it (`addressSpaceFor` of
+   * `@quorate/storage`). Under a limit the map is made to fit, and does not grow. Default: no limit is assumed.
+   */
+  readonly addressSpace?: (path: string) => AddressSpace | null;
+  /**
    * Whether this is a file in the making: commits are not synced, which takes most of the time when very much is written. It counts
    * only after its maker has synced it whole. Default false.
    */
@@ -61,7 +67,9 @@ export class LmdbBackend implements Backend {
   readonly isPersistent = true;
   readonly copiesChanges = true;
   private readonly path: string;
-  private readonly mapBytes: number;
+  readonly capacityBytes: number | undefined;
+  private readonly map: LmdbMap;
+  private readonly addressSpace: (path: string) => AddressSpace | null;
   private readonly isDraft: boolean;
   private readonly disk: LmdbDisk | null;
   private file: LmdbFile;
@@ -77,7 +85,9 @@ export class LmdbBackend implements Backend {
   /** Opens or creates the file. Throws `io`. */
   constructor(options: LmdbBackendOptions) {
     this.path = options.path;
-    this.mapBytes = options.mapBytes ?? defaultMapBytes;
+    this.addressSpace = options.addressSpace ?? (() => null);
+    this.map = chooseMap(this.path, options.mapBytes ?? defaultMapBytes, this.addressSpace(this.path));
+    this.capacityBytes = this.map.isFixed ? this.map.bytes : undefined;
     this.isDraft = options.isDraft ?? false;
     this.disk = options.disk ?? null;
     this.file = this.open(this.path);
@@ -183,7 +193,7 @@ export class LmdbBackend implements Backend {
   }
 
   private open(path: string): LmdbFile {
-    return new LmdbFile(path, this.mapBytes, this.isDraft, (error) =>
+    return new LmdbFile(path, this.map, this.isDraft, (error) =>
       this.explain(error, "free some, then start the member again"),
     );
   }
@@ -201,6 +211,7 @@ export class LmdbBackend implements Backend {
     // Whoever closes a file last that has no name waits until its room is given back: that must not be LMDB, on the event loop.
     let holder: Awaited<ReturnType<LmdbDisk["open"]>>;
     try {
+      checkMapFits(path, this.map.bytes, this.addressSpace(path));
       await removeFile(disk, path);
       await old.copyCompacted(path);
       const copy = await disk.open(path, "write");

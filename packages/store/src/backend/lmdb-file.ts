@@ -7,16 +7,22 @@ import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import { type BackendSizes, type Changes, type PinnedView, pinnedView } from "./backend.ts";
 import { walkingOptions } from "./lmdb-codec.ts";
+import type { LmdbMap } from "./lmdb-map.ts";
 import { LongKeyWriter, segmentBytes, type Table, type Tables, TableView } from "./lmdb-tables.ts";
 
 /** A name that no table has. */
 const passingKey = Uint8Array.of(1);
+
+const pageBytes = 4096;
+/** For branch pages and the list of free pages. */
+const mapSlackBytes = 2 * 1024 * 1024;
 
 /** An open file; it is closed once, and not used afterwards. */
 export class LmdbFile {
   readonly path: string;
   readonly view: TableView;
   private readonly explain: (error: unknown) => string;
+  private readonly map: LmdbMap;
   private readonly root: RootDatabase;
   private readonly tables: Tables;
   private nextSpace: number;
@@ -25,8 +31,9 @@ export class LmdbFile {
   private whenUnpinned: (() => void) | null = null;
 
   /** Opens or creates the file; `explain` puts LMDB's errors into words. Throws `io`. */
-  constructor(path: string, mapBytes: number, isDraft: boolean, explain: (error: unknown) => string) {
+  constructor(path: string, map: LmdbMap, isDraft: boolean, explain: (error: unknown) => string) {
     this.path = path;
+    this.map = map;
     this.explain = explain;
     try {
       this.root = open({
@@ -36,7 +43,7 @@ export class LmdbFile {
         noSync: isDraft,
         // Commits are batched here, explicitly; lmdb's own batch per turn would add a promise that nobody can look at.
         eventTurnBatching: false,
-        mapSize: mapBytes,
+        mapSize: map.bytes,
         maxDbs: 4,
         keyEncoding: "binary",
         encoding: "binary",
@@ -89,6 +96,10 @@ export class LmdbFile {
       this.measured = null;
       done(error === null ? null : new Error(this.explain(error), { cause: error }));
     };
+    if (this.mayOverflow(changes)) {
+      queueMicrotask(() => end(mapFull()));
+      return;
+    }
     this.root
       .batch(() => this.write(changes))
       .then(
@@ -100,6 +111,7 @@ export class LmdbFile {
   /** Commits at once. Throws `io`. */
   commitNow(changes: Changes): void {
     try {
+      if (this.mayOverflow(changes)) throw mapFull();
       this.root.transactionSync(() => this.write(changes));
     } catch (error) {
       throw new StoreError("io", `the backend could not commit: ${this.explain(error)}`, error);
@@ -146,6 +158,20 @@ export class LmdbFile {
       });
     }
     await this.close();
+  }
+
+  /** LMDB grows a full map by mapping the file once more, and crashes the process if the system refuses that. */
+  private mayOverflow(changes: Changes): boolean {
+    if (!this.map.isFixed) return false;
+    let [records, bytes] = [0, 0];
+    changes.forEach((key, value) => {
+      records++;
+      bytes += key.length + (value?.length ?? 0);
+    });
+    // Pages may be half full, and each record may cause an existing page to be copied.
+    const { totalBytes } = this.sizes();
+    const copiedBytes = Math.min(totalBytes, records * pageBytes);
+    return totalBytes + 2 * bytes + copiedBytes + mapSlackBytes > this.map.bytes;
   }
 
   private hasFreeList(): boolean {
@@ -233,6 +259,11 @@ function measure(root: RootDatabase, tables: Tables): BackendSizes {
 
 /** LMDB's MDB_MAP_FULL. */
 const mapFullCode = -30792;
+
+function mapFull(): Error {
+  return Object.assign(new Error("MDB_MAP_FULL"), { code: mapFullCode });
+}
+
 const noSpaceCodes: ReadonlySet<unknown> = new Set<unknown>(["full", "ENOSPC", 28, "EDQUOT", 122]);
 /** EIO: also what LMDB makes of a write that was cut short, which is how a disk that becomes full shows itself first. */
 const shortWriteCodes: ReadonlySet<unknown> = new Set<unknown>(["EIO", 5]);

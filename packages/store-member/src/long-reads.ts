@@ -1,0 +1,196 @@
+/**
+ * Bounds the reads that outlast one event-loop iteration. Each holds a pinned view of the store, and with it one of LMDB's 126
+ * readers; when those run out, every read fails, those of apply included.
+ *
+ * Each kind of read has its own slots, so that no kind can starve another and clients cannot starve the member's own work. The slots
+ * add up to 44. Outside of them, the snapshot for a follower, a defragmentation and short reads take one reader each.
+ */
+
+import { type CallOptions, definitely, type MemberClock, ownTurn, perhaps } from "@quorate/member";
+import type { DigestJob, Result, SnapshotReader } from "@quorate/store";
+import { beginCall, type PendingCall } from "./call-deadline.ts";
+
+/** How many reads of each kind may run at once, and how many more may wait. */
+export const longReadLimits = {
+  /** Ranges, read-only transactions and lists of a lease's keys, for clients. */
+  range: { slots: 16, waiting: 10_000 },
+  /** The same for the member's own services, such as the registry. */
+  "system-range": { slots: 8, waiting: 10_000 },
+  /** Hashes for clients. */
+  hash: { slots: 4, waiting: 256 },
+  /** Snapshots for clients. */
+  download: { slots: 8, waiting: 64 },
+  /** Backups and the hashes of the corruption check. */
+  maintenance: { slots: 8, waiting: 64 },
+} as const;
+
+export type LongReadKind = keyof typeof longReadLimits;
+
+/** How long the consumer of a snapshot may take for one chunk (1 MiB at most). A pinned view keeps the file from reusing pages. */
+export const snapshotStallMs = 60_000;
+
+/** Versions that are read in one step: a few milliseconds. */
+const stepVersions = 1000;
+
+type Pool = { running: number; readonly waiting: Set<PendingCall<void>> };
+
+/** Runs the long reads of one member. */
+export class LongReads {
+  private readonly clock: MemberClock;
+  private readonly waitMs: number;
+  private readonly pools = new Map<LongReadKind, Pool>();
+  /** Ends the snapshots that are open. */
+  private readonly snapshots = new Set<() => void>();
+  private isStopped = false;
+
+  /** `waitMs`: how long a read waits for a slot, unless its call has a timeout. */
+  constructor(clock: MemberClock, waitMs: number) {
+    this.clock = clock;
+    this.waitMs = waitMs;
+  }
+
+  /** Fails the reads that wait or run, and releases their views. */
+  stop(): void {
+    this.isStopped = true;
+    for (const { waiting } of this.pools.values()) for (const call of waiting) call.reject(stopped());
+    for (const end of this.snapshots) end();
+  }
+
+  /**
+   * Runs a job in steps. One that ends with its first step needs no slot. If none is free for a longer one, it is closed, and
+   * `start` is called again when there is one.
+   * @throws MemberError `too-many-requests`, `aborted`, `stopped`
+   */
+  async run<Value>(
+    kind: LongReadKind,
+    start: () => DigestJob<Value>,
+    options: CallOptions = {},
+  ): Promise<Value> {
+    this.check(options);
+    let job = start();
+    let hasSlot = false;
+    try {
+      if (job.step(stepVersions)) return job.result();
+      hasSlot = this.take(kind);
+      if (!hasSlot) {
+        job.close();
+        await this.wait(kind, options);
+        hasSlot = true;
+        this.check(options);
+        job = start();
+      }
+      do {
+        await ownTurn(this.clock);
+        this.check(options);
+      } while (!job.step(stepVersions));
+      return job.result();
+    } finally {
+      job.close();
+      if (hasSlot) this.release(kind);
+    }
+  }
+
+  /**
+   * The chunks of a snapshot; returns whether all were read, which is false only if `signal` was aborted. A consumer that stalls for
+   * {@link snapshotStallMs} loses its view and its slot, and gets an error when it comes back.
+   * @throws MemberError `too-many-requests`, `failed`, `stopped`
+   */
+  async *snapshot(
+    kind: LongReadKind,
+    start: () => SnapshotReader,
+    signal?: AbortSignal,
+  ): AsyncGenerator<Uint8Array, boolean, void> {
+    if (!this.take(kind)) await this.wait(kind, signal === undefined ? {} : { signal });
+    let reader: SnapshotReader | null = null;
+    let cancelTimer = (): void => undefined;
+    const end = (): void => {
+      if (!this.snapshots.delete(end)) return;
+      cancelTimer();
+      reader?.close();
+      this.release(kind);
+    };
+    this.snapshots.add(end);
+    try {
+      this.check({});
+      reader = start();
+      for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) {
+        cancelTimer = this.clock.setTimer(end, snapshotStallMs);
+        if (chunk.length > 0) yield chunk;
+        cancelTimer();
+        // A consumer that is always ready must not keep the loop to itself.
+        await ownTurn(this.clock);
+        if (signal?.aborted === true) return false;
+        // A snapshot that just ends would pass for a whole one.
+        if (this.isStopped) throw perhaps("stopped", "this member stops; the snapshot is not complete");
+        if (!this.snapshots.has(end))
+          throw definitely(
+            "failed",
+            `the snapshot was not read for ${snapshotStallMs / 1000} s and is not complete; request it again`,
+          );
+      }
+      return true;
+    } finally {
+      end();
+    }
+  }
+
+  private check({ signal }: CallOptions): void {
+    if (this.isStopped) throw stopped();
+    if (signal?.aborted === true) throw definitely("aborted", "the signal was aborted");
+  }
+
+  private poolOf(kind: LongReadKind): Pool {
+    const pool = this.pools.get(kind) ?? { running: 0, waiting: new Set() };
+    this.pools.set(kind, pool);
+    return pool;
+  }
+
+  private take(kind: LongReadKind): boolean {
+    const pool = this.poolOf(kind);
+    if (pool.running === longReadLimits[kind].slots) return false;
+    pool.running++;
+    return true;
+  }
+
+  /** Resolves when the caller has a slot: first come, first served. */
+  private async wait(kind: LongReadKind, options: CallOptions): Promise<void> {
+    const { waiting } = this.poolOf(kind);
+    const limits = longReadLimits[kind];
+    const exhausted = () =>
+      definitely("too-many-requests", `${limits.slots} long reads (${kind}) are running; try again later`);
+    if (waiting.size >= limits.waiting) throw exhausted();
+    const call = beginCall<void>(this.clock, options.timeoutMs ?? this.waitMs, options, exhausted);
+    waiting.add(call);
+    try {
+      await call.promise;
+    } finally {
+      waiting.delete(call);
+    }
+  }
+
+  private release(kind: LongReadKind): void {
+    const pool = this.poolOf(kind);
+    for (const call of pool.waiting) {
+      if (call.isSettled()) continue;
+      call.resolve();
+      return;
+    }
+    pool.running--;
+  }
+}
+
+/** A job that has nothing left to do. */
+export function finishedJob<Value>(value: Value): DigestJob<Value> {
+  return { step: () => true, result: () => value, close: () => undefined };
+}
+
+/** A job that the store may have declined to start, as one whose result says so. */
+export function resultJob<Value>(started: Result<DigestJob<Value>>): DigestJob<Result<Value>> {
+  if (!started.ok) return finishedJob(started);
+  const job = started.response;
+  return { ...job, result: () => ({ ok: true, response: job.result() }) };
+}
+
+function stopped(): Error {
+  return definitely("stopped", "this member is stopping");
+}

@@ -1,0 +1,131 @@
+/** LMDB at its limits: a full map, a limited address space, and the table of readers. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { changesOf } from "../src/backend/backend.ts";
+import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
+import { chooseMap } from "../src/backend/lmdb-map.ts";
+import {
+  type Command,
+  CompareTarget,
+  compare,
+  putRequest,
+  rangeRequest,
+  SortOrder,
+  SortTarget,
+} from "../src/commands/request.ts";
+import { Store } from "../src/store.ts";
+import { b } from "./bytes-of.ts";
+import { diskOf } from "./file-disk.ts";
+
+const options = { timeout: 60_000 };
+const mebibyte = 1024 * 1024;
+const value = new Uint8Array(256 * 1024);
+
+function tempFolder(context: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
+
+function commit(backend: LmdbBackend, key: string, bytes: Uint8Array = value): Promise<Error | null> {
+  return new Promise((resolve) =>
+    backend.commit(changesOf([{ key: b(`\xfe${key}`), value: bytes }]), resolve),
+  );
+}
+
+test(
+  "without a limit on the address space a full map grows, under pinned views too",
+  options,
+  async (context) => {
+    const backend = new LmdbBackend({
+      path: join(tempFolder(context), "data"),
+      mapBytes: mebibyte,
+      isDraft: true,
+    });
+    await commit(backend, "first");
+    const view = backend.pin();
+    for (let at = 0; at < 20; at++) assert.equal(await commit(backend, `${at}`), null);
+    assert.ok(backend.sizes().totalBytes > 4 * mebibyte);
+    assert.deepEqual([view.count(b(""), null), backend.count(b(""), null)], [1, 21]);
+    view.close();
+    await backend.close();
+  },
+);
+
+test(
+  "under a limit writes are rejected at half of the map, and a commit that would overflow it fails",
+  options,
+  async (context) => {
+    const space = { freeBytes: 2048 * mebibyte, fileBytes: 0 };
+    const backend = new LmdbBackend({
+      ...{ path: join(tempFolder(context), "data"), disk: diskOf(), isDraft: true },
+      ...{ mapBytes: 16 * mebibyte, addressSpace: () => space },
+    });
+    const store = new Store({ backend, quotaBytes: 0 });
+    const put = putRequest({ key: b("k"), value });
+    let count = 0;
+    for (; store.quotaRefusal(put) === null; count++) assert.equal(await commit(backend, `${count}`), null);
+    assert.ok(count > 24 && count <= 32, `${count} values of 256 KiB`);
+    assert.equal(store.quotaRefusal({ kind: "compaction", revision: 1 }), null);
+
+    space.freeBytes = 260 * mebibyte;
+    await assert.rejects(backend.defragment(), /map of 16 MiB .*raise ulimit -v .* by at least 12 MiB/);
+    const error = await commit(backend, "large", new Uint8Array(8 * mebibyte));
+    assert.match(String(error), /outgrown the address space of this process: raise its limit \(ulimit -v\)/);
+    assert.equal(backend.count(b("\xfe"), null), count);
+    await backend.close();
+  },
+);
+
+test("the map is a third of the free address space, twice the file at least, or an error that names it", () => {
+  const gibibyte = 1024 * mebibyte;
+  const choose = (freeBytes: number, fileBytes = 0): number =>
+    chooseMap("data.mdb", 64 * gibibyte, { freeBytes, fileBytes }).bytes / gibibyte;
+  assert.deepEqual(chooseMap("data.mdb", 64 * gibibyte, null), { bytes: 64 * gibibyte, isFixed: false });
+  assert.deepEqual(
+    [choose(6 * gibibyte), choose(6 * gibibyte, 2 * gibibyte), choose(900 * gibibyte)],
+    [2, 4, 64],
+  );
+  assert.throws(
+    () => choose(3 * gibibyte, 2 * gibibyte),
+    /map of 4096 MiB for data\.mdb \(64 GiB without a limit\).*2048 MiB/,
+  );
+});
+
+test("reads that fail on a value that does not decrypt give their readers back", options, async (context) => {
+  const backend = new LmdbBackend({ path: join(tempFolder(context), "data"), isDraft: true });
+  const name = { id: "k", check: b("k") };
+  const valueKeys = { names: [name], former: [], seal: () => b(""), open: () => null };
+  const store = new Store({ backend, valueKeys });
+  const commands: readonly Command[] = [
+    {
+      kind: "encryption-set",
+      version: 0,
+      prefixes: [b("s")],
+      keys: [{ ...name, isNeeded: true }],
+      isSwept: true,
+    },
+    ...["s1", "s2"].map((key) => ({
+      ...putRequest({ key: b(key), value: b("\x01k") }),
+      sealed: true as const,
+    })),
+  ];
+  store.apply(commands.map((command, at) => ({ index: at + 1, term: 1, command })));
+  await new Promise((flushEnded) => {
+    store.entrust({ beforeFlush: () => undefined, flushEnded });
+    store.flush();
+  });
+  const range = { key: b("s"), rangeEnd: b("t") };
+  const sorted = rangeRequest({ ...range, sortTarget: SortTarget.value, sortOrder: SortOrder.ascend });
+  // After each commit reads get a new transaction, of which LMDB has 126.
+  for (let round = 0; round < 140; round++) {
+    assert.throws(() => store.range(sorted), { code: "corrupt" });
+    assert.throws(() => store.judge(compare({ ...range, target: CompareTarget.value })), { code: "corrupt" });
+    await commit(backend, "other", b(`${round}`));
+  }
+  await backend.close();
+});
