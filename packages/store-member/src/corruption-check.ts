@@ -7,9 +7,18 @@
  *
  * The running digest of everything applied comes for nothing, so it is compared at every compaction. It also covers leases
  * and alarms, and may differ between versions of the program; a difference is therefore only a reason to look at the hashes.
+ *
+ * A member that does not respond has not been compared: it is no part of a majority, and is asked again about the same compaction.
  */
 
-import { definitely, FormatError, type Member, type MemberClock, MemberError } from "@quorate/member";
+import {
+  definitely,
+  FormatError,
+  type Member,
+  type MemberClock,
+  MemberError,
+  type MemberInfo,
+} from "@quorate/member";
 import { type NodeId, none } from "@quorate/raft";
 import type { KvHash, Outcome, Result, Store } from "@quorate/store";
 import { confirmLeadership } from "./leader-term.ts";
@@ -70,8 +79,8 @@ export function blame(
 export class CorruptionCheck {
   private readonly parts: CorruptionCheckParts;
   private readonly digests = new Map<number, number>();
-  private checkedCompaction = -1;
-  private comparedDigest = -1;
+  /** The peers that were compared for the latest compaction, by their hashes and by their digests. */
+  private compared = { revision: -1, hashes: new Set<NodeId>(), digests: new Set<NodeId>() };
   private isBusy = false;
   private isStopped = false;
 
@@ -118,16 +127,22 @@ export class CorruptionCheck {
 
   /** Compares all members at a revision (0: now), and alarms. Does nothing where this member does not lead. */
   async compare(revision: number): Promise<void> {
+    await this.compareHashes(revision);
+  }
+
+  /** Resolves with the members that responded. */
+  private async compareHashes(revision: number): Promise<readonly NodeId[]> {
     const { member, hashKv, raise } = this.parts;
-    if (this.isBusy || (await confirmLeadership(member, confirmTimeoutMs)) === 0) return;
+    if (this.isBusy || (await confirmLeadership(member, confirmTimeoutMs)) === 0) return [];
     this.isBusy = true;
     try {
       const answer = await hashKv(revision);
-      if (!answer.ok) return;
+      if (!answer.ok) return [];
       const own = comparableHash(answer.response);
       const hashes = await this.gather(own, hashTimeoutMs);
       const blamed = blame(hashes, own, member.members().length);
       for (const id of blamed) await raise(id);
+      return [...hashes.keys()];
     } finally {
       this.isBusy = false;
     }
@@ -138,16 +153,24 @@ export class CorruptionCheck {
     const { store, member, afterCompaction } = this.parts;
     const revision = store.compactRevision;
     if (revision < 0 || !member.isLeader) return;
-    if (afterCompaction && this.checkedCompaction !== revision) {
-      this.checkedCompaction = revision;
-      await this.compare(revision);
-    }
+    if (this.compared.revision !== revision)
+      this.compared = { revision, hashes: new Set(), digests: new Set() };
+    const { hashes, digests } = this.compared;
+    // Hashing is expensive, so it is not repeated for a member that is still down.
+    const isDue = ({ id }: MemberInfo): boolean =>
+      id !== member.id && !hashes.has(id) && (member.heardAgoMs(id) ?? digestEveryMs) < confirmTimeoutMs;
+    if (afterCompaction && member.members().some(isDue))
+      for (const id of await this.compareHashes(revision)) hashes.add(id);
     const own = this.digestAt(revision);
-    if (own === null || this.comparedDigest === revision) return;
-    this.comparedDigest = revision;
+    if (own === null) return;
     const bytes = encodeStoreRequest({ kind: "compact-digest", revision });
-    const digests = await this.askAll((peer) => this.ask(peer, bytes, confirmTimeoutMs, decodeDigest));
-    if ([...digests.values()].some((digest) => digest !== own)) await this.compare(0);
+    const responses = await this.askAll((peer) =>
+      digests.has(peer) ? Promise.resolve(null) : this.ask(peer, bytes, confirmTimeoutMs, decodeDigest),
+    );
+    const hashed = [...responses.values()].some((digest) => digest !== own)
+      ? await this.compareHashes(0)
+      : [];
+    for (const [id, digest] of responses) if (digest === own || hashed.includes(id)) digests.add(id);
   }
 
   /** Hashes of this member and of all that answer. */

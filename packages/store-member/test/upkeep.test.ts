@@ -194,6 +194,23 @@ test("the check after a compaction finds what differs at the compacted revision"
   ]);
 });
 
+test("a member that is silent during the check after a compaction is compared when it is back", async () => {
+  const all = await StoreCluster.started({ store: { compactHashCheck: true }, keepsEvents: false });
+  const leader = await all.leader();
+  await all.put(leader, "victim", "the value");
+  await all.run(leader.compact(await all.put(leader, "other", "x"), false));
+  await all.cluster.advance(1000);
+  const [victim] = all.cluster.followers();
+  assert.ok(victim);
+  corrupt(all.backends.get(victim.name) as MemoryBackend, "the value");
+  all.cluster.cutOff(victim);
+  await all.cluster.advance(2.5 * minuteMs);
+  assert.deepEqual(leader.status().alarms, []);
+  all.cluster.heal();
+  await all.cluster.advance(1.5 * minuteMs);
+  assert.deepEqual(leader.status().alarms, [{ memberId: BigInt(victim.id), alarm: AlarmType.corrupt }]);
+});
+
 test("a member that differs does not serve when it compares itself at its start", async () => {
   const all = await StoreCluster.started();
   await all.put(await all.leader(), "victim", "the value");
