@@ -23,11 +23,12 @@ export type {
 export type { CallTracer, TracedCall } from "./calls/call-tracer.ts";
 export { type Gatekeeper, type Route, Router } from "./calls/router.ts";
 export { RpcCode, RpcError } from "./calls/rpc-error.ts";
-export type { KeySource } from "./encryption/key-file.ts";
+export { type KeySource, readKeyFileText } from "./encryption/key-file.ts";
 export type { ServerEncryption } from "./encryption/keyring.ts";
 export { type EncryptionKey, ValueCipher } from "./encryption/value-cipher.ts";
 export { type FrontLimits, frontLimitsDefault } from "./front-limits.ts";
 export type { HttpHandler, HttpRequest, HttpResponse } from "./http/http-exchange.ts";
+export { admitConnection } from "./listen/descriptor-budget.ts";
 export { Front, type FrontOptions } from "./listen/front.ts";
 export type { FrontEvent } from "./listen/front-event.ts";
 export type { LogLevel, ServerLog } from "./listen/front-log.ts";

@@ -10,7 +10,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, isIPv6, type Socket, type Server as TcpServer } from "node:net";
 import { pipeline } from "node:stream/promises";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { ServerLog } from "@quorate/server";
+import { admitConnection, type ServerLog } from "@quorate/server";
 import { failureReporter, type ReportFailure, safeLog } from "../failures.ts";
 import { Answerer, type AnswerSettings, type DnsSource } from "./answer.ts";
 import { respond, type UdpLimits } from "./message.ts";
@@ -165,6 +165,10 @@ export class DnsServer {
 
   /** Answers the questions of one connection, one after the other, as fast as it takes the answers. */
   private async serve(socket: Socket): Promise<void> {
+    if (!admitConnection(socket, false)) {
+      socket.destroy();
+      return;
+    }
     this.noteQuestion(socket);
     const [silent] = this.connections.keys();
     if (this.connections.size > (this.settings.connectionsMax ?? 256)) silent?.destroy();

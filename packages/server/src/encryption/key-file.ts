@@ -6,7 +6,7 @@
  * 2026-12 3q2+7wAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=
  * ```
  *
- * No error says anything of what is in it.
+ * The text is UTF-8, or UTF-16 with a byte order mark, which is what PowerShell writes. No error says anything of what is in it.
  */
 
 import { execFile } from "node:child_process";
@@ -30,14 +30,14 @@ const run = promisify(execFile);
 export async function readKeys(source: KeySource): Promise<readonly EncryptionKey[]> {
   if (source.kind === "file") {
     await checkFile(source.path);
-    return parseKeys(await readFile(source.path, "utf8"), source.path);
+    return parseKeys(decode(await readFile(source.path).catch(unreadable)), source.path);
   }
   const [program = "", ...args] = source.words;
-  const limits = { timeout: commandTimeoutMs, maxBuffer: outputBytesMax, encoding: "utf8" } as const;
+  const limits = { timeout: commandTimeoutMs, maxBuffer: outputBytesMax, encoding: "buffer" } as const;
   const output = await run(program, args, limits).catch((error: unknown) => {
     throw new Error(`the command for encryption keys, ${program}, ${describeEnd(error)}`);
   });
-  return parseKeys(output.stdout, `the output of ${program}`);
+  return parseKeys(decode(output.stdout), `the output of ${program}`);
 }
 
 /** What a program's end says; never what it printed. */
@@ -50,19 +50,51 @@ function describeEnd(error: unknown): string {
 }
 
 async function checkFile(path: string): Promise<void> {
-  const { mode } = await stat(path).catch((error: unknown) => {
-    throw new Error(`the file of encryption keys cannot be read: ${(error as Error).message}`);
-  });
-  if (process.platform !== "win32" && (mode & 0o007) !== 0)
+  const stats = await stat(path).catch(unreadable);
+  if (stats.isDirectory()) throw new Error(`${path} is a directory; give the file of encryption keys in it`);
+  if (stats.size > outputBytesMax) throw new Error(`${path} is too large to be a file of encryption keys`);
+  if (process.platform !== "win32" && (stats.mode & 0o007) !== 0)
     throw new Error(`everybody on this machine may use the encryption keys in ${path}: chmod 600 ${path}`);
 }
 
-/** Reads the lines of a text. @throws Error */
+function unreadable(error: unknown): never {
+  throw new Error(`the file of encryption keys cannot be read: ${(error as Error).message}`);
+}
+
+/** The text without its byte order mark. */
+function decode(bytes: Uint8Array): string {
+  const [first, second] = bytes;
+  if (first === 0xfe && second === 0xff) return new TextDecoder("utf-16be").decode(bytes);
+  return new TextDecoder(first === 0xff && second === 0xfe ? "utf-16le" : "utf-8").decode(bytes);
+}
+
+/**
+ * Decodes the bytes of a key file, which may have no key yet. `place` names the file in errors.
+ * @throws Error that names the line that is wrong, and nothing of its content
+ */
+export function readKeyFileText(
+  bytes: Uint8Array,
+  place: string,
+): { readonly text: string; readonly keys: readonly EncryptionKey[] } {
+  const text = decode(bytes);
+  return { text, keys: parseLines(text, place) };
+}
+
+/** Reads the lines of a text, which must have a key. @throws Error */
 export function parseKeys(text: string, place: string): readonly EncryptionKey[] {
+  const keys = parseLines(text, place);
+  if (keys.length === 0)
+    throw new Error(`there is no encryption key in ${place}; make one with quorate encryption new-key`);
+  return keys;
+}
+
+function parseLines(text: string, place: string): readonly EncryptionKey[] {
   const keys: EncryptionKey[] = [];
-  for (const [at, line] of text.split(/\r?\n/).entries()) {
-    const words = line.trim().split(/\s+/);
-    if (words[0] === "" || words[0]?.startsWith("#") === true) continue;
+  for (const [at, line] of text.split(/\r\n|[\r\n]/).entries()) {
+    const all = line.trim().split(/\s+/);
+    const commentAt = all.findIndex((word) => word.startsWith("#"));
+    const words = commentAt < 0 ? all : all.slice(0, commentAt);
+    if ((words[0] ?? "") === "") continue;
     const [id = "", secretText = ""] = words;
     const secret = parseSecret(secretText);
     const where = `line ${at + 1} of ${place}`;
@@ -75,8 +107,6 @@ export function parseKeys(text: string, place: string): readonly EncryptionKey[]
     if (keys.some((key) => key.id === id)) throw new Error(`${where}: there is another key of that name`);
     keys.push({ id, secret });
   }
-  if (keys.length === 0)
-    throw new Error(`there is no encryption key in ${place}; make one with quorate encryption new-key`);
   return keys;
 }
 

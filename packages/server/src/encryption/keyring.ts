@@ -50,6 +50,11 @@ export class Keyring {
   /** Reads the keys anew. False: they stay as they were, the log says why. */
   async reload(): Promise<boolean> {
     try {
+      // Opening a pipe that has no writer blocks a thread of the pool that the log's writes use.
+      if (await isPipe(this.source))
+        throw new Error(
+          "they came through a pipe, which is read only once; use a file or --encryption-keys-command",
+        );
       const keys = await readKeys(this.source);
       this.cipher.replace(keys);
       this.log?.write("info", "encryption keys were read", { keys: keys.map(({ id }) => id) });
@@ -77,11 +82,15 @@ export class Keyring {
   }
 }
 
-/** Changes with the file; empty for a command, and while there is no file. */
+async function isPipe(source: KeySource): Promise<boolean> {
+  return source.kind === "file" && (await stat(source.path).catch(() => null))?.isFIFO() === true;
+}
+
+/** Changes with the file and with its permissions; empty for a command or a pipe, and while there is no file. */
 async function fingerprint(source: KeySource): Promise<string> {
   if (source.kind === "command") return "";
   return stat(source.path).then(
-    ({ mtimeMs, size, ino }) => `${mtimeMs} ${size} ${ino}`,
+    (stats) => (stats.isFile() ? `${stats.ctimeMs} ${stats.mode} ${stats.size} ${stats.ino}` : ""),
     () => "",
   );
 }

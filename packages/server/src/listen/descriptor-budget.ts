@@ -14,7 +14,7 @@ const connectionsMin = 4;
 const probeConnections = 8;
 
 /** The number of client connections that a process with this limit on open files accepts. Null stands for an unknown limit. */
-export function connectionsWithin(limit: number | null): number {
+function connectionsWithin(limit: number | null): number {
   if (limit === null) return Number.POSITIVE_INFINITY;
   const reserved = Math.min(reservedMax, Math.max(reservedMin, Math.ceil(limit / 2)));
   return Math.max(connectionsMin, limit - reserved);

@@ -10,6 +10,7 @@ import {
   type EncryptionKeyName,
   type KnownKey,
   makeOpener,
+  missingKey,
   type Outcome,
   StoreError,
   type StoreEvent,
@@ -106,9 +107,8 @@ export class ValueEncryption {
   status(): EncryptionStatus | null {
     if (this.isIdle) return null;
     const { store, keys: own } = this.parts;
-    const { agreement, reencryption, retirement } = this;
-    const obstacle =
-      [agreement, reencryption, retirement].flatMap((part) => part.obstacle ?? []).join("; ") || null;
+    const { reencryption, retirement } = this;
+    const obstacle = this.obstacles().join("; ") || null;
     const { encryption } = store;
     if (encryption === null) return { prefixes: [], keys: [], isSwept: true, resealed: 0, obstacle };
     const keys = encryption.keys.map((key) => ({
@@ -118,6 +118,19 @@ export class ValueEncryption {
     }));
     const isSwept = encryption.isSwept && reencryption.isClean;
     return { prefixes: encryption.prefixes, keys, isSwept, resealed: reencryption.resealed, obstacle };
+  }
+
+  private obstacles(): readonly string[] {
+    const { member, store, keys } = this.parts;
+    const found = [this.agreement, this.reencryption, this.retirement].flatMap((part) => part.obstacle ?? []);
+    const missing = missingKey(store.encryption, keys.names);
+    if (missing !== null)
+      found.push(
+        `the encryption key "${missing.id}" was removed while it is needed: put it back, or this member will not start again`,
+      );
+    if (member.lead === 0)
+      found.push("this member has no leader: its status may be out of date, and nothing is re-encrypted");
+    return found;
   }
 
   /** Encrypts a value for a file outside of the cluster. @throws StoreError `encryption-key` if nothing is encrypted here */

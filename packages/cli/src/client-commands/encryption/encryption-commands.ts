@@ -3,9 +3,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { existsSync, readFileSync } from "node:fs";
 import { EncryptionStatusRequest, type EncryptionStatusResponse, encryptionService } from "@quorate/etcd-api";
-import { replaceFile } from "@quorate/storage";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, refuseSurplus } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -14,6 +12,7 @@ import { text, toggle } from "../flags.ts";
 import { askEach, selectEndpoints } from "../members/endpoint-selection.ts";
 import type { GoJson } from "../output/go-json.ts";
 import { quote } from "../output/go-text.ts";
+import { prependKey } from "./key-file-update.ts";
 
 /** Adds the commands. */
 export function addEncryptionCommands(program: Command, io: CommandIo): void {
@@ -45,18 +44,12 @@ missing, and is the one to encrypt with as soon as every member has it: copy the
         throw badArguments(
           "new-key takes one name of 1 to 64 letters, digits, dots, hyphens and underscores, or none",
         );
-      const line = `${name} ${randomBytes(32).toString("base64")}\n`;
-      if (file === "") {
-        output.raw(Buffer.from(line));
+      const line = `${name} ${randomBytes(32).toString("base64")}`;
+      if (file === "" || file === "-") {
+        output.raw(Buffer.from(`${line}\n`));
         return;
       }
-      const before = existsSync(file) ? readFileSync(file, "utf8") : "";
-      if (before.split("\n").some((other) => other.trim().split(/\s+/)[0] === name))
-        throw new CommandFailure(
-          clientExitCode.failure,
-          `${file} has a key ${name} already; give the new one another name: quorate encryption new-key NAME --file ${file}`,
-        );
-      await replaceFile(file, (handle) => handle.writeFile(`${line}${before}`));
+      await prependKey(file, name, line);
       output.line(`${name} is the first key in ${file}`);
     },
   });
@@ -67,8 +60,9 @@ function addStatus(group: Command, io: CommandIo): void {
     name: "status",
     usage: "",
     summary: "tell what is encrypted and which keys are needed, as each member knows it",
-    details: `An old key can be taken away from the members when none of them needs it. Snapshots and exports that were made before need
-it as long as they are kept.`,
+    details: `An old key is "not needed any more" once every member has confirmed that it stores no value of it; then it can be removed from the
+key files. Snapshots and exports from before need it as long as they are kept. Exits with 1 if an endpoint does not respond, and with 7 if a
+member reports an obstacle.`,
     examples: ["quorate encryption status --cluster"],
     flags: { cluster: toggle("ask all members, by the client URLs that they publish") },
     async run({ args, flags }, context) {
@@ -111,7 +105,7 @@ function rowOf({ endpoint, value }: Answer): string[] {
       .filter((key) => isOld(key) && key.needed === isNeeded)
       .map(({ id }) => id)
       .join(" ");
-  const all = complete ? "all" : "some by older keys, or none";
+  const all = complete ? "all" : "not yet all";
   return [endpoint, prefixes.map(quote).join(" "), last?.id ?? "", all, names(true), names(false)];
 }
 
@@ -120,7 +114,7 @@ function linesOf(answer: Answer): readonly string[] {
   const { obstacle, resealed } = answer.value;
   const told = obstacle === "" ? [] : [`${endpoint}: ${obstacle}`];
   if (key === "") return [...told, `${endpoint}: no values are encrypted`];
-  const progress = answer.value.complete ? "" : ` (${resealed} encrypted anew so far by this member)`;
+  const progress = answer.value.complete ? "" : ` (${resealed} re-encrypted so far by this member)`;
   return [
     `${endpoint}: keys that begin with ${prefixes}: ${values} encrypted by ${key}${progress}`,
     ...(needed === "" ? [] : [`${endpoint}: still needed: ${needed}`]),

@@ -1,0 +1,71 @@
+/** Key files as people save and deliver them. */
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { readKeys } from "../src/encryption/key-file.ts";
+import { Keyring } from "../src/encryption/keyring.ts";
+
+const options = { timeout: 20_000 };
+const lines = [`New ${"AB".repeat(32)}`, `old ${Buffer.alloc(32, 0xfb).toString("base64")}`];
+
+function scratch(context: TestContext): string {
+  const dir = mkdtempSync(join(tmpdir(), "quorate-keys-"));
+  context.after(() => rmSync(dir, { recursive: true, force: true }));
+  return dir;
+}
+
+test("every usual way to save the same keys gives the same keys", options, async (context) => {
+  const path = join(scratch(context), "KEYS.TXT");
+  const wide = Buffer.from(`\ufeff${lines.join("\r\n")}\r\n`, "utf16le");
+  const saved = {
+    "no final newline": lines.join("\n"),
+    "CRLF and blank lines": `\r\n${lines.join("\r\n")}\r\n\r\n  \r\n`,
+    CR: `# keys\r${lines.join("\r")}\r`,
+    "BOM before a key": `\ufeff${lines.join("\n")}\n`,
+    "BOM before a comment": `\ufeff# keys\n${lines.join("\n")}\n`,
+    "tabs and comments": lines.map((line) => `\t${line.replace(" ", "\t")}  # a note`).join("\n"),
+    "lower-case hex, URL-safe base64": `New ${"ab".repeat(32)}\nold ${Buffer.alloc(32, 0xfb).toString("base64url")}`,
+    "UTF-16 LE": wide,
+    "UTF-16 BE": Buffer.from(wide).swap16(),
+  };
+  const expected = [
+    { id: "New", secret: new Uint8Array(32).fill(0xab) },
+    { id: "old", secret: new Uint8Array(32).fill(0xfb) },
+  ];
+  for (const [way, content] of Object.entries(saved)) {
+    writeFileSync(path, content, { mode: 0o600 });
+    assert.deepEqual(await readKeys({ kind: "file", path }), expected, way);
+  }
+  assert.deepEqual(await readKeys({ kind: "command", words: ["cat", path] }), expected);
+});
+
+test("what is no key file is named", options, async (context) => {
+  const dir = scratch(context);
+  const path = join(dir, "large");
+  writeFileSync(path, new Uint8Array(2 * 1024 * 1024), { mode: 0o600 });
+  await assert.rejects(readKeys({ kind: "file", path }), /large is too large/);
+  await assert.rejects(readKeys({ kind: "file", path: dir }), /is a directory/);
+});
+
+test("a pipe is read once, and a reload does not wait for it", options, async (context) => {
+  const path = join(scratch(context), "pipe");
+  execFileSync("mkfifo", ["-m", "600", path]);
+  const logged: string[] = [];
+  const log = { write: (_level: string, message: string) => void logged.push(message) };
+  const [keyring] = await Promise.all([
+    Keyring.open({ kind: "file", path }, log),
+    writeFile(path, lines.join("\n")),
+  ]);
+  context.after(() => keyring.close());
+  assert.equal(await keyring.reload(), false);
+  assert.match(logged.join(), /stay as they were: they came through a pipe/);
+  assert.deepEqual(
+    keyring.cipher.names.map(({ id }) => id),
+    ["New", "old"],
+  );
+});
