@@ -24,6 +24,7 @@ import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { declarationOf, packageExports, readDependencies, readEntries } from "../package/subpaths.ts";
+import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
@@ -229,6 +230,40 @@ describe("installed from the packed file", () => {
 
   test("the command serves a cluster, and programs embed members, servers and clients", () =>
     useInstalled(folder));
+
+  test("the documents' snippets and the examples compile", { timeout: 120_000 }, async () => {
+    const withWorkspaceNames = documents.filter((file) =>
+      readFileSync(join(root, file), "utf8").includes('"@quorate/'),
+    );
+    assert.deepEqual(withWorkspaceNames, []);
+    assert.equal(await compileSnippets({ folder, env }), "");
+  });
+
+  test(
+    "every snippet that is not a fragment runs, and prints what its comments say",
+    { timeout: 120_000 },
+    async () => runSnippets({ folder, env }, await freePorts(6)),
+  );
+
+  test("the guide's state machine is simulated, also where the package is not installed beside it", {
+    timeout: 120_000,
+  }, async () => {
+    const cwd = project("machine", {
+      "my-machine.ts": snippetText("docs/guide-simulating-your-machine.md#1"),
+    });
+    const args = [
+      "sim",
+      "--state-machine",
+      "./my-machine.ts",
+      "--seed",
+      "1",
+      "--members",
+      "1",
+      "--no-faults",
+    ];
+    const { stdout } = await exec(join(folder, "node_modules/.bin/quorate"), args, { cwd, env });
+    assert.match(stdout, /1 run, all passed/);
+  });
 
   for (const [module, moduleResolution] of [
     ["nodenext", "nodenext"],

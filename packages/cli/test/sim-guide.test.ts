@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { after, test } from "node:test";
@@ -15,8 +15,6 @@ const main = fileURLToPath(new URL("../src/main.ts", import.meta.url));
 const guide = readFileSync(join(root, "docs/guide-simulating-your-machine.md"), "utf8");
 const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
-// Modules of the reader's own find the packages as they would in a project.
-symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
 
 function run(args: readonly string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], {

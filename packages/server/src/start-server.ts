@@ -67,7 +67,7 @@ export type ServerOptions = {
   readonly onStoreEvent?: (event: StoreEvent) => void;
   /** Takes the records of the audit log. Must not throw. Default: nobody. */
   readonly onAudit?: AuditSink;
-  /** Makes traces: see `@quorate/tracing`. Default: nobody does. */
+  /** Makes traces: see `quorate/tracing`. Default: nobody does. */
   readonly tracing?: Tracing;
   /** Whether the process ends (code 70, one line) when the member ends by itself. Default true, see `failed`. */
   readonly exitOnFailure?: boolean;

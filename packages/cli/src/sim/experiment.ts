@@ -3,6 +3,7 @@
  */
 
 import { existsSync } from "node:fs";
+import { type ResolveHookSync, registerHooks } from "node:module";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import {
@@ -16,6 +17,7 @@ import {
   type SwarmOptions,
 } from "@quorate/sim";
 import { failure, usageError } from "../command-error.ts";
+import { packagedBuild } from "../packaged-build.ts";
 import { logFiles } from "./member-logs.ts";
 import type { SimOptions } from "./sim-options.ts";
 
@@ -55,14 +57,27 @@ export async function loadExperiment({
 
 async function load(path: string): Promise<Exports> {
   if (!existsSync(path)) throw usageError(`there is no file ${path}`);
+  const hooks = registerHooks({ resolve: resolveOwnPackage });
   try {
     return (await import(pathToFileURL(resolve(path)).href)) as Exports;
   } catch (error) {
     throw failure(`${path} cannot be loaded: ${error instanceof Error ? error.message : String(error)}`, {
       cause: error,
     });
+  } finally {
+    hooks.deregister();
   }
 }
+
+/**
+ * Gives a module that imports `quorate` or a subpath the copy that is running. So it also works with a global installation, with
+ * npx, and in a checkout, whose packages have other names.
+ */
+const resolveOwnPackage: ResolveHookSync = (specifier, context, next) => {
+  if (specifier !== "quorate" && !specifier.startsWith("quorate/")) return next(specifier, context);
+  const inCheckout = specifier === "quorate" ? "@quorate/cli" : `@${specifier}`;
+  return next(packagedBuild === null ? inCheckout : specifier, { ...context, parentURL: import.meta.url });
+};
 
 /** One seed of so many is run twice. */
 const repeatsEveryDefault = 20;

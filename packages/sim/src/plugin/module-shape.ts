@@ -16,11 +16,11 @@ export class ModuleShapeError extends Error {
 type Fields = Readonly<Record<string, unknown>>;
 
 const machineRemedy =
-  "export const machine = defineSimulatedMachine({ name, create, workload }), with that function from @quorate/sim";
+  "export const machine = defineSimulatedMachine({ name, create, workload }), with that function from quorate/sim";
 const workloadRemedy =
-  "export const workload = defineWorkload({ next(turn) { … } }), with that function from @quorate/sim";
+  "export const workload = defineWorkload({ next(turn) { … } }), with that function from quorate/sim";
 const pluginRemedy =
-  "export const plugin = definePlugin({ name, faults, checks, workloads }), with that function from @quorate/sim";
+  "export const plugin = definePlugin({ name, faults, checks, workloads }), with that function from quorate/sim";
 const namePattern = /^[a-z][a-z0-9-]*$/;
 const machineMethods = ["apply", "snapshot", "restore"] as const;
 
@@ -117,7 +117,7 @@ function checkFields(value: unknown, methods: readonly string[], what: string, p
     throw new ModuleShapeError(
       path,
       `${what} lacks ${missing.map((name) => `${name}()`).join(", ")}`,
-      "see StateMachine of @quorate/member and Model of @quorate/sim",
+      "see StateMachine of quorate/member and Model of quorate/sim",
     );
 }
 
