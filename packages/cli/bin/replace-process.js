@@ -7,7 +7,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { spawn } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { constants } from "node:os";
 
@@ -22,7 +22,14 @@ const launcherVariable = "QUORATE_LAUNCHER_PID";
 export function replaceProcess(path, args) {
   const argv = [path, ...args];
   leaveArguments();
-  if (process.platform !== "win32") {
+  // Node closes descriptors below 16 on exec, so a pipe such as zsh's <(…) can be handed to a child only.
+  const named = new Set(
+    args.flatMap((arg) => arg.match(/(?<=\/(?:dev|proc\/self)\/fd\/)\d+/g) ?? []).map(Number),
+  );
+  const stdio = ["inherit", "inherit", "inherit"];
+  for (const descriptor of named)
+    if (descriptor > 2 && existsSync(`/dev/fd/${descriptor}`)) stdio[descriptor] = descriptor;
+  if (process.platform !== "win32" && !stdio.slice(3, 16).some(Boolean)) {
     // Two of them, for either may fail: with EACCES, say, or for want of the library.
     for (const execute of [executeByNode, executeByLibrary]) {
       try {
@@ -33,7 +40,7 @@ export function replaceProcess(path, args) {
     }
   }
   const child = spawn(path, args, {
-    stdio: "inherit",
+    stdio: Array.from(stdio, (stream) => stream ?? "ignore"),
     env: { ...process.env, [launcherVariable]: String(process.pid) },
   });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {

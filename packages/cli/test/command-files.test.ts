@@ -24,6 +24,7 @@ import { type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { createClient, op } from "@quorate/client";
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
+import { program } from "./program.ts";
 import { type CommandResult, runCommand, startCommand } from "./run-client-command.ts";
 import { serveHere } from "./serve-here.ts";
 import { onlyMember, scratch } from "./serve-process.ts";
@@ -306,4 +307,29 @@ test("--max-request-bytes 256 limits requests, and the member works", limits, as
   const { client, at } = await filled(context, 0, "--max-request-bytes", "256");
   await client.withLock("lock", () => client.put("k", "v".repeat(100)));
   assert.match((await runCommand(["put", "k", "v".repeat(300), ...at])).stderr, /request is too large/);
+});
+
+test(
+  "a script and a password on standard input may have a byte order mark and CRLF, and keep every byte",
+  limits,
+  async (context) => {
+    const { client, at } = await filled(context, 0);
+    // In UTF-8 "à" ends with the byte that is a no-break space in Latin-1.
+    await succeeds(["txn", ...at], "\ufeff\r\nput là voilà \r\n\r\n\r\n");
+    assert.equal((await client.get("là"))?.text(), "voilà");
+    await succeeds(["user", "add", "root", "--interactive=false", ...at], "\ufeffsecret\r\n");
+    await succeeds(["user", "grant-role", "root", "root", ...at]);
+    await succeeds(["auth", "enable", ...at]);
+    assert.equal(await succeeds(["put", "k", "v", "--user", "root", ...at], "\ufeffsecret\r\n"), "OK\n");
+  },
+);
+
+test("a pipe on a low descriptor, as zsh makes them, survives the restarts of Node", withPipes, () => {
+  const replacer = JSON.stringify(new URL("../bin/replace-process.js", import.meta.url));
+  const launcher = `import(${replacer}).then((own) => own.replaceProcess(process.execPath, process.argv.slice(1)))`;
+  const script = 'echo "snapshot-count: many" | "$@" serve --config-file /dev/fd/3 3<&0 </dev/null';
+  const { stderr } = spawnSync("sh", ["-c", script, "sh", process.execPath, "-e", launcher, program], {
+    encoding: "utf8",
+  });
+  assert.match(stderr, /snapshot-count: many in \/dev\/fd\/3: it must be a whole number/);
 });

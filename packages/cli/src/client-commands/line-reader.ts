@@ -23,7 +23,12 @@ export class LineReader {
     const result = await this.lines.next();
     if (result.done === true) return null;
     this.number += 1;
-    return result.value.trim();
+    const line = this.number === 1 ? result.value.replace(/^\xef\xbb\xbf/, "") : result.value;
+    // Not trim(), which takes the byte 0xa0 for a space: it ends "à" in UTF-8.
+    const start = line.search(/[^ \t]/);
+    let end = line.length;
+    while (end > start && (line[end - 1] === " " || line[end - 1] === "\t")) end -= 1;
+    return start < 0 ? "" : line.slice(start, end);
   }
 
   close(): void {

@@ -31,6 +31,8 @@ export function applyNodeSettings(): void {
   const isChosen = /semi[-_]space[-_]size/.test([...execArgv, env["NODE_OPTIONS"]].join(" "));
   // A channel to the parent would be lost, and so would bytes of arguments that Node could not read.
   if (isChosen || channel !== undefined || argv.some((argument) => argument.includes("\ufffd"))) return;
+  // So would a pipe such as zsh's <(…): Node closes descriptors below 16 on exec.
+  if (argv.some((argument) => /\/fd\/(?:[3-9]|1[0-5])\b/.test(argument))) return;
   try {
     const args = [execPath, ...memberNodeFlags, ...execArgv, ...argv.slice(1)];
     process.execve?.(execPath, args, { ...memberEnvironment, ...env });

@@ -45,7 +45,7 @@ export function junitText(input: ReportInput): string {
 <properties>
 <property name="commit" value="${commit}"/>
 <property name="command" value="${command}"/>
-<property name="wallSeconds" value="${(input.wallMs / 1000).toFixed(1)}"/>
+<property name="wallSeconds" value="${(input.wallMs / 1000).toFixed(1)}"/>${input.isInterrupted ? markup`\n<property name="interrupted" value="true"/>` : ""}
 </properties>
 ${records.map(testcase)}</testsuite>`;
   return `<?xml version="1.0" encoding="UTF-8"?>\n<testsuites name="quorate ${input.isLive === true ? "lab" : "sim"}">\n${suite.text}\n</testsuites>\n`;

@@ -53,7 +53,7 @@ function badge({ runs, failed }: ReportSummary, isInterrupted: boolean): Markup 
   if (failed > 0)
     return markup`<span class="badge bad">${countText(failed)} of ${countText(runs)} failed${rest}</span>`;
   const text = runs === 1 ? "passed" : `all ${countText(runs)} passed`;
-  return markup`<span class="badge good">${runs === 0 ? "nothing was run" : text}${rest}</span>`;
+  return markup`<span class="badge ${runs === 0 ? "bad" : "good"}">${runs === 0 ? "nothing was run" : text}${rest}</span>`;
 }
 
 function about({ command, commit, startedAt, wallMs, jobs, isLive }: ReportInput): Markup {

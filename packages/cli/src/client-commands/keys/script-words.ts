@@ -66,6 +66,9 @@ function unescape([, simple, hex, octal, short, long]: RegExpExecArray): string 
   return Buffer.from(String.fromCodePoint(code)).toString("latin1");
 }
 
+/** Not `\s`, which includes the byte 0xa0, a part of many characters in UTF-8. */
+const space = /[ \t-\r]/;
+
 /**
  * The words of a line: separated by spaces; a word that begins with a quote ends with it. Throws a CommandFailure if a
  * quote does not end or something sticks to its end.
@@ -74,18 +77,18 @@ export function splitWords(line: string): string[] {
   const words: string[] = [];
   for (let at = 0; at < line.length; ) {
     const character = line[at] ?? "";
-    if (/\s/.test(character)) {
+    if (space.test(character)) {
       at += 1;
     } else if (character === '"' || character === "'") {
       const { text, end } = readQuoted(line, at);
       const next = line[end];
-      if (next !== undefined && !/\s/.test(next)) {
+      if (next !== undefined && !space.test(next)) {
         throw badInput(`a space is missing behind ${showByteString(line.slice(at, end))}`);
       }
       words.push(text);
       at = end;
     } else {
-      const length = line.slice(at).search(/\s/);
+      const length = line.slice(at).search(space);
       const end = length < 0 ? line.length : at + length;
       words.push(line.slice(at, end));
       at = end;

@@ -30,7 +30,8 @@ export async function askPassword(io: CommandIo, prompt: string, otherwise = noP
     // Bytes that are no UTF-8 all look like this: two passwords would be one.
     if (line.includes("\ufffd"))
       throw badArguments("the password has bytes that are no UTF-8; type it in UTF-8");
-    return line;
+    // A file from a Windows editor starts with a byte order mark.
+    return line.replace(/^\ufeff/, "");
   } finally {
     lines.close();
     if (isTerminal) io.stderr.write("\n");
