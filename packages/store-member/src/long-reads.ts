@@ -3,7 +3,7 @@
  * readers; when those run out, every read fails, those of apply included.
  *
  * Each kind of read has its own slots, so that no kind can starve another and clients cannot starve the member's own work. The slots
- * add up to 44. Outside of them, the snapshot for a follower, a defragmentation and short reads take one reader each.
+ * that pin a view add up to 44. Outside of them, the snapshot for a follower, a defragmentation and short reads take one reader each.
  */
 
 import { type CallOptions, definitely, type MemberClock, ownTurn, perhaps } from "@quorate/member";
@@ -16,6 +16,8 @@ export const longReadLimits = {
   range: { slots: 16, waiting: 10_000 },
   /** The same for the member's own services, such as the registry. */
   "system-range": { slots: 8, waiting: 10_000 },
+  /** Ranges that are read page by page. They pin nothing, but each gathers its whole response in memory. */
+  "paged-range": { slots: 8, waiting: 10_000 },
   /** Hashes for clients. */
   hash: { slots: 4, waiting: 256 },
   /** Snapshots for clients. */
@@ -29,6 +31,9 @@ export type LongReadKind = keyof typeof longReadLimits;
 /** How long the consumer of a snapshot may take for one chunk (1 MiB at most). A pinned view keeps the file from reusing pages. */
 export const snapshotStallMs = 60_000;
 
+/** How long a read waits for a slot, unless its call has a timeout. */
+export const slotWaitMs = 30_000;
+
 /** Versions that are read in one step: a few milliseconds. */
 const stepVersions = 1000;
 
@@ -37,16 +42,13 @@ type Pool = { running: number; readonly waiting: Set<PendingCall<void>> };
 /** Runs the long reads of one member. */
 export class LongReads {
   private readonly clock: MemberClock;
-  private readonly waitMs: number;
   private readonly pools = new Map<LongReadKind, Pool>();
   /** Ends the snapshots that are open. */
   private readonly snapshots = new Set<() => void>();
   private isStopped = false;
 
-  /** `waitMs`: how long a read waits for a slot, unless its call has a timeout. */
-  constructor(clock: MemberClock, waitMs: number) {
+  constructor(clock: MemberClock) {
     this.clock = clock;
-    this.waitMs = waitMs;
   }
 
   /** Fails the reads that wait or run, and releases their views. */
@@ -87,6 +89,17 @@ export class LongReads {
     } finally {
       job.close();
       if (hasSlot) this.release(kind);
+    }
+  }
+
+  /** Does work in a slot. @throws MemberError `too-many-requests`, `aborted`, `stopped` */
+  async hold<Value>(kind: LongReadKind, work: () => Promise<Value>, options: CallOptions): Promise<Value> {
+    if (!this.take(kind)) await this.wait(kind, options);
+    try {
+      this.check(options);
+      return await work();
+    } finally {
+      this.release(kind);
     }
   }
 
@@ -159,7 +172,7 @@ export class LongReads {
     const exhausted = () =>
       definitely("too-many-requests", `${limits.slots} long reads (${kind}) are running; try again later`);
     if (waiting.size >= limits.waiting) throw exhausted();
-    const call = beginCall<void>(this.clock, options.timeoutMs ?? this.waitMs, options, exhausted);
+    const call = beginCall<void>(this.clock, options.timeoutMs ?? slotWaitMs, options, exhausted);
     waiting.add(call);
     try {
       await call.promise;

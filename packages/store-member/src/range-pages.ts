@@ -39,6 +39,9 @@ type LongRead<Response> = {
 /** A response, or the read that makes it. */
 export type BegunRead<Response = RangeResponse> = Result<Response | LongRead<Response>>;
 
+/** The same for the beginning of a range. One of very many keys is deferred: not even its first page is read without a slot. */
+export type FirstPage = Result<RangeResponse | LongRead<RangeResponse> | { readonly isDeferred: true }>;
+
 /** Bytes of keys and values that are read in one turn; one row always is. */
 const pageBytesMax = 4 * 1024 * 1024;
 
@@ -57,8 +60,11 @@ export class RangePages {
   }
 
   /** The first page of a range that is read in pages; of another one the whole, or the job that reads it. */
-  first(request: RangeRequest): BegunRead {
+  first(request: RangeRequest): FirstPage {
     if (!this.isInPages(request)) return this.begin(request);
+    // Counted at the current revision: any read of the past would count as long.
+    if (this.store.isLongRead({ ...request, revision: 0 }))
+      return { ok: true, response: { isDeferred: true } };
     return this.page(request, { after: null, bytesMax: pageBytesMax });
   }
 
@@ -104,14 +110,33 @@ export class RangePages {
   /** What a request is answered, after its first page: that is nearly always all. Otherwise see {@link readOn}. */
   rest(
     request: RangeRequest,
-    first: BegunRead,
+    first: FirstPage,
     call: StoreCallOptions = {},
   ): Result<RangeResponse> | Promise<Result<RangeResponse>> {
-    const page = this.finish(first, call);
+    if (!first.ok) return first;
+    const { response } = first;
+    if ("isDeferred" in response) return this.inSlot(call, () => this.readAll(request, call));
+    const page = this.finish({ ok: true, response }, call);
     if (page instanceof Promise) return page.then((read) => this.rest(request, read, call));
     return page.ok && page.response.more && this.isInPages(request)
-      ? this.readOn(request, page.response, call)
+      ? this.inSlot(call, () => this.readOn(request, page.response, call))
       : page;
+  }
+
+  /** The member's own services do not wait behind clients. */
+  private inSlot(
+    call: StoreCallOptions,
+    read: () => Promise<Result<RangeResponse>>,
+  ): Promise<Result<RangeResponse>> {
+    return call.principal?.kind === "system" ? read() : this.longReads.hold("paged-range", read, call);
+  }
+
+  private async readAll(request: RangeRequest, call: StoreCallOptions): Promise<Result<RangeResponse>> {
+    await ownTurn(this.clock);
+    const code = this.store.auth.authorize(call.principal ?? null, request);
+    if (code !== null) return { ok: false, code };
+    const page = await this.finish(this.page(request, { after: null, bytesMax: pageBytesMax }), call);
+    return page.ok && page.response.more ? this.readOn(request, page.response, call) : page;
   }
 
   /**

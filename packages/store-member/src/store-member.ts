@@ -46,7 +46,7 @@ import { LeaseKeeper } from "./lease-keeper.ts";
 import { type LongReadKind, LongReads, resultJob } from "./long-reads.ts";
 import { answerStoreRequest } from "./peer-answers.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
-import { type BegunRead, type RangePage, RangePages } from "./range-pages.ts";
+import { type BegunRead, type FirstPage, type RangePage, RangePages } from "./range-pages.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { Upkeep } from "./upkeep.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
@@ -113,7 +113,7 @@ export class StoreMember {
     this.store = store;
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
     this.upkeep = new Upkeep(store, clock);
-    this.longReads = new LongReads(clock, requestTimeoutMs);
+    this.longReads = new LongReads(clock);
     this.pages = new RangePages(store, clock, parts.rangePageRows, this.longReads);
     this.pump = new WatchPump(store, clock);
     this.keeper = new LeaseKeeper({
@@ -244,7 +244,7 @@ export class StoreMember {
     if (malformed !== null) return { ok: false, code: malformed };
     const { clock, onWork } = this.parts;
     let beganMs = 0;
-    const look = (): BegunRead => {
+    const look = (): FirstPage => {
       beganMs = clock.now();
       return this.auth.guard(request, options, () => this.pages.first(request));
     };

@@ -126,7 +126,8 @@ test("a range in many turns is not handed out when the permission goes on the wa
     store.apply([{ index: appliedIndex + 1, term: appliedTerm, command, principal: root }]);
   }
   assert.deepEqual(await all.run(reading), refusedAs("permission-denied"));
-  assert.equal(looks, 3);
+  // The third time chooses the slot for the other pages, and the fourth is the check at the end.
+  assert.equal(looks, 4);
   assert.equal(at.auth.view.permits("u", bytesOf("a"), bytesOf("b"), "read"), false);
 });
 

@@ -71,7 +71,7 @@ test("long values are read some at a time", async () => {
     responseOf(await all.run(storeMember.execute(putRequest({ key: bytesOf(`k${at}`), value }))));
   }
   const request = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
-  const pages = new RangePages(storeMember.store, turnsOf(all), 100, new LongReads(turnsOf(all), 1000));
+  const pages = new RangePages(storeMember.store, turnsOf(all), 100, new LongReads(turnsOf(all)));
   const first = pages.first(request);
   assert.ok(first.ok && "kvs" in first.response);
   assert.ok(first.response.kvs.length < 6, `${first.response.kvs.length} values in one turn`);
@@ -84,7 +84,7 @@ test("a range whose revision is compacted on the way is read again, unless it as
   const storeMember = all.on(all.cluster.host("a"));
   const { store } = storeMember;
   await fillRange(all, storeMember, 150);
-  const pages = new RangePages(store, turnsOf(all), 100, new LongReads(turnsOf(all), 1000));
+  const pages = new RangePages(store, turnsOf(all), 100, new LongReads(turnsOf(all)));
   const newest = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
   const older = { ...newest, revision: store.revision };
   const calls = [newest, older].map((request) => {

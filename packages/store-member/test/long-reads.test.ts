@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { MemberError } from "@quorate/member";
 import { putRequest, rangeRequest, SortOrder, SortTarget, systemPrincipal, txnRequest } from "@quorate/store";
 import type { StoreMember } from "../src/index.ts";
-import { longReadLimits, snapshotStallMs } from "../src/long-reads.ts";
+import { longReadLimits, slotWaitMs, snapshotStallMs } from "../src/long-reads.ts";
 import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const options = { timeout: 60_000 };
@@ -18,8 +18,10 @@ const oldest = rangeRequest({
 });
 
 /** One member with enough keys, all on one lease, that reading them takes several steps. */
-async function filled(): Promise<{ all: StoreCluster; storeMember: StoreMember; lease: bigint }> {
-  const all = await StoreCluster.started({ names: ["a"], keepsEvents: false });
+async function filled(
+  rangePageRows = 4000,
+): Promise<{ all: StoreCluster; storeMember: StoreMember; lease: bigint }> {
+  const all = await StoreCluster.started({ names: ["a"], keepsEvents: false, store: { rangePageRows } });
   const storeMember = await all.leader();
   const lease = await all.grant(storeMember, 3600);
   for (let from = 0; from < 2200; from += 100) {
@@ -44,7 +46,7 @@ async function outcomesOf(all: StoreCluster, storeMember: StoreMember, calls: re
   await all.cluster.clock.until(() => {
     viewsMax = Math.max(viewsMax, storeMember.store.figures().openReads);
     return outcomes !== null;
-  }, 30_000);
+  }, slotWaitMs + 1000);
   return { outcomes: new Set<string>(outcomes ?? ["pending"]), viewsMax };
 }
 
@@ -77,6 +79,26 @@ test("every kind of long read waits for one of its slots, and is served", option
   }
   const slots = Object.values(longReadLimits).reduce((sum, limits) => sum + limits.slots, 0);
   assert.ok(slots <= 126 / 2, "LMDB has 126 readers");
+});
+
+test("large ranges are gathered a few at a time, and small ones do not wait for them", options, async () => {
+  const { all, storeMember } = await filled(1000);
+  const { slots } = longReadLimits["paged-range"];
+  const pages = (): number => storeMember.store.figures().ranges;
+  const before = pages();
+  const order: number[] = [];
+  const read = async (rangeEnd: string): Promise<void> => {
+    const result = await storeMember.range(
+      rangeRequest({ ...everything, rangeEnd: bytesOf(rangeEnd) }),
+      "serializable",
+    );
+    assert.ok(result.ok);
+    order.push(result.response.kvs.length);
+    // Three pages each: when the first one ends, only those in the slots have begun.
+    if (order.length === 2) assert.ok(pages() - before <= 1 + 3 * slots, `${pages() - before} pages`);
+  };
+  await all.run(Promise.all([...Array.from({ length: 3 * slots }, () => read("l")), read("k1")]));
+  assert.deepEqual(order, [1, ...Array.from({ length: 3 * slots }, () => 2200)]);
 });
 
 test("a read that is aborted, at any moment, leaves no view open", options, async () => {
@@ -119,9 +141,8 @@ test(
     // One that goes on reading keeps its view.
     const [slow, ...gone] = stalled;
     assert.ok(slow);
-    await all.cluster.advance(snapshotStallMs / 2);
     await all.run(slow.next());
-    await all.cluster.advance(snapshotStallMs / 2);
+    await all.cluster.advance(snapshotStallMs - slotWaitMs + 1000);
     assert.equal(storeMember.store.figures().openReads, 1);
     for (const download of gone)
       assert.match(
