@@ -1,7 +1,7 @@
 /** Clusters in this process for tests of commands, and the program's command tree. */
 
 import assert from "node:assert/strict";
-import { until } from "@quorate/member/test/real-process";
+import { untilSeen } from "@quorate/member/test/real-process";
 import type { Server, ServerSettings } from "@quorate/server";
 import { clusterSettings, startTestServer } from "@quorate/server/test/front-server-fixture";
 import type { Command } from "commander";
@@ -73,7 +73,7 @@ export class Shell {
       last = `${result.code}: ${result.stdout}${result.stderr}`;
       return result.code === code && expected.test(result.stdout + result.stderr) ? result : null;
     };
-    return until(`${String(line)} to print ${expected}`, attempt, () => last);
+    return untilSeen(`${String(line)} to print ${expected}`, attempt, () => last);
   }
 }
 

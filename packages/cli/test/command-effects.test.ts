@@ -20,7 +20,7 @@ import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { freePort } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/real-process";
+import { untilSeen } from "@quorate/member/test/real-process";
 import { startTestServer } from "@quorate/server/test/front-server-fixture";
 import { summarize } from "../src/client-commands/members/profile-command.ts";
 import { isInstalled } from "./acceptance/process-cluster.ts";
@@ -144,7 +144,7 @@ describe("commands on a cluster of three", () => {
         await shell.ok(`lease keep-alive ${id} --once`);
         return (await remaining()) >= 599 ? true : null;
       };
-      await until("the lease to be renewed", renew, () => id);
+      await untilSeen("the lease to be renewed", renew, () => id);
       await shell.ok(`lease revoke ${id}`);
       assert.equal(await valueOf("leased"), "");
       await shell.fails(`lease revoke ${id}`, /lease not found/);
@@ -325,7 +325,7 @@ describe("commands on a member of their own", () => {
       const fill = async (): Promise<true | null> =>
         (await shell.run("put big", { stdin: randomBytes(300_000) })).stderr.includes("space exceeded") ||
         null;
-      await until("the quota to be exceeded", fill, () => "");
+      await untilSeen("the quota to be exceeded", fill, () => "");
       const alarm = `memberID:${BigInt(`0x${members[0].id}`)} alarm:NOSPACE \n`;
       assert.equal((await shell.eventually("alarm list", /NOSPACE/)).stdout, alarm);
       assert.match(

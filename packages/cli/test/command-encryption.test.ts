@@ -14,7 +14,7 @@ import {
 import { join } from "node:path";
 import { test } from "node:test";
 import { freePorts } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/real-process";
+import { untilSeen } from "@quorate/member/test/real-process";
 import { readKeyFileText } from "@quorate/server";
 import { type CommandResult, runCommand } from "./run-client-command.ts";
 import { serveHere } from "./serve-here.ts";
@@ -128,7 +128,7 @@ test(
     const status = (...args: readonly string[]) =>
       runCommand(["encryption", "status", ...args, "--endpoints", urlOf(0), "--dial-timeout", "500ms"]);
     const statusWith = (pattern: RegExp, ...args: readonly string[]): Promise<CommandResult> =>
-      until(
+      untilSeen(
         `a status with ${pattern}`,
         async () => {
           const result = await status(...args);

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
 import { ProcessCluster, type ServerProcess } from "./acceptance/process-cluster.ts";
 import { keepWriting } from "./keep-writing.ts";
 import { runCommand } from "./run-client-command.ts";
@@ -38,10 +39,6 @@ async function nodes(): Promise<readonly Node[]> {
 async function byRole(role: string): Promise<readonly ServerProcess[]> {
   const all = await nodes();
   return cluster.members.filter(({ name }) => all.some((node) => node.name === name && node.role === role));
-}
-
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 50));
 }
 
 describe("member isolate", () => {

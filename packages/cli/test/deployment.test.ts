@@ -11,6 +11,7 @@ import { join, resolve } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
 import { parseAllDocuments } from "yaml";
 import { keepWriting } from "./keep-writing.ts";
 import { program } from "./program.ts";
@@ -172,10 +173,6 @@ describe("kubernetes", () => {
         return (await fetch(url).catch(() => null))?.ok === true;
       },
     };
-  }
-
-  async function until(isSo: () => Promise<boolean>): Promise<void> {
-    while (!(await isSo())) await new Promise((resolve_) => setTimeout(resolve_, 50));
   }
 
   test("a first pod is left alive while it waits, and a rolling restart fails no request", async (context) => {

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
 import { etcdctl } from "./acceptance/etcdctl.ts";
 import { isInstalled, ProcessCluster } from "./acceptance/process-cluster.ts";
 import { runCommand } from "./run-client-command.ts";
@@ -39,13 +40,6 @@ function filesWith(directory: string): readonly string[] {
       const content = readFileSync(path);
       return traces.some((trace) => content.includes(trace, 0, "latin1"));
     });
-}
-
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  for (let tries = 0; !(await isSo()); tries++) {
-    assert.ok(tries < 600, "it does not happen");
-    await new Promise((done) => setTimeout(done, 100));
-  }
 }
 
 test("nothing that is written anywhere holds an encrypted value", { timeout: 240_000 }, async (context) => {

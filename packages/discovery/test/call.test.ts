@@ -10,8 +10,9 @@ import { connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { ClientError } from "@quorate/client";
 import { freePort } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
 import type { Registry, Service } from "../src/index.ts";
-import { offered, open, ownPort, startMembers, until, urlsOf } from "./registry-fixture.ts";
+import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 /** A server of this test; gives its port. */
 async function listen(context: TestContext, handler: RequestListener): Promise<number> {

@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/client/test/etcd";
-import { offered, open, ownPort, until } from "./registry-fixture.ts";
+import { until } from "@quorate/member/test/until";
+import { offered, open, ownPort } from "./registry-fixture.ts";
 
 const [port, otherPort] = await Promise.all([ownPort(), ownPort()]);
 const web = { service: "web", address: "127.0.0.1", port } as const;

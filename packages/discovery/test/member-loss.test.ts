@@ -5,8 +5,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Proxy } from "@quorate/client/test/proxy";
+import { until } from "@quorate/member/test/until";
 import { closeLater } from "@quorate/server/test/front-fixture";
-import { open, ownPort, startMembers, until, urlsOf } from "./registry-fixture.ts";
+import { open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 /** A thousand where time does not matter. */
 const many = process.env["QUORATE_LONG_TESTS"] === undefined ? 200 : 1000;

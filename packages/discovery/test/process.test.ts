@@ -8,8 +8,9 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { before, describe, type TestContext, test } from "node:test";
+import { until } from "@quorate/member/test/until";
 import type { ServiceInstance } from "../src/index.ts";
-import { offered, open, startMembers, type TestMember, until, urlsOf } from "./registry-fixture.ts";
+import { offered, open, startMembers, type TestMember, urlsOf } from "./registry-fixture.ts";
 
 type ProcessOptions = { readonly service: string; readonly id: string; readonly ttlMs?: number };
 

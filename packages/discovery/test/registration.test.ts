@@ -7,8 +7,9 @@ import { describe, test } from "node:test";
 import { ClientError } from "@quorate/client";
 import { DeregisterRequest, registryService } from "@quorate/etcd-api";
 import { freePort } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
 import type { Registry } from "../src/index.ts";
-import { makeConsistent, offered, open, ownPort, startMembers, until, urlsOf } from "./registry-fixture.ts";
+import { makeConsistent, offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const [port, otherPort] = await Promise.all([ownPort(), ownPort()]);
 const web = { service: "web", address: "127.0.0.1", port } as const;

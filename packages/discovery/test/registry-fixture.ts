@@ -10,6 +10,7 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { connect } from "@quorate/client";
 import { registryService, SetNamespaceRequest } from "@quorate/etcd-api";
+import { until } from "@quorate/member/test/until";
 import type { Server, ServerSettings } from "@quorate/server";
 import { closeLater } from "@quorate/server/test/front-fixture";
 import { clusterSettings, startTestServer } from "@quorate/server/test/front-server-fixture";
@@ -117,15 +118,6 @@ export function scratch(): string {
   const path = mkdtempSync(join(tmpdir(), "quorate-discovery-"));
   closeLater(() => rmSync(path, { recursive: true, force: true, maxRetries: 5 }));
   return path;
-}
-
-/** Waits for what an event will bring about. A hang is ended after a long while, so that it is seen as one. */
-export async function until(isSo: () => boolean | Promise<boolean>): Promise<void> {
-  const hang = AbortSignal.timeout(120_000);
-  while (!(await isSo())) {
-    if (hang.aborted) throw new Error(`hangs: ${isSo.toString()}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
 }
 
 /** Ids of the instances that get calls. */

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "./free-ports.ts";
-import { type RealStatus, until } from "./real-process.ts";
+import { type RealStatus, untilSeen } from "./real-process.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
 /** Programs that run until they are stopped. */
@@ -96,7 +96,7 @@ class Reader {
     what: string,
     isSo: (statuses: readonly (RealStatus | null)[]) => boolean,
   ): Promise<readonly (RealStatus | null)[]> {
-    return until(
+    return untilSeen(
       what,
       async () => {
         const statuses = await this.statuses();
@@ -119,7 +119,7 @@ class Reader {
       all.some((one) => one !== null && one.role === "leader" && one.term > old.term),
     );
     this.portOf.set("PORT", await this.port(this.expected[(position + 1) % 3] ?? ""));
-    await until(
+    await untilSeen(
       "the command that starts it again",
       async () => (this.printed.join("").includes("was ended by SIGKILL") ? true : null),
       () => this.printed.join(""),
@@ -188,7 +188,7 @@ async function stop(child: ChildProcess, command: string, explain: () => string)
   };
   if (isThere()) process.kill(group, "SIGINT");
   try {
-    await until(`the end of ${command}`, async () => (isThere() ? null : true), explain);
+    await untilSeen(`the end of ${command}`, async () => (isThere() ? null : true), explain);
   } finally {
     if (isThere()) process.kill(group, "SIGKILL");
   }

@@ -14,7 +14,7 @@ import { clusterIdOf, type Member, newMemberId } from "../src/index.ts";
 import { readMemberIdentity, startMember, type TlsFiles } from "../src/node.ts";
 import { freePort } from "./free-ports.ts";
 import type { JoinerOrder, JoinerReport } from "./real-joiner.ts";
-import { until } from "./real-process.ts";
+import { untilSeen } from "./real-process.ts";
 import { Tally } from "./tally.ts";
 
 const joinerMain = resolve(import.meta.dirname, "real-joiner.ts");
@@ -45,7 +45,7 @@ class Joiner {
   report<Kind extends JoinerReport["kind"]>(kind: Kind): Promise<Extract<JoinerReport, { kind: Kind }>> {
     const isWanted = (one: JoinerReport): one is Extract<JoinerReport, { kind: Kind }> => one.kind === kind;
     const explain = (): string => `${JSON.stringify(this.reports)}\n${this.noise.join("")}`;
-    return until(`a report "${kind}"`, async () => this.reports.find(isWanted) ?? null, explain);
+    return untilSeen(`a report "${kind}"`, async () => this.reports.find(isWanted) ?? null, explain);
   }
 
   async kill(): Promise<void> {
@@ -69,7 +69,7 @@ function certificates(directory: string): Record<"ours" | "foreign", (name: stri
 }
 
 async function vote(first: Member<number>, id: number): Promise<void> {
-  await until(
+  await untilSeen(
     "the vote of the new member, and its name",
     async () => {
       const info = first.members().find((member) => member.id === id);
@@ -114,7 +114,7 @@ for (const withTls of [false, true]) {
       joiners.push(joiner);
       return joiner;
     };
-    await until(
+    await untilSeen(
       "a leader",
       async () => (first.isLeader ? true : null),
       () => JSON.stringify(first.status()),

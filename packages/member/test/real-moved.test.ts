@@ -9,6 +9,7 @@ import { type Member, MemberError, type SourcedEvent } from "../src/index.ts";
 import { startMember } from "../src/node.ts";
 import { freePort } from "./free-ports.ts";
 import { Tally, text } from "./tally.ts";
+import { until } from "./until.ts";
 
 /** Starts members in this process, under a folder that goes with the test. */
 class Members {
@@ -53,8 +54,7 @@ class Members {
 
   /** Waits until a member has told something. */
   async until(name: string, pattern: RegExp): Promise<void> {
-    while (this.told.get(name)?.some((line) => pattern.test(line)) !== true)
-      await new Promise((resolve) => setTimeout(resolve, 20));
+    await until(() => this.told.get(name)?.some((line) => pattern.test(line)));
   }
 }
 

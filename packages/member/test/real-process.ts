@@ -11,6 +11,7 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { MemberStatus } from "../src/index.ts";
 import { freePort } from "./free-ports.ts";
+import { until } from "./until.ts";
 
 const root = resolve(import.meta.dirname, "../../..");
 const counterMain = "examples/counter/main.ts";
@@ -274,7 +275,7 @@ export class RealCluster {
 
   /** Looks until `look` returns something else than null. A member that does not answer is no reason to give up. */
   async until<Value>(what: string, look: () => Promise<Value | null>): Promise<Value> {
-    return until(what, look, () =>
+    return untilSeen(what, look, () =>
       this.members.map((member) => `--- ${member.name}\n${member.tail()}`).join("\n"),
     );
   }
@@ -291,23 +292,20 @@ export class RealCluster {
   }
 }
 
-/** Looks until there is something else than null, or patience is over; `explain` then says what there was instead. */
-export async function until<Value>(
+/** {@link until} for checks that ask a process: one that does not reply yet is asked again. `explain` says what was seen instead. */
+export function untilSeen<Value>(
   what: string,
   look: () => Promise<Value | null>,
   explain: () => string,
 ): Promise<Value> {
-  const deadlineMs = performance.now() + patienceMs;
-  for (;;) {
-    try {
-      const value = await look();
-      if (value !== null) return value;
-    } catch (error) {
-      if (!(error instanceof NoReply)) throw error;
-    }
-    if (performance.now() > deadlineMs) throw new Error(`waited in vain for ${what}\n${explain()}`);
-    await new Promise((settle) => setTimeout(settle, 10));
-  }
+  const unlessSilent = (error: unknown): null => {
+    if (error instanceof NoReply) return null;
+    throw error;
+  };
+  return until(
+    () => look().catch(unlessSilent),
+    () => `${what}\n${explain()}`,
+  );
 }
 
 async function within<Value>(promise: Promise<Value>, what: string, explain: () => string): Promise<Value> {

@@ -53,8 +53,3 @@ export async function serve(
   };
   return { front, url, client, events, raw };
 }
-
-/** Lets the event loop turn until something holds. The test's own time limit is the only one. */
-export async function until(holds: () => boolean): Promise<void> {
-  while (!holds()) await new Promise((resolve) => setImmediate(resolve));
-}

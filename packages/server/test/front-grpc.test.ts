@@ -14,9 +14,10 @@ import {
   WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
+import { until } from "@quorate/member/test/until";
 import { RpcCode, RpcError } from "../src/calls/rpc-error.ts";
 import { answerOf, frameOf } from "./front-client.ts";
-import { serve, until } from "./front-fixture.ts";
+import { serve } from "./front-fixture.ts";
 
 const { range, put } = kvService.methods;
 const { leaseKeepAlive } = leaseService.methods;

@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { encode, KeyValue, kvService, leaseService, RangeResponse, watchService } from "@quorate/etcd-api";
+import { until } from "@quorate/member/test/until";
 import fc from "fast-check";
 import { PingGuard } from "../src/listen/http2-connection.ts";
 import { frameOf, TestClient } from "./front-client.ts";
-import { closeLater, type Fixture, serve, until } from "./front-fixture.ts";
+import { closeLater, type Fixture, serve } from "./front-fixture.ts";
 import { callHeaders, Flag, FrameType, frame, headerBlock, preface, RawConnection } from "./front-raw.ts";
 
 const { range } = kvService.methods;

@@ -11,10 +11,11 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
 import { freePort } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
 import { TestAuthority } from "@quorate/transport/test-certificates";
 import type { TlsSettings } from "../src/settings.ts";
 import { TestClient } from "./front-client.ts";
-import { closeLater, until } from "./front-fixture.ts";
+import { closeLater } from "./front-fixture.ts";
 import { ask, serveHttp } from "./front-http-fixture.ts";
 
 const { range } = kvService.methods;

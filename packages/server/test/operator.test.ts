@@ -5,6 +5,7 @@ import { request } from "node:http";
 import { connect } from "node:http2";
 import { describe, test } from "node:test";
 import { watchService } from "@quorate/etcd-api";
+import { until } from "@quorate/member/test/until";
 import type { AuditRecord } from "../src/auth/audit.ts";
 import type { ServerSettings } from "../src/settings.ts";
 import type { Server } from "../src/start-server.ts";
@@ -51,10 +52,6 @@ function ask(
 
 async function nodesOf(server: Server): Promise<readonly Node[]> {
   return (await ask(server, "/nodes")).json["nodes"] as readonly Node[];
-}
-
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
 const hexOf = (server: Server): string => server.storeMember.member.id.toString(16);

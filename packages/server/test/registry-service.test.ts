@@ -13,6 +13,7 @@ import {
   type ReportResponse,
   registryService,
 } from "@quorate/etcd-api";
+import { until } from "@quorate/member/test/until";
 import type { Server } from "../src/start-server.ts";
 import { closeLater } from "./front-fixture.ts";
 import { clusterSettings, singleSettings, startTestServer } from "./front-server-fixture.ts";
@@ -55,11 +56,6 @@ const reporting = (id: string, ttlMs = 60_000, namespace = ""): Registration =>
 async function listed(client: Client, namespace = ""): Promise<string> {
   const { instances } = answered(await unary(client, methods.listInstances, { namespace, service: "web" }));
   return instances.map(({ registration }) => registration?.id).join(" ");
-}
-
-/** Waits until a condition holds that an event of the cluster will bring about. */
-async function until(isSo: () => Promise<boolean>): Promise<void> {
-  while (!(await isSo())) await new Promise((resolve) => setTimeout(resolve, 10));
 }
 
 function openFollow(client: Client) {

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { freePort } from "@quorate/member/test/free-ports";
 import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { until } from "@quorate/member/test/until";
 import type { StoreAnswer, StoreQuestion } from "./real-member.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
@@ -19,7 +20,6 @@ const seed = Number(process.env["QUORATE_SEED"] ?? 1);
 const names = ["a", "b", "c"];
 const program = join(import.meta.dirname, "real-member.ts");
 /** How long anything may take on a slow, busy machine. */
-const patienceMs = 60_000;
 
 type Fate = "acknowledged" | "refused" | "unknown";
 type Question = StoreQuestion extends infer One
@@ -126,16 +126,6 @@ class Writers {
   }
 }
 
-async function until<Value>(what: string, look: () => Promise<Value | null> | Value | null): Promise<Value> {
-  const endMs = performance.now() + patienceMs;
-  for (;;) {
-    const value = await look();
-    if (value !== null) return value;
-    if (performance.now() > endMs) throw new Error(`${what} did not come within ${patienceMs} ms`);
-    await new Promise((settle) => setTimeout(settle, 20));
-  }
-}
-
 test(`${rounds} rounds of kill -9 lose and double nothing, and restarts go on from LMDB`, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-kill-"));
   const random = new SeededRandom(seed, "kills");
@@ -151,7 +141,7 @@ test(`${rounds} rounds of kill -9 lose and double nothing, and restarts go on fr
   t.after(() => writers.stop());
   const progress = async (entries: number): Promise<void> => {
     const before = writers.count("acknowledged");
-    await until("progress", () => (writers.count("acknowledged") >= before + entries ? true : null));
+    await until(() => writers.count("acknowledged") >= before + entries);
   };
   await progress(500);
   for (let round = 1; round <= rounds; round++) {
@@ -163,9 +153,9 @@ test(`${rounds} rounds of kill -9 lose and double nothing, and restarts go on fr
     for (const member of victims) member.start();
     await progress(100);
   }
-  await until("a cut of every log", () => (members.every(({ cuts }) => cuts > 0) ? true : null));
+  await until(() => members.every(({ cuts }) => cuts > 0));
   await writers.stop();
-  const dumps = await until("agreement", async () => {
+  const dumps = await until(async () => {
     const answers = await Promise.all(members.map((member) => member.ask({ kind: "dump" })));
     const all = answers.filter((answer) => answer !== null && "versions" in answer);
     return all.length === members.length && new Set(all.map(({ digest }) => digest)).size === 1 ? all : null;
@@ -187,9 +177,7 @@ test(`${rounds} rounds of kill -9 lose and double nothing, and restarts go on fr
   await Promise.all(members.map((member) => member.end("stop")));
   const counts = members.map(({ found }) => found.length);
   for (const member of members) member.start();
-  await until("the restart", () =>
-    members.every(({ found }, at) => found.length > (counts[at] ?? 0)) ? true : null,
-  );
+  await until(() => members.every(({ found }, at) => found.length > (counts[at] ?? 0)));
   const lastIndex = Math.max(...members.map(({ found }) => found.at(-1) ?? 0));
   assert.ok(lastIndex > versions.size, "everything was on the disk after an orderly stop");
 });

@@ -12,6 +12,11 @@ import { levelSign } from "./words.ts";
 /** Membership changes wait until members have caught up. */
 const longMs = 120_000;
 
+/** A member as an argument of a command that is shown for pasting: its name, or its ID where a shell would interpret the name. */
+function argumentOf(name: string, id: string): string {
+  return /^\w[\w.-]*$/.test(name) ? name : id;
+}
+
 /** Something to be typed, or chosen from a list. */
 type Field = {
   readonly name: string;
@@ -338,7 +343,7 @@ export class Actions {
     const plan: Plan = {
       title: verb,
       effect,
-      command: `quorate member ${on ? "isolate" : "reinstate"} ${name}`,
+      command: `quorate member ${on ? "isolate" : "reinstate"} ${argumentOf(name, id)}`,
       verb,
       ...(effect.isDangerous ? { typed: name } : {}),
       run: async ({ force }) => {
@@ -447,7 +452,7 @@ export class Actions {
         isDangerous: false,
         text: `The learner gets the vote of ${name} in one step, so the majority is never smaller. ${name} leaves for good.`,
       },
-      command: `quorate member replace ${name} NEW`,
+      command: `quorate member replace ${argumentOf(name, id)} NEW`,
       verb: `Replace ${name}`,
       fields: [
         {

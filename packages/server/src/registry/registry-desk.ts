@@ -2,6 +2,7 @@
  * The registry as fronts use it: one set of calls for all namespaces, whichever mode they have.
  */
 
+import { shellWord } from "@quorate/doctor";
 import {
   type Beat,
   type BeatVerdict,
@@ -124,7 +125,7 @@ export class RegistryDesk {
     if (this.modeOf(namespace) === "cp")
       return asRpc(() => this.parts.consistent.register(complete, options, caller.ask));
     if (options.role !== undefined && options.role !== "") {
-      const remedy = `quorate registry namespace ${namespace} --mode cp`;
+      const remedy = `quorate registry namespace ${shellWord(namespace)} --mode cp`;
       throw new RpcError(
         RpcCode.failedPrecondition,
         `only one ${options.role} can be promised in a consistent namespace, and ${namespace} is always available; remedy: ${remedy}`,
