@@ -18,7 +18,7 @@ import {
 import { httpRoutes } from "../src/http/http-route-table.ts";
 import { frameOf, TestClient } from "./front-client.ts";
 import { closeLater } from "./front-fixture.ts";
-import { ask } from "./front-http-fixture.ts";
+import { ask, serveHttp } from "./front-http-fixture.ts";
 import {
   charsAtOne,
   type GrowthCase,
@@ -173,6 +173,42 @@ describe("work grows no faster than the request", () => {
   test("in each field, by the gateway", { timeout }, async () => {
     for (const token of isThorough ? [guarded.root, guarded.rita, ""] : [guarded.rita])
       assert.deepEqual(await superLinear(fieldCases("the gateway", token)), []);
+  });
+
+  test("in the number of messages of a stream, which yield to other work", { timeout }, async () => {
+    const streams = allMethods.filter(({ clientStreams }) => clientStreams);
+    const metadata = { authorization: guarded.rita, "grpc-timeout": "300m" };
+    const cases = streams.flatMap(({ path, gatewayPaths }): GrowthCase[] => [
+      { name: path, prepare: (scale) => () => client.send(path, Buffer.alloc(5 * 300 * scale), metadata) },
+      ...gatewayPaths.slice(0, 1).map((name) => ({
+        name,
+        prepare: (scale: number) => () =>
+          ask(`${guarded.url}${name}`, "POST", "{}".repeat(300 * scale), metadata),
+      })),
+    ]);
+    assert.deepEqual(await superLinear(cases), []);
+
+    let [handled, most] = [0, 0];
+    const { url } = await serveHttp({
+      watch: async (requests) => {
+        for await (const request of requests) {
+          assert.ok(request);
+          if (handled++ === 0) setImmediate(() => (handled = 0));
+          most = Math.max(most, handled);
+        }
+      },
+    });
+    await ask(`${url}/v3/watch`, "POST", "{}".repeat(20_000));
+    assert.ok(most > 0 && most < 1000, `${most} requests in one event-loop iteration`);
+  });
+
+  test("in the structure of JSON, which is limited before it is parsed", { timeout }, async () => {
+    const send = async (body: string): Promise<string> =>
+      (await ask(`${guarded.url}/v3/auth/authenticate`, "POST", body)).text;
+    assert.match(await send(`{"x":${"[".repeat(2000)}${"]".repeat(2000)}}`), /nested too deep/);
+    assert.match(await send(`{${'"x":0,'.repeat(2000)}"x":0}`), /more than 1000 members/);
+    assert.match(await send(`{"x":[${"0,".repeat(131_072)}0]}`), /more than 131072 elements/);
+    assert.match(await send(`{"x":[${"0,".repeat(131_071)}0]}`), /authentication failed/);
   });
 
   test("in each header, by gRPC, the gateway, WebSocket and plain HTTP", { timeout }, async () => {

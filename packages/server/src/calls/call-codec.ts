@@ -13,6 +13,8 @@ import type { RpcError } from "./rpc-error.ts";
 export type FrameLimits = {
   /** Longest message, compressed or not. */
   readonly messageBytesMax: number;
+  /** Elements of all lists of a message, for a codec whose decoder does not count them. Default: no limit. */
+  readonly elementsMax?: number;
   /** Shared by all calls: what was received and is not a whole message yet, or was not asked for yet. */
   readonly budget: ByteBudget;
 };

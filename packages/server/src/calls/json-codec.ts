@@ -69,16 +69,27 @@ function refusal(error: unknown): unknown {
 
 const openBrace = 0x7b;
 const closeBrace = 0x7d;
+const openBracket = 0x5b;
+const closeBracket = 0x5d;
+const comma = 0x2c;
 const quote = 0x22;
 const backslash = 0x5c;
 /** Strings up to this length are read byte by byte. */
 const shortStringBytes = 64;
+/** Objects that are cut before they are asked for. The text behind them waits as it came. */
+const cutAheadMax = 64;
+/** Nesting of objects and arrays: a few levels for each level of messages that the decoder takes. */
+const depthMax = 1000;
+/** Members of one object. The largest message has a few dozen fields. */
+const membersMax = 1000;
+/** In `open`, stands for an array. */
+const inArray = -1;
 
 /**
  * Cuts JSON text that comes in pieces into the objects at its top level: one after the other, with or without white space
  * between, as clients of the gateway send a stream of requests.
  *
- * Only braces and strings are looked at; whether an object is well-formed is found when it is parsed.
+ * Only brackets, commas and strings are read, to reject what would be too large to parse; whether an object is well-formed is found when it is parsed.
  */
 export class JsonSource implements MessageSource {
   private readonly limits: FrameLimits;
@@ -86,7 +97,13 @@ export class JsonSource implements MessageSource {
   /** Whole objects that were cut. */
   private readonly whole: Uint8Array[] = [];
   private wholeBytes = 0;
-  private depth = 0;
+  /** Text that has not been read yet. */
+  private readonly unread: Uint8Array[] = [];
+  private unreadBytes = 0;
+  /** What is open, from the outermost: the commas so far of an object, or `inArray`. */
+  private readonly open: number[] = [];
+  /** Commas in all arrays of the object that is being read. */
+  private elements = 0;
   private isInString = false;
   private isEscaped = false;
 
@@ -95,40 +112,19 @@ export class JsonSource implements MessageSource {
   }
 
   get heldBytes(): number {
-    return this.pieces.length + this.wholeBytes;
+    return this.pieces.length + this.wholeBytes + this.unreadBytes;
   }
 
   push(bytes: Uint8Array): void {
-    let start = this.depth > 0 ? 0 : -1;
-    for (let at = this.isInString ? this.passString(bytes, 0) : 0; at < bytes.length; at++) {
-      const byte = bytes[at];
-      if (this.depth === 0) {
-        if (byte === openBrace) {
-          start = at;
-          this.depth = 1;
-        } else if (!isWhite(byte)) {
-          throw new RpcError(
-            RpcCode.invalidArgument,
-            `invalid character at byte ${at}: an object must begin here`,
-          );
-        }
-      } else if (byte === quote) {
-        this.isInString = true;
-        at = this.passString(bytes, at + 1) - 1;
-      } else if (byte === openBrace) {
-        this.depth++;
-      } else if (byte === closeBrace) {
-        this.depth--;
-        if (this.depth > 0) continue;
-        this.keep(bytes.subarray(start, at + 1));
-        this.cut();
-        start = -1;
-      }
-    }
-    if (start >= 0) this.keep(bytes.subarray(start));
+    const { budget } = this.limits;
+    if (!budget.take(bytes.length)) throw budgetSpent(budget);
+    this.unread.push(bytes);
+    this.unreadBytes += bytes.length;
+    this.readAhead();
   }
 
   next(): Uint8Array | null {
+    if (this.whole.length === 0) this.readAhead();
     const first = this.whole.shift();
     if (first === undefined) return null;
     this.wholeBytes -= first.length;
@@ -141,6 +137,80 @@ export class JsonSource implements MessageSource {
     this.pieces.clear();
     this.whole.length = 0;
     this.wholeBytes = 0;
+    this.unread.length = 0;
+    this.unreadBytes = 0;
+  }
+
+  private readAhead(): void {
+    while (this.whole.length < cutAheadMax) {
+      const bytes = this.unread.shift();
+      if (bytes === undefined) return;
+      // What is kept is charged again: white space between objects is not.
+      this.unreadBytes -= bytes.length;
+      this.limits.budget.give(bytes.length);
+      const rest = bytes.subarray(this.read(bytes));
+      if (rest.length === 0) continue;
+      this.limits.budget.take(rest.length);
+      this.unread.unshift(rest);
+      this.unreadBytes += rest.length;
+    }
+  }
+
+  /** Cuts objects until there are enough; returns how many bytes were read. */
+  private read(bytes: Uint8Array): number {
+    const { open } = this;
+    let start = open.length > 0 ? 0 : -1;
+    for (let at = this.isInString ? this.passString(bytes, 0) : 0; at < bytes.length; at++) {
+      const byte = bytes[at];
+      if (open.length === 0) {
+        if (isWhite(byte)) continue;
+        if (byte !== openBrace)
+          throw new RpcError(
+            RpcCode.invalidArgument,
+            `invalid character at byte ${at}: an object must begin here`,
+          );
+        start = at;
+        this.elements = 0;
+        open.push(0);
+      } else if (byte === quote) {
+        this.isInString = true;
+        at = this.passString(bytes, at + 1) - 1;
+      } else if (byte === comma) {
+        this.countComma();
+      } else if (byte === openBrace || byte === openBracket) {
+        if (open.push(byte === openBrace ? 0 : inArray) > depthMax)
+          throw new RpcError(
+            RpcCode.invalidArgument,
+            `messages are nested too deep: more than ${depthMax} levels of JSON`,
+          );
+      } else if (byte === closeBracket) {
+        if (open.at(-1) === inArray) open.pop();
+      } else if (byte === closeBrace) {
+        // An array that was left open is the parser's to report.
+        while (open.pop() === inArray);
+        if (open.length > 0) continue;
+        this.keep(bytes.subarray(start, at + 1));
+        this.cut();
+        if (this.whole.length === cutAheadMax) return at + 1;
+        start = -1;
+      }
+    }
+    if (start >= 0) this.keep(bytes.subarray(start));
+    return bytes.length;
+  }
+
+  private countComma(): void {
+    const last = this.open.length - 1;
+    const commas = this.open[last] as number;
+    const { elementsMax = Number.POSITIVE_INFINITY } = this.limits;
+    if (commas !== inArray) this.open[last] = commas + 1;
+    else if (++this.elements >= elementsMax)
+      throw new RpcError(
+        RpcCode.resourceExhausted,
+        `the lists of a request have more than ${elementsMax} elements`,
+      );
+    if (commas + 1 >= membersMax)
+      throw new RpcError(RpcCode.invalidArgument, `an object has more than ${membersMax} members`);
   }
 
   /** Where to go on behind the string in which `from` lies; that may be at the end of the bytes, and still in it. */

@@ -14,6 +14,9 @@ import { RpcCode, type RpcError } from "./rpc-error.ts";
 /** Received bytes that wait before the stream is stopped. */
 const waitingBytesMax = 65_536;
 
+/** Requests of one stream that are handled in one event-loop iteration; each KiB of a request counts as another. */
+const requestsPerIterationMax = 256;
+
 /** A route of these kinds. */
 type StreamRoute = Exclude<Route, { kind: "unary" }>;
 
@@ -30,6 +33,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
   private isEnded = false;
   private drain: PromiseWithResolvers<void> | null = null;
   private isFull = false;
+  private handledSinceYield = 0;
 
   constructor(
     environment: CallEnvironment,
@@ -138,6 +142,20 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
 
   private parse(message: Uint8Array): object | Promise<object> {
     this.environment.observer.received(this.route, message.length);
+    this.handledSinceYield += 1 + (message.length >> 10);
+    if (this.handledSinceYield > requestsPerIterationMax) return this.parseLater(message);
+    return this.parseNow(message);
+  }
+
+  /** A handler pulls requests in a chain of promises, which would go on for as long as requests are buffered. */
+  private async parseLater(message: Uint8Array): Promise<object> {
+    this.handledSinceYield = 0;
+    await new Promise((resolve) => setImmediate(resolve));
+    if (this.isEnded) throw this.context.aborted ?? callCanceled();
+    return this.parseNow(message);
+  }
+
+  private parseNow(message: Uint8Array): object | Promise<object> {
     if (message.length >= largeMessageBytes) return this.parseLarge(message);
     return this.admit(this.codec.decode(this.route, message, this.environment.decodeLimits));
   }

@@ -42,7 +42,11 @@ export class Gateway {
     const { budget } = environment.frameLimits;
     this.environment = {
       ...environment,
-      frameLimits: { messageBytesMax: limits.gatewayBodyBytesMax, budget },
+      frameLimits: {
+        messageBytesMax: limits.gatewayBodyBytesMax,
+        elementsMax: limits.requestElementsMax,
+        budget,
+      },
     };
     this.router = router;
     this.limits = limits;
