@@ -78,7 +78,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   "registry verify": { args: "web", wrong: "--parallel 0", ...local },
   "registry diff": { report: /^no differences in default, as \w sees it\n$|^$/ },
   "registry repair": { args: "web --yes", wrong: "--every 1m" },
-  "registry release": { args: "web", ...local },
+  "registry release": { args: "web", report: /0 instances of web let go/ },
   "registry namespace": { args: "core --mode cp" },
   "snapshot save": { args: "DIR/snapshot.db", ...local },
   "user add": { args: "x:secret" },

@@ -346,17 +346,28 @@ export class RegistryNode {
 
   /** Lets protected instances of a service go, at every member that can be reached. Gives how many. */
   async release(namespace: string, service: string): Promise<number> {
+    return (await this.releaseAndReport(namespace, service)).released;
+  }
+
+  /** {@link release}, with the names of the members that did not respond: what they own may still be protected. */
+  async releaseAndReport(
+    namespace: string,
+    service: string,
+  ): Promise<{ readonly released: number; readonly missingMembers: readonly string[] }> {
     const { links } = this.seams;
+    const missingMembers: string[] = [];
     const question = encodeMessage({ kind: "release", namespace, service });
     const elsewhere = links.peers().map(async (peer) => {
       try {
         return fieldsOf(await links.request(peer, question, this.timing.requestTimeoutMs)).count("released");
       } catch {
+        missingMembers.push(links.nameOf(peer));
         return 0;
       }
     });
     const here = this.caretaker.release(namespace, service);
-    return (await Promise.all(elsewhere)).reduce((total, count) => total + count, here);
+    const released = (await Promise.all(elsewhere)).reduce((total, count) => total + count, here);
+    return { released, missingMembers: missingMembers.sort() };
   }
 
   /**

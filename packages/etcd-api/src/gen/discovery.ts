@@ -3032,6 +3032,8 @@ export function readReleaseRequest(reader: WireReader, message: ReleaseRequest):
 
 export type ReleaseResponse = {
   readonly released: number;
+  /** Members that did not respond: the instances that they own may still be protected. */
+  readonly missingMembers: readonly string[];
 };
 
 /** Codec of {@link ReleaseResponse}. */
@@ -3039,6 +3041,7 @@ export const ReleaseResponse: MessageType<ReleaseResponse> = {
   name: "quorate.registry.ReleaseResponse",
   fields: [
     { name: "released", jsonName: "released", property: "released", number: 1, kind: "int32", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "missing_members", jsonName: "missingMembers", property: "missingMembers", number: 2, kind: "string", repeated: true, oneof: null, long: null, values: null, message: null },
   ],
   create: createReleaseResponse,
   size: sizeReleaseResponse,
@@ -3051,21 +3054,28 @@ export function createReleaseResponse(init?: Partial<ReleaseResponse>): ReleaseR
   if (init === undefined) {
     return {
       released: 0,
+      missingMembers: [],
     };
   }
   return {
     released: init.released ?? 0,
+    missingMembers: init.missingMembers ?? [],
   };
 }
 
 export function sizeReleaseResponse(message: ReleaseResponse): number {
   let size = 0;
   if (message.released !== 0) size += 1 + int32Size(message.released);
+  for (const item of message.missingMembers) size += 1 + stringSize(item);
   return size;
 }
 
 export function writeReleaseResponse(message: ReleaseResponse, target: Uint8Array, end: number): number {
   let at = end;
+  for (let index = message.missingMembers.length - 1; index >= 0; index--) {
+    at = writeString(target, at, message.missingMembers[index] as string);
+    target[--at] = 18;
+  }
   if (message.released !== 0) {
     at = writeNumber(target, at, message.released);
     target[--at] = 8;
@@ -3080,6 +3090,11 @@ export function readReleaseResponse(reader: WireReader, message: ReleaseResponse
     switch (tag) {
       case 8: {
         target.released = reader.int32();
+        break;
+      }
+      case 18: {
+        reader.element();
+        target.missingMembers.push(reader.string());
         break;
       }
       default:

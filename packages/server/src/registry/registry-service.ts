@@ -113,9 +113,9 @@ export function registerRegistry(router: Router, core: ServerCore, desk: Registr
     return listResponse(instances, index, desk.standing(namespace), nameOf);
   });
 
-  router.unary(methods.release, async ({ namespace, service }, context) => {
+  router.unary(methods.release, ({ namespace, service }, context) => {
     demandAdmin(core, context);
-    return { released: await desk.node.release(named(namespace), service) };
+    return desk.node.releaseAndReport(named(namespace), service);
   });
 
   router.unary(methods.compare, async ({ namespace }, context) => {

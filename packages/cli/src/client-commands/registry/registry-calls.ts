@@ -92,9 +92,14 @@ export class RegistryCalls {
     return this.ask(methods.drain, { namespace: this.namespace, id, limitMs }, options);
   }
 
-  /** Gives how many instances were let go. */
-  async release(service: string): Promise<number> {
-    return (await this.ask(methods.release, { namespace: this.namespace, service })).released;
+  /** How many instances were let go, and why that may not be all of them; null if every member responded. */
+  async release(service: string): Promise<{ readonly released: number; readonly gap: string | null }> {
+    const { released, missingMembers } = await this.ask(methods.release, {
+      namespace: this.namespace,
+      service,
+    });
+    const gap = `${missingMembers.join(", ")} did not answer, so some instances may still be protected; repeat this when all members run`;
+    return { released, gap: missingMembers.length === 0 ? null : gap };
   }
 
   async setMode(name: string, mode: string): Promise<void> {

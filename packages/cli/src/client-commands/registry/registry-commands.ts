@@ -167,7 +167,7 @@ ten minutes. If they are gone indeed, this ends it. Instances that are heard of 
       refuseEmpty(args, "the name of a service");
       refuseSurplus(args, 1, "registry release takes one service");
       const registry = await openRegistry(context, flags);
-      const released = await registry.release(service);
+      const { released, gap } = await registry.release(service);
       if (released === 0 && (await registry.instances(service)).instances.length === 0)
         throw noService(service, flags.namespace);
       const what = released === 1 ? "1 instance" : `${released} instances`;
@@ -175,6 +175,7 @@ ten minutes. If they are gone indeed, this ends it. Instances that are heard of 
         simple: () => context.output.line(`${what} of ${plain(service)} let go`),
         json: () => ({ service, released }),
       });
+      if (gap !== null) throw new CommandFailure(clientExitCode.imperfect, gap);
     },
   });
 }

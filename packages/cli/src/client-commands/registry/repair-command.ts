@@ -177,10 +177,10 @@ async function carryOut(
 ): Promise<Outcome> {
   switch (step.action) {
     case "release": {
-      const count = await registry.release(step.service);
+      const { released: count, gap } = await registry.release(step.service);
       return {
-        isDone: true,
-        text: `${count} protected ${count === 1 ? "instance" : "instances"} of ${plain(step.service)} let go`,
+        isDone: gap === null,
+        text: `${count} protected ${count === 1 ? "instance" : "instances"} of ${plain(step.service)} let go${gap === null ? "" : `; ${gap}`}`,
       };
     }
     case "deregister": {
