@@ -1,6 +1,6 @@
 /**
- * The commands that a newcomer is told to type do what they should, and what was written against exported names of the first public
- * state compiles. The documents' TypeScript snippets run against the packed package, in `scripts/test/package.test.ts`.
+ * The commands that a newcomer is told to type do what they should, and what was written against exported names of a released
+ * commit compiles. The documents' TypeScript snippets run against the packed package, in `scripts/test/package.test.ts`.
  */
 
 import assert from "node:assert/strict";

@@ -1,32 +1,24 @@
 /**
- * What was written against the first public state of Quorate, and what that stored, goes on working: its flags, and a cluster's
+ * What was written against a released commit, and what that stored, goes on working: its flags, and a cluster's
  * data. Its exported names are compiled together with the documents' snippets.
  */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { test } from "node:test";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { type TestContext, test } from "node:test";
 import { zstdDecompressSync } from "node:zlib";
 import { freePorts } from "@quorate/member/test/free-ports";
 import type { Command } from "commander";
-import { registerClientCommands } from "../src/client-commands/register-client-commands.ts";
-import { registerCluster } from "../src/cluster/register-cluster.ts";
-import { registerCompletion } from "../src/completion/register-completion.ts";
-import { makeProgram, registerVersion } from "../src/program.ts";
 import { findFlag } from "../src/serve/flags/flag-table.ts";
-import { registerServe } from "../src/serve/register-serve.ts";
-import { registerSim } from "../src/sim/register-sim.ts";
-import { released, rows, skip } from "./released.ts";
+import { makeWholeProgram } from "../src/whole-program.ts";
+import { releases, rows, skip } from "./released.ts";
 import { runCommand } from "./run-client-command.ts";
 import { quorate, scratch } from "./serve-process.ts";
 
 test("every flag of every command is still taken", { skip }, () => {
-  const program = makeProgram();
-  for (const register of [registerServe, registerCluster, registerSim, registerCompletion]) register(program);
-  registerClientCommands(program);
-  registerVersion(program);
+  const program = makeWholeProgram();
   const isTaken = (path: string, flag: string): boolean => {
     // The last one stands for any flag in the help.
     if (["--help", "--version", "--flag"].includes(flag)) return true;
@@ -39,8 +31,18 @@ test("every flag of every command is still taken", { skip }, () => {
   assert.deepEqual(missing, []);
 });
 
-test("a cluster's data open whole, and go on", { skip }, async (context) => {
+for (const released of releases)
+  test(`a cluster's data of ${basename(released)} open whole, and go on`, { skip }, (context) =>
+    openCluster(context, released),
+  );
+
+async function openCluster(context: TestContext, released: string): Promise<void> {
   const dir = scratch(context);
+  // From the second release on there are a registry and encrypted values.
+  const hasRegistry = existsSync(join(released, "instances.txt"));
+  const keys = join(dir, "keys");
+  const key = Buffer.from(Array.from({ length: 32 }, (_, at) => at + 1));
+  writeFileSync(keys, `fixture ${key.toString("base64")}\n`, { mode: 0o600 });
   const unpack = (name: string): Buffer => zstdDecompressSync(readFileSync(join(released, `${name}.zst`)));
   const { status } = spawnSync("tar", ["-x", "-C", dir], { input: unpack("cluster.tar") });
   assert.equal(status, 0);
@@ -54,6 +56,7 @@ test("a cluster's data open whole, and go on", { skip }, async (context) => {
       ...["serve", "--name", name, "--data-dir", join(dir, name)],
       ...["--listen-client-urls", client, "--advertise-client-urls", client],
       ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
+      ...(hasRegistry ? ["--encryption-keys-file", keys] : []),
     ]);
   });
   await Promise.all(members.map((member) => member.line(/ready to serve client requests/)));
@@ -67,7 +70,13 @@ test("a cluster's data open whole, and go on", { skip }, async (context) => {
     assert.equal(found?.header.revision, expected?.header.revision);
     const leases = await runCommand(["lease", "list", ...endpoint]);
     assert.equal(leases.stdout.trim(), readFileSync(join(released, "leases.txt"), "utf8").trim());
+    if (!hasRegistry) continue;
+    assert.match(
+      (await runCommand(["registry", "list", "web", ...endpoint])).stdout,
+      /^web-1 +127\.0\.0\.1:26090 /m,
+    );
+    assert.match((await runCommand(["registry", "namespace", ...endpoint])).stdout, /^core +cp /m);
   }
   const put = await runCommand(["put", "after", "all", "--endpoints", `127.0.0.1:${ports[0]}`]);
   assert.equal(put.stdout, "OK\n");
-});
+}

@@ -1,22 +1,21 @@
 /**
- * The first public state of Quorate: lists of what it had, and data that it stored. They lie outside of the repository, beside it.
+ * The released commits: lists of what they offered, and data that they stored. They lie outside of the repository, beside it.
  */
 
 import { existsSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 
-/** Where they lie. */
-export const released: string = resolve(import.meta.dirname, "../../../../shared/compat/6300047");
-/** Why tests of it are left out; false: they run. */
-export const skip: string | false = existsSync(released)
-  ? false
-  : "the released state is not beside the repository";
+const compat = resolve(import.meta.dirname, "../../../../shared/compat");
 
-/** Rows of a table without a head. */
+/** Their folders, oldest first. */
+export const releases: readonly string[] = ["6300047", "cbdfdf0"].map((commit) => join(compat, commit));
+/** Why tests of them are left out; false: they run. */
+export const skip: string | false = releases.every(existsSync)
+  ? false
+  : "the releases are not beside the repository";
+
+/** The distinct rows of a table without a head, over all releases. */
 export function rows(file: string): string[][] {
-  const text = readFileSync(join(released, file), "utf8");
-  return text
-    .trim()
-    .split("\n")
-    .map((line) => line.split("\t"));
+  const lines = releases.flatMap((release) => readFileSync(join(release, file), "utf8").trim().split("\n"));
+  return Array.from(new Set(lines), (line) => line.split("\t"));
 }
