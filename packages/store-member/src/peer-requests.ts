@@ -140,7 +140,9 @@ export function encodeRenewals(renewals: readonly number[] | null): Uint8Array {
 export function decodeRenewals(bytes: Uint8Array): readonly number[] | null {
   const reader = new ByteReader(bytes);
   if (reader.varint() === 0) return null;
-  return Array.from({ length: reader.varint() }, () => reader.varint() - 1);
+  const count = reader.varint();
+  if (count > reader.remaining) throw new FormatError(`${count} renewals in ${reader.remaining} bytes`);
+  return Array.from({ length: count }, () => reader.varint() - 1);
 }
 
 export function encodeLeaseSeconds(seconds: LeaseSeconds | null): Uint8Array {

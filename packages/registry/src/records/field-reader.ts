@@ -108,5 +108,7 @@ export function checkText(value: unknown, path: string, charsMax: number): strin
 
 function show(value: unknown): string {
   if (value === undefined) return "missing";
+  // JSON.stringify would overflow the stack on what is nested deeply.
+  if (typeof value === "object" && value !== null) return Array.isArray(value) ? "a list" : "an object";
   return (JSON.stringify(value) ?? typeof value).slice(0, 60);
 }

@@ -6,7 +6,7 @@
  * listener for connections is taken off and called for the connections that are its own.
  */
 
-import type { Server as HttpServer, IncomingMessage } from "node:http";
+import type { Server as HttpServer, IncomingMessage, ServerResponse } from "node:http";
 import type { Server as HttpsServer } from "node:https";
 import type { Socket } from "node:net";
 import { TLSSocket, Server as TlsServer } from "node:tls";
@@ -18,6 +18,7 @@ import { clientPreface } from "../http2/frame.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
 import { admitConnection, connectionBudget } from "./descriptor-budget.ts";
 import type { FrontEventSink } from "./front-event.ts";
+import { closeWithConnection, isResponding } from "./pipelined-responses.ts";
 import type { TlsCredentials } from "./tls-credentials.ts";
 
 // An import statement would load all that these modules offer, Node's fetch among it: 80 ms of processor time at each start.
@@ -65,7 +66,11 @@ export class Listener {
     this.address = address;
     this.target = target;
     this.credentials = credentials;
-    const { limits, onRequest } = target;
+    const { limits } = target;
+    const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
+      if (response.socket === null) closeWithConnection(request.socket, response);
+      target.onRequest(request, response);
+    };
     const options = {
       headersTimeout: limits.headersMs,
       // A stream of requests may take for ever; the gateway limits the others itself.
@@ -200,7 +205,10 @@ export class Listener {
       socket.destroy();
     });
     server.on("upgrade", (request: IncomingMessage, socket: Socket, rest: Buffer) => {
-      if (!target.onUpgrade(request, socket, rest)) this.serveWithoutUpgrade(request, socket, rest);
+      if (isResponding(socket)) {
+        this.refuse(peerOf(socket), "it requested an upgrade before its earlier requests were answered");
+        socket.destroy();
+      } else if (!target.onUpgrade(request, socket, rest)) this.serveWithoutUpgrade(request, socket, rest);
     });
     server.on("clientError", (error: Error, socket: Socket) => {
       this.tell(peerOf(socket), error);

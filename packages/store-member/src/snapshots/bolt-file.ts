@@ -58,9 +58,8 @@ export class BoltFile {
   /** The elements of the root, which are buckets, or of one of them, in the order of their keys. */
   *elements(bucket: BoltElement | null = null): Generator<BoltElement, void, void> {
     const pagesBefore = this.pagesRead;
-    const stack: Place[] = [
-      { page: bucket === null ? this.page(this.meta.root) : this.rootOf(bucket), next: 0 },
-    ];
+    const stack = [enter(bucket === null ? this.page(this.meta.root) : this.rootOf(bucket))];
+    let previous: Buffer | null = null;
     for (let place = stack.at(-1); place !== undefined; place = stack.at(-1)) {
       const { page } = place;
       if (place.next === page.readUInt16LE(10)) {
@@ -68,11 +67,16 @@ export class BoltFile {
         continue;
       }
       const at = headerBytes + place.next++ * elementBytes;
-      const flags = page.readUInt16LE(8);
-      if ((flags & leafPage) !== 0) yield leafElement(page, at);
-      else if ((flags & branchPage) !== 0)
-        stack.push({ page: this.page(page.readBigUInt64LE(at + 8)), next: 0 });
-      else throw new RangeError(`a page has the unknown kind ${flags}`);
+      if (page.readUInt16LE(8) === branchPage) {
+        stack.push(enter(this.page(page.readBigUInt64LE(at + 8))));
+      } else {
+        const element = leafElement(page, at);
+        // A branch that names one page twice has lost another.
+        if (previous !== null && previous.compare(element.key) >= 0)
+          throw new RangeError("the keys of a bucket are out of order");
+        previous = element.key;
+        yield element;
+      }
       if ((this.pagesRead - pagesBefore) * this.meta.pageBytes > this.sizeBytes)
         throw new RangeError("the pages go round in circles");
     }
@@ -136,14 +140,28 @@ export class BoltFile {
   }
 }
 
+/** Checks the header of a tree's page. A zeroed page, or one of another kind, must not pass for an empty one. */
+function enter(page: Buffer): Place {
+  if (page.length < headerBytes) throw new RangeError("a bucket ends within its page's header");
+  const [flags, count] = [page.readUInt16LE(8), page.readUInt16LE(10)];
+  if (flags !== leafPage && flags !== branchPage)
+    throw new RangeError(`a page has the unknown kind ${flags}`);
+  if (flags === branchPage && count === 0) throw new RangeError("a branch page is empty");
+  if (headerBytes + count * elementBytes > page.length)
+    throw new RangeError(`a page has no room for its ${count} elements`);
+  return { page, next: 0 };
+}
+
 /** A meta page, or what is wrong with it. */
 function parseMeta(bytes: Buffer): Meta | string {
   if (bytes.readUInt32LE(0) !== boltMagic) return "a meta page has not bbolt's magic number";
   if (bytes.readUInt32LE(4) !== boltVersion) return "bbolt's format is not version 2";
   if (bytes.readBigUInt64LE(56) !== fnv(bytes.subarray(0, 56)))
     return "a meta page does not fit its checksum";
+  const pageBytes = bytes.readUInt32LE(8);
+  if (pageBytes < headerBytes + metaBytes) return `a meta page gives a page size of ${pageBytes} bytes`;
   return {
-    pageBytes: bytes.readUInt32LE(8),
+    pageBytes,
     root: bytes.readBigUInt64LE(16),
     transaction: bytes.readBigUInt64LE(48),
   };

@@ -179,7 +179,7 @@ class Fields {
       const field = tag >>> 3;
       const wire = tag & 7;
       if (wire === 0) this.integers.set(field, this.varint());
-      else if (wire === 2) this.blocks.set(field, [...this.all(field), this.block()]);
+      else if (wire === 2) this.addBlock(field, this.block());
       else throw new RangeError(`a message has a field of the unknown kind ${wire}`);
     }
   }
@@ -200,6 +200,12 @@ class Fields {
 
   all(field: number): readonly Uint8Array[] {
     return this.blocks.get(field) ?? [];
+  }
+
+  private addBlock(field: number, block: Uint8Array): void {
+    const known = this.blocks.get(field);
+    if (known === undefined) this.blocks.set(field, [block]);
+    else known.push(block);
   }
 
   private block(): Uint8Array {

@@ -83,6 +83,9 @@ export function decodePong(payload: Uint8Array): Pong {
     answeredWallMs: reader.f64(),
   };
   reader.finish();
+  // One NaN or infinity would stay in the smoothed round trip and the clock offset.
+  if (!Object.values(pong).every((timeMs) => Math.abs(timeMs) <= Number.MAX_SAFE_INTEGER))
+    throw corrupt("a pong has a time that is out of range");
   return pong;
 }
 
