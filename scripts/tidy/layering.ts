@@ -70,7 +70,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   [
     "server",
     layer(["options", "member", "store-member", "store", "registry", "etcd-api", "doctor", "dashboard"], {
-      testImports: ["storage", "transport"],
+      testImports: ["bytes", "storage", "transport"],
     }),
   ],
   ["tracing", layer(["bytes", "raft", "member", "server"])],

@@ -99,7 +99,8 @@ test(
     assert.equal((await atMember("put", "after", "defrag")).code, 0);
 
     const snapshot = join(dir, "snapshot.db");
-    assert.equal((await atMember("snapshot", "save", snapshot)).code, 0);
+    await succeeds("snapshot", "save", snapshot, "--endpoints", client);
+    await succeeds("export", join(dir, "export.jsonl"), "--endpoints", client);
     first.child.kill("SIGKILL");
     await first.ended;
     assert.deepEqual(
@@ -108,6 +109,7 @@ test(
     );
     assert.deepEqual(readdirSync(join(dir, "a/registry")), ["journal"]);
     await succeeds("snapshot", "restore", snapshot, "--data-dir", join(dir, "restored"));
+    await succeeds("snapshot", "convert", snapshot, join(dir, "etcd.db"));
     await succeeds("rescue", join(dir, "a"), "--yes");
 
     await quorate(t, serve, env).line(ready);

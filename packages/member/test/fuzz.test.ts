@@ -1,0 +1,54 @@
+/**
+ * Fuzz test of the payloads of requests, responses and inquiries between members.
+ */
+
+import { fuzz } from "@quorate/bytes/test/fuzz";
+import { emptyConfState } from "@quorate/raft";
+import {
+  decodeBirthAnswer,
+  decodeBirthQuestion,
+  encodeBirthAnswer,
+  encodeBirthQuestion,
+} from "../src/cluster/birth.ts";
+import { answerLookUp, decodeLookUpAnswer, decodeLookUpQuestion } from "../src/cluster/look-up.ts";
+import {
+  decodePlacement,
+  decodeProposals,
+  decodeReply,
+  encodePlacement,
+  encodeProposals,
+  encodeReply,
+} from "../src/cluster/peer-requests.ts";
+import { FormatError } from "../src/format.ts";
+import { definitely } from "../src/member-error.ts";
+
+const bytes = Uint8Array.of(1, 2, 3);
+const failure = definitely("no-leader", "no leader is known");
+const member = { id: 1, name: "a", addresses: ["a:2380"], clientUrls: [], attributes: {}, role: "voter" };
+
+/** Decoders, each with a valid input: bytes, or a value that is sent as JSON. */
+const samples: readonly (readonly [(payload: Uint8Array) => unknown, object])[] = [
+  [decodeProposals, encodeProposals(3, [bytes, bytes], bytes)],
+  [decodePlacement, encodePlacement({ index: 300, term: 3 })],
+  [decodePlacement, encodePlacement(failure)],
+  [decodeReply, encodeReply(failure)],
+  [decodeBirthQuestion, encodeBirthQuestion({ chooses: true, list: 300 })],
+  [
+    decodeBirthAnswer,
+    encodeBirthAnswer({ isKnown: true, stage: "born", birth: 300, follows: 1, isOtherList: false }),
+  ],
+  [
+    (payload) => answerLookUp(decodeLookUpQuestion(payload), [], emptyConfState),
+    { addresses: ["a:2380", "http://[::1]:2380"] },
+  ],
+  [decodeLookUpAnswer, { ids: [1], members: [member] }],
+];
+
+fuzz("member-requests", { cases: 1000, rejections: [FormatError] }, () => (mutator) => {
+  const [decode, valid] = mutator.pick(samples);
+  decode(
+    valid instanceof Uint8Array
+      ? mutator.bytes(valid)
+      : mutator.sometimes(3, Buffer.from(mutator.json(valid))),
+  );
+});
