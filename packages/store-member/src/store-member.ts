@@ -138,6 +138,7 @@ export class StoreMember {
         keys: parts.encryption?.keys ?? noKeys,
         prefixes: parts.encryption?.prefixes ?? [],
         propose: (command, options) => member.propose(this.auth.encode(command, systemPrincipal), options),
+        read: (start, options) => this.longReads.run("range", start, options),
         compacted: () => this.upkeep.compact(),
         onNotice: parts.encryption?.onNotice ?? (() => undefined),
       },

@@ -15,6 +15,7 @@ export {
   encodeCommand,
   encodeInSteps,
 } from "./commands/command-codec.ts";
+export type { Judgement } from "./commands/operation-executor.ts";
 export type {
   Alarm,
   AlarmResponse,

@@ -41,7 +41,16 @@ import { closedMeta, encodeMeta, metaKey } from "./state/meta.ts";
 import { type Hasher, sha256 } from "./state/sha256.ts";
 import { GenerationWriter, type Sidecars, SnapshotReader, type SnapshotRestore } from "./state/snapshot.ts";
 import { freeGeneration, loadState, type State, Sweeper } from "./state/state.ts";
-import { type DigestJob, Pace, portionKeys, runJob, type Steps, writtenKeys } from "./steps.ts";
+import {
+  type DigestJob,
+  finish,
+  Pace,
+  portionKeys,
+  runJob,
+  type Steps,
+  unbroken,
+  writtenKeys,
+} from "./steps.ts";
 import { invariant, StoreError } from "./store-error.ts";
 import type { StoreEvent } from "./store-event.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
@@ -293,12 +302,30 @@ export class Store {
   /** Whether a condition about values holds now, and what must go on to hold for that to stay so. */
   judge(condition: Compare): Judgement {
     this.assertUsable();
-    return this.reads.judge(condition);
+    return finish(this.reads.judge(condition, unbroken));
+  }
+
+  /** As {@link Store.judge} for each condition, in steps, of the state as it is now. */
+  startJudging(conditions: readonly Compare[]): DigestJob<ReadonlyMap<Compare, Judgement>> {
+    this.assertUsable();
+    return this.startPinned(function* (operations, pace) {
+      const judgements = new Map<Compare, Judgement>();
+      for (const condition of conditions) {
+        judgements.set(condition, yield* operations.judge(condition, pace));
+      }
+      return judgements;
+    });
   }
 
   /** An outcome of apply as its caller gets it, with encrypted values opened. */
   opened(outcome: Outcome): Outcome {
-    return this.open === null || this.encryption === null ? outcome : openOutcome(this.open, outcome);
+    return finish(this.openedInSteps(outcome));
+  }
+
+  /** As {@link Store.opened}, in portions. */
+  *openedInSteps(outcome: Outcome): Steps<Outcome> {
+    if (this.open === null || this.encryption === null) return outcome;
+    return yield* openOutcome(this.open, outcome, new Pace(portionKeys));
   }
 
   /** What a watch handed out, with encrypted values opened. */
@@ -361,14 +388,19 @@ export class Store {
     request: RangeRequest | TxnRequest,
     begin: (operations: OperationExecutor, pace: Pace) => Steps<Result<Response>>,
   ): ReadJob<Response> | null {
-    if (!this.isLongRead(request)) return null;
+    return this.isLongRead(request) ? this.startPinned(begin) : null;
+  }
+
+  private startPinned<Value extends object>(
+    begin: (operations: OperationExecutor, pace: Pace) => Steps<Value>,
+  ): DigestJob<Value> {
     const { keys } = this.state;
     const view = this.buffer.pin();
     const steps = begin(
       new OperationExecutor(keys.pinned(view), null, this.counts, this.open),
       new Pace(portionKeys),
     );
-    let result: Result<Response> | null = null;
+    let result: Value | null = null;
     return {
       step: () => {
         const step = steps.next();

@@ -94,6 +94,11 @@ const rows = {
 
   /** Ours: etcd takes such a comparison for true, and such an alarm crashes it. */
   badCommand: [invalidArgument, "a field of the request has a value that is not defined"],
+  /** Ours. */
+  txnResponseTooLarge: [
+    resourceExhausted,
+    "txn response is too large; its writes, if any, were applied. Limit its ranges, or read them separately",
+  ],
   unknownMethod: [unknown, "unknown method"],
 } as const satisfies Record<string, readonly [RpcCode, string]>;
 
@@ -148,6 +153,7 @@ const refusals: Readonly<Record<RefusalCode, EtcdErrorName>> = {
   corrupt: "corruptCluster",
   // The member asks again by itself.
   "encryption-outdated": "timedOut",
+  "response-too-large": "txnResponseTooLarge",
   "bad-command": "badCommand",
   "user-empty": "userNameEmpty",
   "role-empty": "roleNameEmpty",

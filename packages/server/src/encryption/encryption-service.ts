@@ -3,11 +3,15 @@
  */
 
 import { encryptionService } from "@quorate/etcd-api";
+import { type MemberClock, ownTurn } from "@quorate/member";
 import { StoreError } from "@quorate/store";
 import { etcdPrefix } from "../calls/error-table.ts";
 import type { Router } from "../calls/router.ts";
 import { RpcCode, RpcError } from "../calls/rpc-error.ts";
 import type { ServerCore } from "../services/core.ts";
+
+/** Values that are encrypted or decrypted in one iteration of the event loop; a request may have 100,000. */
+const valuesPerTurn = 500;
 
 /** Registers the service. */
 export function registerEncryption(router: Router, core: ServerCore): void {
@@ -27,17 +31,29 @@ export function registerEncryption(router: Router, core: ServerCore): void {
     };
   });
 
-  router.unary(methods.seal, ({ values }) => ({
-    values: values.map(({ key, value }) => encryption.seal(key, value)),
+  router.unary(methods.seal, async ({ values }) => ({
+    values: await mapInTurns(core.clock, values, ({ key, value }) => encryption.seal(key, value)),
   }));
 
-  router.unary(methods.open, ({ values }) => {
+  router.unary(methods.open, async ({ values }) => {
     try {
-      return { values: values.map(({ key, value }) => encryption.open(key, value)) };
+      return {
+        values: await mapInTurns(core.clock, values, ({ key, value }) => encryption.open(key, value)),
+      };
     } catch (error) {
       if (!(error instanceof StoreError && error.code === "corrupt")) throw error;
       const text = `${etcdPrefix}a value is damaged, or was encrypted for another key`;
       throw new RpcError(RpcCode.invalidArgument, text, { cause: error });
     }
   });
+}
+
+async function mapInTurns<Item>(
+  clock: MemberClock,
+  items: readonly Item[],
+  convert: (item: Item) => Uint8Array,
+): Promise<readonly Uint8Array[]> {
+  const converted: Uint8Array[] = [];
+  for (const item of items) if (converted.push(convert(item)) % valuesPerTurn === 0) await ownTurn(clock);
+  return converted;
 }

@@ -17,6 +17,7 @@ import {
 } from "@quorate/member";
 import {
   type Command,
+  type DigestJob,
   type EncryptionKeyName,
   type EncryptionState,
   isEncryptedKey,
@@ -51,6 +52,8 @@ export type EncryptionParts = {
   readonly prefixes: readonly Uint8Array[];
   /** Proposes a command of the cluster's own. */
   readonly propose: (command: Command, options?: CallOptions) => Promise<Outcome>;
+  /** Runs a long read for a client. */
+  readonly read: <Value>(start: () => DigestJob<Value>, options: CallOptions) => Promise<Value>;
   /** Resolves when the versions that were compacted so far are deleted from this member's store. */
   readonly compacted: () => Promise<void>;
   /** Told what people should know, in one line. */

@@ -14,6 +14,7 @@ import {
   CompareTarget,
   inOrderOfValues,
   isEncryptedKey,
+  type Judgement,
   meetsEncrypted,
   type Operation,
   type OperationResponse,
@@ -45,14 +46,31 @@ export function sealPut(store: Store, keys: ValueKeys, put: PutRequest): PutRequ
   return { ...put, value: sealValue(keys, sealingKey(encryption).id, put.key, put.value), sealed: true };
 }
 
-/** A transaction that apply can execute without a key. */
-export function sealTxn(store: Store, keys: ValueKeys, request: TxnRequest): TxnRequest {
+/** The conditions of a command that compare encrypted values, nested ones included. */
+export function secretConditions(
+  prefixes: readonly Uint8Array[],
+  command: Command | Operation,
+): readonly Compare[] {
+  if (command.kind !== "txn") return [];
+  return [
+    ...command.compare.filter((condition) => isSecret(prefixes, condition)),
+    ...[...command.success, ...command.failure].flatMap((inner) => secretConditions(prefixes, inner)),
+  ];
+}
+
+/** A transaction that apply can execute without a key. Conditions that are not among `judged` are compared now. */
+export function sealTxn(
+  store: Store,
+  keys: ValueKeys,
+  request: TxnRequest,
+  judged?: ReadonlyMap<Compare, Judgement>,
+): TxnRequest {
   const prefixes = store.encryption?.prefixes ?? [];
   if (!looksAtValues(prefixes, request) && !writesUnder(prefixes, request)) return request;
   const guards: Compare[] = [];
   const sealCondition = (condition: Compare): Compare => {
     if (!isSecret(prefixes, condition)) return condition;
-    const judgement = store.judge(condition);
+    const judgement = judged?.get(condition) ?? store.judge(condition);
     guards.push(...judgement.guards);
     // Says the same of any key, and keeps naming those that its user must be permitted to read.
     const result = judgement.holds ? CompareResult.notEqual : CompareResult.equal;
@@ -104,9 +122,5 @@ function sortsByValue({ success, failure }: TxnRequest): boolean {
 
 /** Whether a transaction compares encrypted values, or sorts by values. */
 function looksAtValues(prefixes: readonly Uint8Array[], request: TxnRequest): boolean {
-  const compares = ({ compare, success, failure }: TxnRequest): boolean =>
-    compare.some((condition) => isSecret(prefixes, condition)) ||
-    success.some((inner) => inner.kind === "txn" && compares(inner)) ||
-    failure.some((inner) => inner.kind === "txn" && compares(inner));
-  return compares(request) || sortsByValue(request);
+  return secretConditions(prefixes, request).length > 0 || sortsByValue(request);
 }

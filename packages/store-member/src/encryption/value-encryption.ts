@@ -7,7 +7,9 @@ import { equalBytes } from "@quorate/bytes";
 import { definitely, MemberError } from "@quorate/member";
 import {
   type Command,
+  type Compare,
   type EncryptionKeyName,
+  type Judgement,
   type KnownKey,
   makeOpener,
   missingKey,
@@ -19,12 +21,12 @@ import {
   type ValueKeys,
 } from "@quorate/store";
 import type { StoreCallOptions } from "../auth-calls.ts";
-import { sleep } from "../call-deadline.ts";
+import { doInTurns, sleep } from "../call-deadline.ts";
 import type { EncryptionAnswer } from "../peer-requests.ts";
 import { EncryptionAgreementKeeper, type EncryptionParts } from "./agreement.ts";
 import { KeyRetirement } from "./key-retirement.ts";
 import { Reencryption } from "./reencryption.ts";
-import { finishTxn, sealPut, sealTxn, writesUnder } from "./sealed-commands.ts";
+import { finishTxn, sealPut, sealTxn, secretConditions, writesUnder } from "./sealed-commands.ts";
 
 /** What a member is told about encrypted values. */
 export type EncryptionSettings = {
@@ -56,6 +58,8 @@ export type EncryptionStatus = {
 const lookEveryMs = 1000;
 /** How long a write waits before it looks again whether its prefix is in force. */
 const retryMs = 50;
+/** Conditions on single encrypted values that are compared at once; more, and ranges, are a long read. */
+const quickConditionsMax = 16;
 
 /** For a member that was given no keys. */
 export const noKeys: ValueKeys = {
@@ -188,9 +192,13 @@ export class ValueEncryption {
     }
     for (;;) {
       if (writesUnder(this.agreement.openPrefixes, command)) await this.untilAgreed(command, deadlineMs);
-      const outcome = await propose(this.sealed(command), left);
+      const conditions = secretConditions(store.encryption?.prefixes ?? [], command);
+      const isQuick =
+        conditions.length <= quickConditionsMax && conditions.every(({ rangeEnd }) => rangeEnd.length === 0);
+      const judged = isQuick ? undefined : await this.parts.read(() => store.startJudging(conditions), left);
+      const outcome = await propose(this.sealed(command, judged), left);
       if (outcome.ok || outcome.code !== "encryption-outdated") {
-        const opened = store.opened(outcome);
+        const opened = await doInTurns(clock, store.openedInSteps(outcome));
         if (command.kind !== "txn" || !opened.ok) return opened;
         return { ok: true, response: finishTxn(command, opened.response) };
       }
@@ -201,10 +209,10 @@ export class ValueEncryption {
     }
   }
 
-  private sealed(command: Command): Command {
+  private sealed(command: Command, judged?: ReadonlyMap<Compare, Judgement>): Command {
     const { store, keys } = this.parts;
     if (command.kind === "put") return sealPut(store, keys, command);
-    return command.kind === "txn" ? sealTxn(store, keys, command) : command;
+    return command.kind === "txn" ? sealTxn(store, keys, command, judged) : command;
   }
 
   private async untilAgreed(command: Command, deadlineMs: number): Promise<void> {

@@ -40,6 +40,17 @@ import {
 const longValueBytes = 1024 * 1024;
 
 /**
+ * What the ranges of one transaction may return besides the largest of them. A short transaction can repeat a range thousands of
+ * times; if that exhausted the heap during apply, it would do so on every member, and again at every start.
+ */
+export const txnResponseBytesMax = 256 * 1024 * 1024;
+/** The memory of a row besides its key and value. */
+const rowBytes = 256;
+
+/** Bytes that the ranges of a transaction have returned. `isCut`: some were skipped because of {@link txnResponseBytesMax}. */
+type Returned = { bytes: number; largest: number; isCut: boolean };
+
+/**
  * Which branch is taken by a transaction and those nested in it, in the order in which they are met; `at` is the next.
  * `hasMetSealed`: a condition looked at an encrypted value that cannot be opened here, so the turns mean nothing.
  */
@@ -175,7 +186,10 @@ export class OperationExecutor {
     if (code !== null) return refused(code);
     if (pace !== unbroken && pace.isLong(this.costOf(request))) yield;
     path.at = 0;
-    return done(yield* this.run(request, path, pace));
+    const returned: Returned = { bytes: 0, largest: 0, isCut: false };
+    const response = yield* this.run(request, path, returned, pace);
+    // The writes are complete all the same: the state must not depend on this limit.
+    return returned.isCut ? refused("response-too-large") : done(response);
   }
 
   /** Whether a revision cannot be read: compacted, or not there yet. */
@@ -291,21 +305,25 @@ export class OperationExecutor {
     return isOpen ? null : "encryption-outdated";
   }
 
-  private *run(request: TxnRequest, path: Path, pace: Pace): Steps<TxnResponse> {
+  private *run(request: TxnRequest, path: Path, returned: Returned, pace: Pace): Steps<TxnResponse> {
     this.counts.txns++;
     const succeeded = path.turns[path.at++] === true;
     const operations = succeeded ? request.success : request.failure;
     const responses: OperationResponse[] = [];
     for (const operation of operations) {
       if (operation.kind === "range") {
-        responses.push(yield* this.read(operation, pace));
+        returned.isCut = returned.bytes - returned.largest > txnResponseBytesMax;
+        if (returned.isCut) continue;
+        const response = yield* this.read(operation, pace);
+        noteReturned(returned, response);
+        responses.push(response);
       } else if (operation.kind === "put") {
         responses.push(isLongPut(operation) ? yield* this.putLong(operation, pace) : this.write(operation));
         if (pace.spend(1 + costOfBytes(operation.value.length))) yield;
       } else if (operation.kind === "delete-range") {
         responses.push(yield* this.deleteKeys(operation, pace));
       } else if (operation.kind === "txn") {
-        responses.push(yield* this.run(operation, path, pace));
+        responses.push(yield* this.run(operation, path, returned, pace));
       }
     }
     return { kind: "txn", revision: this.keys.visibleRevision, succeeded, responses };
@@ -343,7 +361,7 @@ export class OperationExecutor {
    * Compares values as they are here and now, for a proposer that cannot leave it to apply. The guards hold now, and as long as they
    * hold the judgement is right: a value that was found to differ has not been written since, or none that was found to match.
    */
-  judge(condition: Compare): Judgement {
+  *judge(condition: Compare, pace: Pace): Steps<Judgement> {
     const { key, rangeEnd } = condition;
     const { equal, less, greater } = CompareResult;
     // Guards go into the log: what was compared does not.
@@ -357,25 +375,28 @@ export class OperationExecutor {
     if (rangeEnd.length === 0) {
       const kv = this.keys.reader.current(key);
       if (kv === null) return { holds: false, guards: [isNone] };
+      if (pace.spend(1 + costOfBytes(kv.value.length))) yield;
       return { holds: holdsFor(condition, this.legible(condition, kv, path)), guards: [unchanged(kv)] };
     }
-    let last: KeyValue | null = null;
+    let last = null as KeyValue | null;
     let holds = false;
-    const range = keyRange(key, rangeEnd);
-    const walk = this.keys.reader.walk(range, newest);
-    try {
-      while ((last === null || holds) && walk.next()) {
-        last = walk.kv;
-        holds = holdsFor(condition, this.legible(condition, last, path));
-      }
-    } finally {
-      walk.close();
-    }
+    yield* this.keys.reader.visit(keyRange(key, rangeEnd), newest, false, pace, (kv) => {
+      last = kv;
+      holds = holdsFor(condition, this.legible(condition, kv, path));
+      return holds;
+    });
     if (last === null) return { holds, guards: [isNone] };
     if (!holds) return { holds, guards: [unchanged(last)] };
     const isOld = { ...isNone, target: CompareTarget.mod, result: less, number: this.keys.revision + 1 };
     return { holds, guards: [isOld, { ...isNone, result: greater }] };
   }
+}
+
+function noteReturned(returned: Returned, { kvs }: RangeResponse): void {
+  let bytes = 0;
+  for (const { key, value } of kvs) bytes += rowBytes + key.length + value.length;
+  returned.bytes += bytes;
+  returned.largest = Math.max(returned.largest, bytes);
 }
 
 /** Whether a put is worth to be done in portions. */

@@ -6,7 +6,7 @@
 import type { KeyValue } from "../keys/key-value.ts";
 
 /**
- * Why a request was refused; nothing was changed. In brackets etcd's text, prefixed `etcdserver: ` at the wire.
+ * Why a request was refused; nothing was changed, except with `response-too-large`. In brackets etcd's text, prefixed `etcdserver: ` at the wire.
  *
  * - `key-empty` [key is not provided], `key-not-found` [key not found], `value-provided` [value is provided],
  *   `lease-provided` [lease is provided], `too-many-ops` [too many operations in txn request], `duplicate-key`
@@ -19,6 +19,7 @@ import type { KeyValue } from "../keys/key-value.ts";
  * - `corrupt` [corrupt cluster]: the CORRUPT alarm is on.
  * - Those of {@link AuthRefusalCode}: users, roles, permissions.
  * - `encryption-outdated`: the proposer did not know what holds for encrypted values by now. It asks again; no client sees this.
+ * - `response-too-large`: the ranges of a transaction return too much. Its writes were applied.
  * - `bad-command`: the log holds bytes that this version cannot read, or a value etcd does not define. Same everywhere.
  */
 export type RefusalCode =
@@ -37,6 +38,7 @@ export type RefusalCode =
   | "no-space"
   | "corrupt"
   | "encryption-outdated"
+  | "response-too-large"
   | "bad-command"
   | AuthRefusalCode;
 

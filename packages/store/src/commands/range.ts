@@ -40,7 +40,9 @@ export function executeRange(
 ): RangeRows {
   if (request.rangeEnd.length > 0)
     return finish(rangeInSteps(reader, request, revision, open, unbroken, options));
-  return shown(singleRow(reader, request, revision), request, open);
+  const row = singleRow(reader, request, revision);
+  if (request.keysOnly) return { ...row, kvs: row.kvs.map(withoutValue) };
+  return open !== null && row.kvs[0]?.sealed === true ? { ...row, kvs: row.kvs.map(open) } : row;
 }
 
 /** As {@link executeRange}, in portions. What is behind the last portion may change only if the reader's view is pinned. */
@@ -56,13 +58,9 @@ export function* rangeInSteps(
     request.rangeEnd.length === 0
       ? singleRow(reader, request, revision)
       : yield* manyRows(reader, request, revision, open, pace, options);
-  return shown(rows, request, open);
-}
-
-/** Rows as they are answered. What is not answered is not opened. */
-function shown(rows: RangeRows, { keysOnly }: RangeRequest, open: Opener | null): RangeRows {
-  if (keysOnly) return { ...rows, kvs: rows.kvs.map(withoutValue) };
-  const kvs = open === null ? rows.kvs : openRows(open, rows.kvs);
+  // What is not answered is not opened.
+  if (request.keysOnly) return { ...rows, kvs: rows.kvs.map(withoutValue) };
+  const kvs = open === null ? rows.kvs : yield* openRows(open, rows.kvs, pace);
   return kvs === rows.kvs ? rows : { ...rows, kvs };
 }
 

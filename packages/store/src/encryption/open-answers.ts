@@ -4,30 +4,36 @@
 
 import type { OperationResponse, Outcome, Response } from "../commands/outcome.ts";
 import type { RevisionChanges, WatchEvent } from "../keys/change.ts";
+import type { Pace, Steps } from "../steps.ts";
 import type { WatchBatch } from "../watch/watcher.ts";
 import { type Opener, openRows } from "./sealed-value.ts";
 
 /** @throws StoreError as an {@link Opener} does */
-export function openOutcome(open: Opener, outcome: Outcome): Outcome {
+export function* openOutcome(open: Opener, outcome: Outcome, pace: Pace): Steps<Outcome> {
   if (!outcome.ok) return outcome;
-  const response = openResponse(open, outcome.response);
+  const response = yield* openResponse(open, outcome.response, pace);
   return response === outcome.response ? outcome : { ok: true, response };
 }
 
-function openResponse<Any extends Response | OperationResponse>(open: Opener, response: Any): Any {
+function* openResponse<Any extends Response | OperationResponse>(
+  open: Opener,
+  response: Any,
+  pace: Pace,
+): Steps<Any> {
   switch (response.kind) {
     case "range": {
-      const kvs = openRows(open, response.kvs);
+      const kvs = yield* openRows(open, response.kvs, pace);
       return kvs === response.kvs ? response : { ...response, kvs };
     }
     case "put":
       return response.prevKv?.sealed === true ? { ...response, prevKv: open(response.prevKv) } : response;
     case "delete-range": {
-      const prevKvs = openRows(open, response.prevKvs);
+      const prevKvs = yield* openRows(open, response.prevKvs, pace);
       return prevKvs === response.prevKvs ? response : { ...response, prevKvs };
     }
     case "txn": {
-      const responses = response.responses.map((inner) => openResponse(open, inner));
+      const responses: OperationResponse[] = [];
+      for (const inner of response.responses) responses.push(yield* openResponse(open, inner, pace));
       const isSame = responses.every((inner, at) => inner === response.responses[at]);
       return isSame ? response : { ...response, responses };
     }

@@ -10,6 +10,7 @@
 
 import { joinBytes, printableText } from "@quorate/bytes";
 import type { KeyValue } from "../keys/key-value.ts";
+import { costOfBytes, type Pace, type Steps } from "../steps.ts";
 import { StoreError } from "../store-error.ts";
 import type { EncryptionKeyName } from "./encryption-state.ts";
 
@@ -74,7 +75,13 @@ export function keyMissing(id: string, isOther: boolean): StoreError {
   );
 }
 
-/** Opens rows; the same list if none is sealed. */
-export function openRows(open: Opener, kvs: readonly KeyValue[]): readonly KeyValue[] {
-  return kvs.some(({ sealed }) => sealed === true) ? kvs.map(open) : kvs;
+/** Opens rows, in portions; the same list if none is sealed. */
+export function* openRows(open: Opener, kvs: readonly KeyValue[], pace: Pace): Steps<readonly KeyValue[]> {
+  if (!kvs.some(({ sealed }) => sealed === true)) return kvs;
+  const opened: KeyValue[] = [];
+  for (const kv of kvs) {
+    opened.push(open(kv));
+    if (pace.spend(1 + costOfBytes(kv.value.length))) yield;
+  }
+  return opened;
 }

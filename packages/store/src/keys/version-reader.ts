@@ -171,21 +171,22 @@ export class VersionReader {
     pace: Pace,
     take: (kv: KeyValue) => boolean,
   ): Steps<void> {
-    for (let rest = range; ; ) {
+    for (let rest = range, isOver = false; !isOver; ) {
       let cost = 0;
       // A cursor does not outlive a turn: what it stands on may be committed meanwhile.
       const walk = this.walk(rest, revision, reverse);
       try {
-        while (cost < portionKeys) {
+        while (cost < portionKeys && !isOver) {
           const spent = walk.step();
           cost += spent;
-          if (spent === 0 || (walk.isLiving && !take(walk.kv))) return;
+          isOver = spent === 0 || (walk.isLiving && !take(walk.kv));
         }
       } finally {
         // Also when `take` throws: an open cursor keeps one of the backend's readers.
         walk.close();
       }
-      rest = restBehind(rest, walk.key, reverse);
+      if (!isOver) rest = restBehind(rest, walk.key, reverse);
+      // The last part counts, too: a transaction may have thousands of short ranges.
       if (pace.spend(cost)) yield;
     }
   }
