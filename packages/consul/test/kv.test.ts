@@ -255,6 +255,20 @@ describe("a transaction", () => {
     assert.equal((await cluster.entry("app/b"))?.Flags, 0);
   });
 
+  it("may not list a tree so often that the member stalls", async () => {
+    const cluster = await ConsulCluster.started(one);
+    for (const part of ["a", "b", "c"]) {
+      const sets = Array.from({ length: 100 }, (_, at) => kv({ Verb: "set", Key: `many/${part}${at}` }));
+      assert.match(await transact(cluster, ...sets), /^200 /);
+    }
+    for (const key of ["a", "b", "c"]) await cluster.told(`PUT /v1/kv/large/${key}`, "x".repeat(400_000));
+    for (const Key of ["many/", "large/"]) {
+      const lists = Array.from({ length: 128 }, () => kv({ Verb: "get-tree", Key }));
+      assert.equal((await transact(cluster, ...lists.slice(0, 2))).slice(0, 3), "200");
+      assert.match((await transact(cluster, ...lists)).slice(0, 200), /^413 Transaction lists more than/);
+    }
+  });
+
   it("may have 128 operations", async () => {
     const cluster = await ConsulCluster.started(one);
     const sets = (count: number, more: object = {}): readonly object[] =>

@@ -62,6 +62,9 @@ export type KvFailure = {
 const pending = -1;
 /** Entries that one operation may list. */
 const treeEntriesMax = 10_000;
+/** What all operations together may list: a transaction is tried and answered in one turn, and can repeat a tree 128 times. */
+const listedEntriesMax = 30_000;
+const listedBytesMax = 128 * 1024 * 1024;
 
 /** A key that was looked at, and what has become of it. */
 type Draft = {
@@ -93,6 +96,8 @@ export class KvTrial {
   private readonly cleared: string[] = [];
   private readonly listed: string[] = [];
   private readonly delaysOf = new Set<string>();
+  private listedEntries = 0;
+  private listedBytes = 0;
 
   /** Tries the operations out; those that fail leave no trace, and the others are done for what they tell. */
   constructor(store: Store, operations: readonly KvOperation[]) {
@@ -240,7 +245,14 @@ export class KvTrial {
     const names = rowsOf(this.store.range(request)).map(({ key }) => nameIn("values", key));
     if (names.length > treeEntriesMax)
       throw new ConsulError(413, `Transaction lists more than ${treeEntriesMax} keys; read them by ?recurse`);
-    for (const name of names) if (name !== null) this.look(name);
+    for (const name of names) {
+      if (name === null) continue;
+      this.listedBytes += name.length + (this.look(name).entry?.value.length ?? 0);
+      if (++this.listedEntries > listedEntriesMax || this.listedBytes > listedBytesMax) {
+        const limits = `${listedEntriesMax} keys or ${listedBytesMax} bytes`;
+        throw new ConsulError(413, `Transaction lists more than ${limits} in all; read them by ?recurse`);
+      }
+    }
     return [...this.drafts]
       .filter(([key]) => key.startsWith(prefix))
       .flatMap(([, { entry }]) => (entry === null ? [] : [entry]))
