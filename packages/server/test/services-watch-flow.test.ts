@@ -242,6 +242,22 @@ describe("a slow client", () => {
     assert.deepEqual(await takeEvents(kit, slow, 60), expected);
   });
 
+  it("catches up in a turn of its own when many read on at once", async () => {
+    const kit = await ServerKit.started();
+    const server = kit.server();
+    const streams = Array.from({ length: 3 }, () => server.stream(watch).send(create(all)));
+    for (const stream of streams) {
+      await kit.take(stream);
+      stream.makeRoom(1);
+    }
+    for (let at = 0; at < 3; at++) await server.put("k", String(at));
+    const resumed = (): number => streams.filter(({ received }) => received.length > 1).length;
+    for (const stream of streams) stream.makeRoom();
+    await kit.until(() => resumed() > 0);
+    assert.equal(resumed(), 1);
+    await kit.until(() => resumed() === 3);
+  });
+
   it("that is left behind a compaction hears of it", async () => {
     const kit = await ServerKit.started({
       store: { watchLimits: { bufferEventsMax: 2, recentRevisionsMax: 2 } },

@@ -23,6 +23,7 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
+import { ownTurn } from "@quorate/member";
 import type { WatchBatch } from "@quorate/store";
 import type { OpenWatch } from "@quorate/store-member";
 import type { CallContext, ResponseSink } from "../calls/call.ts";
@@ -258,6 +259,8 @@ class WatchStream {
     while (!this.isClosed) {
       if (this.isFull) {
         await this.sink.drained();
+        // Many streams may be drained in one iteration of the event loop.
+        await ownTurn(clock);
         this.isFull = false;
         fromMs = clock.now();
         continue;
@@ -267,8 +270,8 @@ class WatchStream {
         await this.news();
         fromMs = clock.now();
       } else if (clock.now() - fromMs > turnMsMax) {
-        // Catching up is work: others get their turn between two batches.
-        await new Promise<void>((resolve) => clock.defer(resolve));
+        // Catching up is work: one stream goes on per iteration of the event loop, however many there are.
+        await ownTurn(clock);
         fromMs = clock.now();
       }
     }
