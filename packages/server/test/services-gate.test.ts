@@ -7,6 +7,7 @@ import { describe, it } from "node:test";
 import {
   clusterService,
   electionService,
+  encryptionService,
   kvService,
   leaseService,
   maintenanceService,
@@ -44,6 +45,7 @@ describe("a learner", () => {
     const { isLearner, leader } = await learner.call(maintenanceService.methods.status, {});
     assert.deepEqual([isLearner, leader], [true, kit.server().id]);
     assert.equal((await learner.call(range, { key: bytesOf("k"), serializable: true })).count, 1);
+    assert.equal((await learner.call(encryptionService.methods.status, {})).obstacle, "");
     const snapshot = learner.stream(maintenanceService.methods.snapshot).send({});
     assert.equal(await kit.time.run(snapshot.ended), null);
   });

@@ -4,7 +4,13 @@
  */
 
 import type { RangeRequest } from "@quorate/etcd-api";
-import { healthService, kvService, maintenanceService, registryService } from "@quorate/etcd-api";
+import {
+  encryptionService,
+  healthService,
+  kvService,
+  maintenanceService,
+  registryService,
+} from "@quorate/etcd-api";
 import type { CallContext } from "../calls/call.ts";
 import { etcdError } from "../calls/error-table.ts";
 import type { Gatekeeper, Route } from "../calls/router.ts";
@@ -69,7 +75,7 @@ export function outlivesIsolation(path: string): boolean {
 /** A learner answers what needs neither a quorum nor the newest state. */
 function isForLearners(route: Route, request: object): boolean {
   const { path } = route.method;
-  if (registryPaths.has(path)) return true;
+  if (registryPaths.has(path) || path === encryptionService.methods.status.path) return true;
   if (path === kvService.methods.range.path) return (request as RangeRequest).serializable;
   return path === maintenanceService.methods.status.path || path === maintenanceService.methods.snapshot.path;
 }
