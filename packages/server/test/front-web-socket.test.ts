@@ -128,11 +128,14 @@ describe("a WebSocket", () => {
     assert.equal(socket.protocol, "Bearer");
     socket.send("{}");
     await ended;
-    const raw = new RawSocket(url, "/v3/kv/range", { Cookie: "a=b; token=def.4" });
-    assert.equal(await raw.status(), "101");
-    raw.socket.write(frame(0x81, "{}"));
-    await raw.closed;
-    assert.deepEqual(told, ["Bearer abc.123", "Bearer def.4"]);
+    // A page that only `*` allows must not act as the browser's user.
+    for (const page of [{}, { Origin: url }, { Origin: "http://other.example" }]) {
+      const raw = new RawSocket(url, "/v3/kv/range", { Cookie: "a=b; token=def.4", ...page });
+      assert.equal(await raw.status(), "101");
+      raw.socket.write(frame(0x81, "{}"));
+      await raw.closed;
+    }
+    assert.deepEqual(told, ["Bearer abc.123", "Bearer def.4", "Bearer def.4", null]);
   });
 
   test("takes messages in any pieces, answers pings within them, and ends with its client", async () => {

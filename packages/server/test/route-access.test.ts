@@ -9,6 +9,7 @@ import { accessRule } from "../src/auth/access-table.ts";
 import { RpcCode } from "../src/calls/rpc-error.ts";
 import { shownCommandLine } from "../src/http/debug-variables.ts";
 import { httpRoutes } from "../src/http/http-route-table.ts";
+import { OriginGuard } from "../src/http/origin-guard.ts";
 import { frameOf, TestClient } from "./front-client.ts";
 import { closeLater } from "./front-fixture.ts";
 import { ask } from "./front-http-fixture.ts";
@@ -187,4 +188,18 @@ test("/debug/vars hides the values of secret flags while authentication is disab
     "--cors",
     "*",
   ]);
+});
+
+test("an origin may be named as it is copied from an address bar", () => {
+  const named = ["https://Admin.example/", "https://b.example:443", "https://c.example/app", "file:///"];
+  const guard = new OriginGuard(named, []);
+  const sent = [
+    "https://admin.example",
+    "https://b.example",
+    "https://c.example",
+    "http://b.example",
+    "null",
+  ];
+  const allowed = sent.filter((origin) => guard.refusalOfAct({ headers: { origin } }) === null);
+  assert.deepEqual(allowed, ["https://admin.example", "https://b.example"]);
 });

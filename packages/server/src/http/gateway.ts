@@ -71,14 +71,18 @@ export class Gateway {
     if (route.kind !== "duplex") this.limitBody(request);
   }
 
-  /** Serves a method over a WebSocket. False: the handshake is malformed. @throws Error if `ws` cannot be loaded */
-  serveSocket(route: Route, request: HttpRequest, socket: Duplex): boolean {
+  /**
+   * Serves a method over a WebSocket. False: the handshake is malformed. `acceptsCookie` must be false for a page that only `*`
+   * allows: a browser attaches its user's cookies whichever page opens the socket.
+   * @throws Error if `ws` cannot be loaded
+   */
+  serveSocket(route: Route, request: HttpRequest, socket: Duplex, acceptsCookie = true): boolean {
     const { gatewayBodyBytesMax, sinkBytesMax } = this.limits;
     this.webSockets ??= new WebSocketAcceptor(bodiesPerMessageMax * gatewayBodyBytesMax, bearer);
     const webSocket = this.webSockets.accept(request, socket);
     if (webSocket === null) return false;
     const wire = new GatewaySocket(webSocket, socket, this.environment.frameLimits.budget, sinkBytesMax);
-    const token = tokenOf(request);
+    const token = tokenOf(request, acceptsCookie);
     const metadata = metadataOf(request);
     const rawHeaders = token === null ? metadata : ["authorization", token, ...metadata];
     wire.attach(
@@ -252,11 +256,11 @@ class GatewaySocket implements CallWire {
 }
 
 /** The value of `authorization` that a page says by its subprotocol, or by a cookie `token`; null: it says none. */
-function tokenOf({ headers }: HttpRequest): string | null {
+function tokenOf({ headers }: HttpRequest, acceptsCookie: boolean): string | null {
   const protocols = String(headers["sec-websocket-protocol"] ?? "")
     .split(",")
     .map((name) => name.trim());
-  const cookies = String(headers["cookie"] ?? "")
+  const cookies = String(acceptsCookie ? (headers["cookie"] ?? "") : "")
     .split(";")
     .map((cookie) => cookie.trim());
   const token =

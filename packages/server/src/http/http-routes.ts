@@ -136,7 +136,7 @@ export function clientUpgrade(parts: HttpParts): UpgradeHandler {
     }
     if (rest.length > 0) socket.unshift(rest);
     try {
-      if (gateway.serveSocket(route, request, socket)) {
+      if (gateway.serveSocket(route, request, socket, origins.refusalOfAct(request) === null)) {
         socket.once("close", () => note(101));
         return true;
       }

@@ -33,7 +33,7 @@ export class OriginGuard {
    * which names clients are told to reach this server.
    */
   constructor(origins: readonly string[], hosts: readonly string[], ownHosts: readonly string[] = []) {
-    this.origins = new Set(origins);
+    this.origins = new Set(origins.map(asBrowsersSend));
     this.hosts = new Set(hosts.map((host) => host.toLowerCase()));
     this.ownHosts = new Set(ownHosts.map((host) => host.toLowerCase()));
   }
@@ -94,6 +94,12 @@ export class OriginGuard {
     // etcd lets these through as well.
     return isAddress(host);
   }
+}
+
+/** An origin as it is copied from an address bar, without the slash, capital letters and the default port. */
+function asBrowsersSend(origin: string): string {
+  const url = /^https?:/i.test(origin) ? URL.parse(origin) : null;
+  return url !== null && url.href === `${url.origin}/` ? url.origin : origin;
 }
 
 /** Addresses cannot be rebound, as names can. */
