@@ -8,6 +8,7 @@ import { after, before, suite, test } from "node:test";
 import { LockRequest, lockService, UnlockRequest } from "@quorate/etcd-api";
 import { type Client, compare, connect, type Lock, op } from "../src/index.ts";
 import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
+import { Proxy } from "./proxy.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -85,6 +86,20 @@ suite("locks and elections", { skip: noEtcd }, () => {
     await assert.rejects(first.release(), { code: "closed" });
     await using second = await client.lock("left", { lease });
     assert.ok(second.fencingToken > first.fencingToken);
+  });
+
+  test("a lock whose release failed is freed later, although its shared lease lives on", async (context) => {
+    await using lease = await client.lease({ ttlSeconds: 30 });
+    const proxy = new Proxy(etcd.endpoints[0] as string);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    await using cut = await connect({ endpoints: [proxy.url], requestTimeoutMs: 1000 });
+    const held = await cut.lock("stranded", { lease });
+    await proxy.stop();
+    await assert.rejects(held.release());
+    await proxy.start();
+    await other.withLock("stranded", () => undefined, { waitMs: 15_000 });
+    assert.ok(lease.isHeld());
   });
 
   test("everybody gets it in the order of asking, with a growing token", async () => {

@@ -15,7 +15,7 @@ export type LockOptions = TurnOptions;
  * takes `fencingToken` along to where it can be compared.
  */
 export type Lock = Turn & {
-  /** Gives it to the next. Throws ClientError; it is then given on when the lease has ended. */
+  /** Gives it to the next. Throws ClientError; it is then given on later, at the latest when the lease has ended. */
   release(): Promise<void>;
 };
 

@@ -11,6 +11,7 @@ import type { Compare } from "@quorate/etcd-api";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { backOffMs, pause } from "../clock.ts";
 import { get } from "../keys/kv.ts";
 import { type Operation, op } from "../keys/operation.ts";
 import { type Bytes, toBytes } from "../keys/selection.ts";
@@ -64,7 +65,7 @@ export type Turn = AsyncDisposable & {
   ): Txn<Then, Else>;
 };
 
-/** A turn, and how to give it to the next. `leave` throws ClientError; the lease then ends by itself. */
+/** A turn, and how to give it to the next. `leave` throws ClientError; the key then goes later. */
 export type TakenTurn = { readonly turn: Turn; readonly leave: () => Promise<void> };
 
 const defaultTtlSeconds = 15;
@@ -103,6 +104,10 @@ export async function takeTurn(
     wait.stop();
     throw error;
   }
+  const leavePlace = (isKeyLeft: boolean): void => {
+    place.leave(isKeyLeft);
+    if (isKeyLeft && !isOwn) void deleteLater(grounds.caller, lease, key);
+  };
   let fencingToken = 0;
   const giveBack = async (): Promise<void> => {
     if (isOwn) return lease.revoke();
@@ -121,12 +126,12 @@ export async function takeTurn(
     fencingToken = await enqueue(grounds.caller, key, value, lease, isOwn, wait);
     await waitForTurn(grounds, queuePrefix(name), key, fencingToken, lease, wait);
   } catch (error) {
-    place.leave(!(await tidy(isOwn, lease, grounds.caller, key)));
+    leavePlace(!(await tidy(isOwn, lease, grounds.caller, key)));
     throw error;
   } finally {
     wait.stop();
   }
-  return holdTurn(grounds, key, fencingToken, lease, place, giveBack);
+  return holdTurn(grounds, key, fencingToken, lease, leavePlace, giveBack);
 }
 
 /** Waits for the other tasks that use the same lease; see `Place.reached`. */
@@ -148,12 +153,39 @@ async function reach(place: Place, lease: Lease, wait: Wait): Promise<boolean> {
  * the key of the next task.
  */
 async function deleteLeftKey(caller: Caller, key: Uint8Array, options: CallOptions): Promise<void> {
-  const left = await get(caller, key, options);
+  // The deletion never has an effect. It makes this a write, which is ordered behind a canceled put that a read could overtake.
+  const found = await beginTxn(caller)
+    .if(compare.missing(key))
+    .do(op.delete(key))
+    .else(op.get(key))
+    .commit({ ...options, repeatable: true });
+  const left = found.succeeded ? null : found.results[0];
   if (left === null) return;
   await beginTxn(caller)
     .if(compare.createRevision(key).equals(left.createRevision))
     .do(op.delete(key))
     .commit({ ...options, repeatable: true });
+}
+
+/**
+ * Retries the deletion of a key under the caller's lease, which may be renewed for ever and would block every other contender.
+ * Ends with the lease or the client, or when another task wants the key: that one deletes it. Throws nothing.
+ */
+async function deleteLater(caller: Caller, lease: Lease, key: Uint8Array): Promise<void> {
+  const { clock, random } = caller.settings;
+  const signal = AbortSignal.any([lease.signal, caller.lifetime]);
+  for (let failures = 1; ; failures++) {
+    await pause(clock, backOffMs(failures, random), signal);
+    if (signal.aborted) return;
+    const place = takePlace(lease, key);
+    try {
+      if (place.isBehind) return place.leave();
+      if (await place.reached) await deleteLeftKey(caller, key, { signal });
+      return place.leave(false);
+    } catch {
+      place.leave(true);
+    }
+  }
 }
 
 /** The limits of a wait, as one signal, and which of them it was. */
@@ -272,7 +304,7 @@ function holdTurn(
   key: Uint8Array,
   fencingToken: number,
   lease: Lease,
-  place: Place,
+  leavePlace: (isKeyLeft: boolean) => void,
   giveBack: () => Promise<void>,
 ): TakenTurn {
   const ended = new AbortController();
@@ -285,7 +317,7 @@ function holdTurn(
   void watchOwnKey(caller, watches, key, fencingToken, signal).then((isGone) => {
     if (!isGone || signal.aborted) return;
     ended.abort(goneError(key));
-    place.leave(false);
+    leavePlace(false);
   });
   const isHeld = (): boolean => lease.isHeld() && !signal.aborted;
   const held = compare.createRevision(key).equals(fencingToken);
@@ -294,9 +326,9 @@ function holdTurn(
     if (!signal.aborted) ended.abort(new ClientError("lease-lost", `${text(key)} was given back`));
     try {
       await giveBack();
-      place.leave(false);
+      leavePlace(false);
     } catch (error) {
-      place.leave(true);
+      leavePlace(true);
       throw error;
     }
   };
@@ -311,7 +343,7 @@ function holdTurn(
       if (!isHeld()) throw toClientError(signal.reason ?? lease.signal.reason);
     },
     guard: (txn) => txn.if(held),
-    // If it fails, the lease ends by itself.
+    // If it fails, an own lease ends by itself, and under another one the deletion is retried.
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
   return { turn, leave };
@@ -338,7 +370,7 @@ async function watchOwnKey(
   return false;
 }
 
-/** Leaves the queue after a wait that came to nothing; false if that failed. Then the key goes when the lease ends. */
+/** Leaves the queue after a wait that came to nothing; false if that failed. */
 function tidy(isOwn: boolean, lease: Lease, caller: Caller, key: Uint8Array): Promise<boolean> {
   const options = { timeoutMs: tidyMs };
   return (isOwn ? lease.revoke(options) : deleteLeftKey(caller, key, options)).then(
