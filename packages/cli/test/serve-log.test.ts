@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -261,3 +262,30 @@ test("what cannot be written is counted, and nothing else happens", {
   await sink.drain();
   assert.equal(sink.takeDropped(), 1);
 });
+
+/** Runs a script with `sink` open on a path, in a process of its own, and returns the exit code. Null: it hung. */
+function runWithSink(path: string, script: string): number | null {
+  const source = `
+    import { closeSync, constants, openSync } from "node:fs";
+    import { LogSink } from ${JSON.stringify(import.meta.resolve("../src/serve/log/log-sink.ts"))};
+    const path = ${JSON.stringify(path)};
+    const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const sink = new LogSink(path);
+    ${script}`;
+  const options = { timeout: 15_000, killSignal: "SIGKILL" } as const;
+  return spawnSync(process.execPath, ["--input-type=module", "--eval", source], options).status;
+}
+
+for (const [what, script] of Object.entries({
+  "does not read keeps no process from exiting": `
+    sink.write("x".repeat(1024 * 1024));
+    sink.write("last words");
+    setTimeout(() => { sink.flushNow(); process.exit(0); }, 50);`,
+  "has gone does not block reopening": "closeSync(reader); sink.reopen();",
+})) {
+  test(`a named pipe whose reader ${what}`, { skip: process.platform === "win32" }, (context) => {
+    const path = join(scratch(context), "pipe");
+    execFileSync("mkfifo", [path]);
+    assert.equal(runWithSink(path, script), 0);
+  });
+}

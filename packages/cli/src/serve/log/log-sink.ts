@@ -5,12 +5,31 @@
  * counted: a reader that does not keep up must cost neither memory nor time.
  */
 
-import { close, openSync, write, writeSync } from "node:fs";
+import { close, closeSync, constants, openSync, write, writeSync } from "node:fs";
 
 /** Bytes that wait for one sink at most. */
 const queuedBytesMax = 8 * 1024 * 1024;
 /** A pipe whose reader is slow says so; it is asked again after this. */
 const retryMs = 20;
+
+/**
+ * Opens a path for appending. If it is a pipe, a reader that has stalled or gone must block neither this call nor a write: the
+ * process cannot exit while a thread is blocked in one. @throws the system's error, `ENXIO` for a pipe without a reader
+ */
+function openNonBlocking(path: string): number {
+  const { O_WRONLY, O_APPEND, O_CREAT, O_NONBLOCK } = constants;
+  return openSync(path, O_WRONLY | O_APPEND | O_CREAT | O_NONBLOCK, 0o600);
+}
+
+/** At the start a named pipe's reader is waited for. */
+function openFirst(path: string): number {
+  const waited = openSync(path, "a", 0o600);
+  try {
+    return openNonBlocking(path);
+  } finally {
+    closeSync(waited);
+  }
+}
 
 /** Takes lines for one target. */
 export class LogSink {
@@ -27,7 +46,7 @@ export class LogSink {
   /** `target`: a descriptor that is open, or a file to append to. @throws the system's error */
   constructor(target: number | string) {
     this.path = typeof target === "string" ? target : null;
-    this.fd = typeof target === "string" ? openSync(target, "a", 0o600) : target;
+    this.fd = typeof target === "string" ? openFirst(target) : target;
   }
 
   write(text: string): void {
@@ -70,7 +89,7 @@ export class LogSink {
     if (this.path === null) return;
     let fd: number;
     try {
-      fd = openSync(this.path, "a", 0o600);
+      fd = openNonBlocking(this.path);
     } catch {
       // The old file still takes lines.
       return;
