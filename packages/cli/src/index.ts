@@ -47,11 +47,14 @@ export async function startServer(
   settings: StartServerSettings = {},
   options: ServerOptions = {},
 ): Promise<Server> {
-  const [{ startServer: start }, { completeSettings }] = await Promise.all([
+  const [{ startServer: start }, { completeSettings, warnIfAlone }] = await Promise.all([
     import("@quorate/server"),
     import("./serve/settings/complete-settings.ts"),
   ]);
-  return start(completeSettings(settings), options);
+  const complete = completeSettings(settings);
+  const server = await start(complete, options);
+  if (settings.peers !== undefined) warnIfAlone(server, complete);
+  return server;
 }
 
 /**

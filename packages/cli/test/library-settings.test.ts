@@ -1,6 +1,7 @@
 /** What the functions of the package's root entry do with `peers` and with options that they do not know. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -54,6 +55,46 @@ test("peers that lack this member, or contradict initialCluster, are rejected", 
   const peers = { a: "127.0.0.1:1", b: "127.0.0.1:2" };
   await assert.rejects(startServer({ peers }), /peers lists "a", "b", but not this member, "default"/);
   await assert.rejects(startServer({ name: "a", peers, initialCluster: [] }), /give one of them/);
+});
+
+test("peers that cannot form the cluster that they describe are rejected", async (context) => {
+  const own = await address();
+  const base = { name: "a", dataDir: scratch(context).dir, listenClientUrls };
+  const cases: readonly (readonly [unknown, RegExp])[] = [
+    [{ a: `https://${own}` }, /peer "a" has the address https:.*peerTls/],
+    [{ a: own, b: own }, /peers "a" and "b" have the same address/],
+    [[own], /peers must give each member's address by its name/],
+    [`a=${own}`, /peers must give each member's address by its name/],
+    [null, /peers must give each member's address by its name/],
+  ];
+  for (const [peers, reason] of cases) {
+    const start = startServer({ ...base, ...({ peers } as object) }, { exitOnFailure: false });
+    await assert.rejects(
+      start.then((server) => server.stop()),
+      reason,
+    );
+  }
+});
+
+test("a server whose data are of a cluster of one warns that it does not join its peers", async (context) => {
+  const base = { name: "a", dataDir: scratch(context).dir, listenClientUrls };
+  const a = await address();
+  await (await startServer({ ...base, peers: { a } }, { exitOnFailure: false })).stop();
+  const warned = once(process, "warning");
+  await (await startServer({ ...base, peers: { a, b: await address() } }, { exitOnFailure: false })).stop();
+  assert.match(String(await warned), /peers lists 2 members, but .* a cluster of one/);
+});
+
+test("a start that fails because its log throws leaves no port open", async (context) => {
+  const settings = {
+    name: "a",
+    dataDir: scratch(context).dir,
+    peers: { a: await address() },
+    listenClientUrls: [`http://${await address()}`],
+  };
+  const log = { write: () => assert.fail("a broken log") };
+  await assert.rejects(startServer(settings, { log }), /a broken log/);
+  await (await startServer(settings, { exitOnFailure: false })).stop();
 });
 
 test("each function reports an unknown option once, with the nearest valid one, and goes on", async (context) => {

@@ -305,6 +305,8 @@ export class Front {
       host,
     );
     this.listeners.push(listener);
+    // Only now: should the log throw, a failed start must find this listener to close it.
+    this.emit({ kind: "listening", url: listener.url });
     if (host === null) this.places.set(placeOf(address, address.isTls), listener);
   }
 

@@ -116,7 +116,6 @@ export class Listener {
       await listenAt(listener.server, address, (error) => listener.refuse("a connection", error.message));
     else host.share(listener);
     if (listener.server instanceof TlsServer) credentials?.serve(listener.server);
-    target.emit({ kind: "listening", url: listener.url });
     return listener;
   }
 

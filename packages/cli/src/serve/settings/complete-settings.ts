@@ -4,7 +4,7 @@
 
 import { type PeerSpec, peerSpecs } from "@quorate/member";
 import { warnOfUnknownOptions } from "@quorate/options";
-import { type ServerSettings, serverSettingNames } from "@quorate/server";
+import { type Server, type ServerSettings, serverSettingNames } from "@quorate/server";
 import { readSettings } from "./settings.ts";
 
 /** What a program may pass to `startServer`. */
@@ -18,7 +18,7 @@ export type StartServerSettings = Partial<ServerSettings> & {
 
 /**
  * Completes settings; a cluster that is not named is this member alone. Unknown settings are dropped with a process warning.
- * @throws Error if `peers` lacks this member or is given together with `initialCluster`
+ * @throws Error if `peers` is malformed, lacks this member or is given together with `initialCluster`
  */
 export function completeSettings(all: StartServerSettings): ServerSettings {
   warnOfUnknownOptions<StartServerSettings>("startServer", all, {
@@ -59,17 +59,28 @@ function fromPeers(
   if (initialCluster !== undefined)
     throw new Error("peers and initialCluster both list the members; give one of them");
   const scheme = peerTls === null ? "http" : "https";
-  const members = peerSpecs(peers).map((peer) => {
+  const owners = new Map<string, string>();
+  const members = readPeers(peers).map((peer) => {
     if (peer.id !== undefined || peer.role === "learner")
       throw new Error(
         `peer "${peer.name}" has an id or a role, which a server takes from its cluster; give name and addresses only`,
       );
-    return {
-      name: peer.name,
-      peerUrls: peer.addresses.map((address) =>
-        address.includes("://") ? address : `${scheme}://${address}`,
-      ),
-    };
+    const peerUrls = peer.addresses.map((address) =>
+      address.includes("://") ? address : `${scheme}://${address}`,
+    );
+    for (const url of peerUrls) {
+      if (peerTls === null && url.startsWith("https:"))
+        throw new Error(
+          `peer "${peer.name}" has the address ${url}, but without peerTls nothing is encrypted; set peerTls, or give host:port`,
+        );
+      const owner = owners.get(url) ?? peer.name;
+      if (owner !== peer.name)
+        throw new Error(
+          `peers "${owner}" and "${peer.name}" have the same address, ${url}; give each its own`,
+        );
+      owners.set(url, owner);
+    }
+    return { name: peer.name, peerUrls };
   });
   const own = members.find((member) => member.name === name);
   if (own === undefined) {
@@ -83,4 +94,25 @@ function fromPeers(
     listenPeerUrls: own.peerUrls.slice(0, 1),
     advertisePeerUrls: own.peerUrls,
   };
+}
+
+/** For callers without a type checker. */
+function readPeers(peers: NonNullable<StartServerSettings["peers"]>): readonly PeerSpec[] {
+  const specs = typeof peers === "object" && peers !== null ? peerSpecs(peers) : null;
+  if (specs?.every((peer) => typeof peer?.name === "string" && Array.isArray(peer.addresses))) return specs;
+  throw new Error(
+    `peers must give each member's address by its name, such as { a: "10.0.0.1:2380", b: "10.0.0.2:2380" }`,
+  );
+}
+
+/**
+ * `peers` counts at the first start only. Replicas that once ran alone stay clusters of one, in which each of them gets every lock:
+ * that causes a process warning.
+ */
+export function warnIfAlone({ storeMember }: Server, { initialCluster, dataDir }: ServerSettings): void {
+  if (initialCluster.length === 1 || storeMember.member.members().length > 1) return;
+  process.emitWarning(
+    `peers lists ${initialCluster.length} members, but the data in ${dataDir} belong to a cluster of one, which this server goes on leading alone. Keep the data of one member, and add the others to it with "quorate member add" and empty data directories`,
+    { code: "QUORATE_CLUSTER_OF_ONE" },
+  );
 }
