@@ -170,6 +170,14 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       await browser.sees(/One voter may fail/, ".verdict");
     });
 
+    test("shows no verdict in the title of a background tab, which does not poll", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      await browser.sees(/^m1 · Quorate$/, "title");
+      await browser.evaluate('void Object.defineProperty(document, "hidden", { value: true })');
+      await browser.sees(/^\? m1 · Quorate$/, "title");
+      await browser.open("about:blank");
+    });
+
     test("says that its own member is gone, and where the others are", async () => {
       const [first, second] = cluster.members;
       assert.ok(first !== undefined && second !== undefined);

@@ -85,10 +85,9 @@ export class Feed {
   }
 
   private poll(): void {
-    if (document.hidden) return;
-    // Ages grow, whether somebody answers or not.
+    // Ages grow, whether somebody answers or not. A background tab does not poll, but its title is seen.
     this.onNews();
-    if (this.isAsking) return;
+    if (document.hidden || this.isAsking) return;
     this.isAsking = true;
     const isOutside = this.contact.kind === "login" && !this.api.hasToken;
     void (isOutside ? this.askHealth() : this.ask()).finally(() => {
