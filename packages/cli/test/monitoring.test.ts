@@ -127,6 +127,23 @@ describe("monitoring", () => {
       assert.equal(text.match(/^etcd_network_known_peers\{.* 1$/gm)?.length, members.length);
     });
 
+    test("counts the keys of a revoked lease as deletions of one transaction", async () => {
+      const [member] = members;
+      const counts = async (): Promise<number[]> => {
+        const found = (await scrape(member)).matchAll(/^etcd_mvcc_(?:delete|txn)_total (\d+)$/gm);
+        return Array.from(found, ([, value]) => Number(value));
+      };
+      await using client = await connect({ endpoints: member?.urls ?? [] });
+      const lease = await client.lease({ ttlSeconds: 60 });
+      for (const key of ["l1", "l2", "l3"]) await client.put(key, "", { lease });
+      const before = await counts();
+      await lease.revoke();
+      assert.deepEqual(
+        (await counts()).map((count, at) => count - (before[at] ?? 0)),
+        [3, 1],
+      );
+    });
+
     test("is true of what happened", async () => {
       const [member] = members;
       const series = async (): Promise<ReadonlyMap<string, number>> => {
@@ -137,6 +154,8 @@ describe("monitoring", () => {
       await using client = await connect({ endpoints: member?.urls ?? [] });
       for (const key of ["k1", "k2", "k3"]) await client.put(key, "12345");
       await client.txn().do(op.put("k4", "12345")).commit();
+      // Like etcd, `etcd_mvcc_txn_total` counts only this one: it has several operations.
+      await client.txn().do(op.delete("none"), op.delete("other")).commit();
       await client.delete("k1");
       await client.get("k2");
       const lease = await client.lease({ ttlSeconds: 60 });
@@ -145,7 +164,7 @@ describe("monitoring", () => {
       const expected = {
         etcd_mvcc_put_total: 4,
         etcd_mvcc_txn_total: 1,
-        etcd_mvcc_delete_total: 1,
+        etcd_mvcc_delete_total: 3,
         etcd_mvcc_range_total: 1,
         etcd_debugging_mvcc_total_put_size_in_bytes: 28,
         etcd_debugging_mvcc_keys_total: 3,

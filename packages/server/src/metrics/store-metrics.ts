@@ -185,7 +185,7 @@ export class StoreMetrics {
     counter("etcd_mvcc_put_total", "Puts, those of transactions too.", () => store.figures().puts);
     counter("etcd_mvcc_range_total", "Ranges, those of transactions too.", () => store.figures().ranges);
     counter("etcd_mvcc_delete_total", "Deletions, those of transactions too.", () => store.figures().deletes);
-    counter("etcd_mvcc_txn_total", "Transactions.", () => store.figures().txns);
+    counter("etcd_mvcc_txn_total", "Transactions with more than one operation.", () => store.figures().txns);
     counter(
       "etcd_debugging_mvcc_events_total",
       "Events handed to watches.",

@@ -51,6 +51,7 @@ export type CommandContext = {
 export class CommandExecutor {
   /** For operations that only read, too. */
   readonly operations: OperationExecutor;
+  private readonly counts: OperationCounts;
   private readonly keys: KeySpace;
   private readonly lessor: Lessor;
   private readonly meta: Meta;
@@ -65,6 +66,7 @@ export class CommandExecutor {
     this.auth = context.auth;
     this.authorizer = context.authorizer;
     this.sink = context.sink;
+    this.counts = context.counts;
     this.operations = new OperationExecutor(context.keys, context, context.counts);
   }
 
@@ -151,6 +153,8 @@ export class CommandExecutor {
     const first = find(noBytes);
     if (pace.isLong(first.next === null ? first.cost : Number.POSITIVE_INFINITY)) yield;
     const deleted = yield* keys.deleteRuns(first, find, pace);
+    this.counts.deletes += deleted;
+    if (deleted > 1) this.counts.txns++;
     this.lessor.remove(request.id);
     this.record(request);
     this.sink({ kind: "lease-removed", id: request.id, keys: deleted });

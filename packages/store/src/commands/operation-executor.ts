@@ -73,6 +73,7 @@ export type OperationCounts = {
   /** Bytes of the keys and values of those. */
   putBytes: number;
   deletes: number;
+  /** As in etcd: transactions and revocations that executed more than one operation. */
   txns: number;
 };
 
@@ -188,6 +189,7 @@ export class OperationExecutor {
     path.at = 0;
     const returned: Returned = { bytes: 0, largest: 0, isCut: false };
     const response = yield* this.run(request, path, returned, pace);
+    if (operationsIn(response) > 1) this.counts.txns++;
     // The writes are complete all the same: the state must not depend on this limit.
     return returned.isCut ? refused("response-too-large") : done(response);
   }
@@ -306,7 +308,6 @@ export class OperationExecutor {
   }
 
   private *run(request: TxnRequest, path: Path, returned: Returned, pace: Pace): Steps<TxnResponse> {
-    this.counts.txns++;
     const succeeded = path.turns[path.at++] === true;
     const operations = succeeded ? request.success : request.failure;
     const responses: OperationResponse[] = [];
@@ -458,4 +459,9 @@ function verdict(result: number, difference: number): boolean {
     default:
       return difference !== 0;
   }
+}
+
+/** How many operations a transaction has executed, those of nested ones included. */
+function operationsIn({ responses }: TxnResponse): number {
+  return responses.reduce((sum, each) => sum + (each.kind === "txn" ? operationsIn(each) : 1), 0);
 }
