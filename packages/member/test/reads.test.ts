@@ -229,3 +229,16 @@ test("an answer to a question of a former life is not taken for a new one's", as
   for (let value = 0; value < 5; value++) await cluster.propose(lead.name, `value ${value}`);
   assert.equal(await cluster.run(count(follower, "linearizable")), 5);
 });
+
+test("many slow reads run in slices, so that the leader keeps its followers", async () => {
+  const cluster = await VirtualCluster.started();
+  const { running: member } = await cluster.leader();
+  const { term } = member;
+  const slow = (): number => {
+    cluster.clock.nowMs += 1;
+    return cluster.events.countOfCore("message-queued", member.name);
+  };
+  const sentBefore = await cluster.run(Promise.all(Array.from({ length: 2000 }, () => member.read(slow))));
+  assert.ok(new Set(sentBefore).size > 10, "heartbeats left between the reads");
+  assert.equal((await cluster.leader()).running.term, term);
+});

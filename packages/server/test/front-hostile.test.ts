@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { encode, KeyValue, kvService, leaseService, RangeResponse, watchService } from "@quorate/etcd-api";
@@ -356,4 +357,37 @@ describe("streams", () => {
     await until(() => fixture.front.bufferedRequestBytes === 0);
     await isAlive(fixture);
   });
+});
+
+test("ranges that were accepted are rejected once their connection has 512 MiB of unread responses", async () => {
+  const count = 600;
+  const response = RangeResponse.create({ kvs: [KeyValue.create({ value: new Uint8Array(1_000_000) })] });
+  const allArrived = Promise.withResolvers<void>();
+  const ended: number[] = [];
+  let arrived = 0;
+  const handler = async (): Promise<object> => {
+    if (++arrived === count) allArrived.resolve();
+    await allArrived.promise;
+    return response;
+  };
+  const ignore = (): void => undefined;
+  const observer = {
+    started: ignore,
+    received: ignore,
+    sent: ignore,
+    ended: (_route: unknown, code: number) => void ended.push(code),
+  };
+  const { url } = await serve({ range: handler }, { observer });
+  const session = connectHttp2(url).on("error", ignore);
+  try {
+    // Nobody reads these streams, so flow control holds their responses back.
+    for (let at = 0; at < count; at++) {
+      const headers = { ":method": "POST", ":path": range.path, "content-type": "application/grpc" };
+      session.request(headers).on("error", ignore).end(frameOf(nothing));
+    }
+    await until(() => ended.length === count);
+  } finally {
+    session.destroy();
+  }
+  assert.deepEqual([...new Set(ended)], [0, 8]);
 });

@@ -16,6 +16,11 @@ import type { PendingRead } from "./waiters.ts";
 type Mode = "safe" | "lease";
 const modes: readonly Mode[] = ["safe", "lease"];
 
+/** How long reads run before heartbeats and sockets get their turn. */
+const sliceMs = 10;
+/** Most reads take less time than reading the clock does. */
+const readsPerClockCheck = 8;
+
 type Batch = {
   readonly requestId: number;
   readonly mode: Mode;
@@ -97,17 +102,28 @@ export class Reads {
       if (batch.index === 0 && batch.mode === mode && batch.requestId <= requestId) batch.index = index;
   }
 
-  /** Runs the reads whose index is applied. */
+  /** Runs the reads whose index is applied, for a slice of time. The rest run in the next iteration, on a state that is no older. */
   release(applied: number): void {
-    let isDropping = false;
+    const { clock } = this.loop;
+    let count = 0;
+    let endMs = 0;
     for (const batch of this.batches) {
       if (batch.index === 0 || batch.index > applied) continue;
       const { reads } = batch;
       batch.reads = [];
-      isDropping = true;
-      for (const read of reads) read.run();
+      for (let at = 0; at < reads.length; at++) {
+        (reads[at] as PendingRead).run();
+        if (++count % readsPerClockCheck !== 0) continue;
+        if (count === readsPerClockCheck) endMs = clock.now() + sliceMs;
+        else if (clock.now() >= endMs) {
+          batch.reads = reads.slice(at + 1);
+          this.dropEmpty();
+          this.loop.wake();
+          return;
+        }
+      }
     }
-    if (isDropping) this.dropEmpty();
+    if (count > 0) this.dropEmpty();
   }
 
   /** Asks again for what was asked in another term: those reads go to the front. */

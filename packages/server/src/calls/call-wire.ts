@@ -26,6 +26,8 @@ export type CallWire = {
   resume(): void;
   /** Bytes that were written and not taken by the connection yet. */
   readonly bufferedBytes: number;
+  /** Whether the connection, which other calls share, is at its bound of unsent bytes. Absent: it is not shared. */
+  readonly isCongested?: boolean;
 };
 
 /** What a stream tells its call. */

@@ -40,6 +40,10 @@ export class Http2Wire implements CallWire {
     return this.stream.bufferedBytes;
   }
 
+  get isCongested(): boolean {
+    return this.stream.isCongested;
+  }
+
   write(frame: Uint8Array): boolean {
     const { stream, bounds } = this;
     if (stream.isClosed) return true;

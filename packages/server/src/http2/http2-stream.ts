@@ -4,6 +4,7 @@
 
 import type { Block } from "./hpack-encoder.ts";
 import type { ErrorCode } from "./http2-error.ts";
+import { queuedBytesMax } from "./session-limits.ts";
 
 /** What a stream tells whoever serves it, in step. None of these may throw. */
 export type StreamReceiver = {
@@ -19,6 +20,8 @@ export type StreamReceiver = {
 
 /** Takes what streams say; see `sender.ts`. */
 export type StreamSender = {
+  /** Bytes of all streams that the client has not taken yet. */
+  readonly queuedBytes: number;
   sendHead(stream: Http2Stream, block: Block, isEnd: boolean): void;
   sendBytes(stream: Http2Stream, bytes: Uint8Array): void;
   sendEnd(stream: Http2Stream, bytes: Uint8Array | null, tail: Block | null): void;
@@ -86,6 +89,11 @@ export class Http2Stream {
   /** Bytes that were written and wait for a window or for the socket. */
   get bufferedBytes(): number {
     return this.queue.bytes;
+  }
+
+  /** Whether the connection has as many unsent bytes as it may. */
+  get isCongested(): boolean {
+    return this.host.sender.queuedBytes > queuedBytesMax;
   }
 
   /** Who is told of what comes; before that it is dropped. */
