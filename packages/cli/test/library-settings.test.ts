@@ -132,3 +132,14 @@ test("each function reports an unknown option once, with the nearest valid one, 
     'openRegistry ignores the unknown option "namespaces". Did you mean "namespace"?',
   ]);
 });
+
+test("from JavaScript, nested settings may be partial, and a string in place of a list is named", async (context) => {
+  const { dir, closers } = scratch(context);
+  const settings = { name: "a", peers: { a: await address() }, dataDir: dir, listenClientUrls };
+  const asString: object = { listenClientUrls: listenClientUrls[0] };
+  await assert.rejects(startServer({ ...settings, ...asString }), /listenClientUrls must be a list/);
+  const partial: object = { auth: { bcryptCost: 4 }, registry: {} };
+  const server = await startServer({ ...settings, ...partial }, { exitOnFailure: false });
+  closers.push(() => server.stop());
+  assert.equal((await fetch(`${server.urls[0]}/health`)).status, 200);
+});

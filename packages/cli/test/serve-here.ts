@@ -18,7 +18,7 @@ export async function serveHere(context: TestContext, flags: readonly string[]):
   const given = readGiven(flags, {}, readConfigText);
   if (given.wants !== "server") throw new Error(`${given.wants} is wanted`);
   const { server: settings } = readSettings(given, hasData, readFileSync);
-  prepareDirectories(settings.dataDir, settings.walDir);
+  await prepareDirectories(settings.dataDir, settings.walDir);
   try {
     const server = await startServer(settings, { exitOnFailure: false });
     context.after(() => server.stop());

@@ -37,7 +37,7 @@ const extendEveryMs = 10_000;
 export async function serve(given: Given): Promise<void> {
   const settings = readSettings(given, hasData, readFileSync);
   const { server: serverSettings } = settings;
-  prepareDirectories(serverSettings.dataDir, serverSettings.walDir);
+  await prepareDirectories(serverSettings.dataDir, serverSettings.walDir);
   const events = new EventLog(firstMembers(serverSettings));
   let tracing: OpenTracing | null = null;
   const log = openLog(settings.log, {

@@ -35,6 +35,10 @@ export function completeSettings(all: StartServerSettings): ServerSettings {
       ([name, value]) => Object.hasOwn(serverSettingNames, name) && value !== undefined,
     ),
   );
+  for (const [setting, value] of Object.entries(given)) {
+    if (Array.isArray(server[setting as keyof ServerSettings]) && !Array.isArray(value))
+      throw new Error(`the setting ${setting} must be a list; put its value in brackets`);
+  }
   const name = given.name ?? server.name;
   const chosen = { ...fromPeers(all, name), ...given };
   const advertisePeerUrls = chosen.advertisePeerUrls ?? server.advertisePeerUrls;
@@ -45,6 +49,8 @@ export function completeSettings(all: StartServerSettings): ServerSettings {
     // Otherwise the member list would send clients to port 2379, where this member does not listen.
     advertiseClientUrls: chosen.listenClientUrls ?? server.advertiseClientUrls,
     ...chosen,
+    auth: { ...server.auth, ...given.auth },
+    registry: { checkNetworks: [], ...given.registry },
   };
 }
 

@@ -3,7 +3,8 @@
  */
 
 import { accessSync, constants, existsSync, mkdirSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
+import { syncDirectory } from "@quorate/storage";
 import { restoredPath } from "@quorate/store-member/node";
 import { failure } from "../../command-error.ts";
 import type { FlagValues } from "../flags/flag-values.ts";
@@ -22,9 +23,9 @@ export function hasData(dataDir: string, walDir: string | null): boolean {
  * Makes the directories if they are missing.
  * @throws CommandError if one cannot be written, or holds data of etcd
  */
-export function prepareDirectories(dataDir: string, walDir: string | null): void {
-  prepare(dataDir, "--data-dir");
-  if (walDir !== null) prepare(walDir, "--wal-dir");
+export async function prepareDirectories(dataDir: string, walDir: string | null): Promise<void> {
+  await prepare(dataDir, "--data-dir");
+  if (walDir !== null) await prepare(walDir, "--wal-dir");
   if (existsSync(join(dataDir, "member", "snap", "db")) || existsSync(join(dataDir, "member", "wal"))) {
     throw failure(
       `${dataDir} holds data of etcd, which Quorate does not run on: choose another --data-dir, and copy the keys of a running etcd with quorate import, or make it from a snapshot of that etcd, or its member/snap/db, with quorate snapshot restore`,
@@ -32,9 +33,16 @@ export function prepareDirectories(dataDir: string, walDir: string | null): void
   }
 }
 
-function prepare(dir: string, flag: string): void {
+async function prepare(dir: string, flag: string): Promise<void> {
   try {
-    mkdirSync(dir, { recursive: true, mode: 0o700 });
+    const first = mkdirSync(dir, { recursive: true, mode: 0o700 });
+    // Acknowledged writes are only as durable as the names of the directories above them.
+    for (
+      let made = resolve(dir);
+      first !== undefined && made.length >= resolve(first).length;
+      made = dirname(made)
+    )
+      await syncDirectory(dirname(made));
     accessSync(dir, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (error) {
     const { code = "" } = error as NodeJS.ErrnoException;
