@@ -9,8 +9,9 @@ import { PingGuard } from "../src/listen/http2-connection.ts";
 import { frameOf, TestClient } from "./front-client.ts";
 import { closeLater, type Fixture, serve } from "./front-fixture.ts";
 import { callHeaders, Flag, FrameType, frame, headerBlock, preface, RawConnection } from "./front-raw.ts";
+import { toyRouter } from "./front-toy.ts";
 
-const { range } = kvService.methods;
+const { range, rangeStream } = kvService.methods;
 const { watch } = watchService.methods;
 const { leaseKeepAlive } = leaseService.methods;
 const nothing = new Uint8Array(0);
@@ -359,35 +360,41 @@ describe("streams", () => {
   });
 });
 
-test("ranges that were accepted are rejected once their connection has 512 MiB of unread responses", async () => {
-  const count = 600;
-  const response = RangeResponse.create({ kvs: [KeyValue.create({ value: new Uint8Array(1_000_000) })] });
-  const allArrived = Promise.withResolvers<void>();
-  const ended: number[] = [];
-  let arrived = 0;
-  const handler = async (): Promise<object> => {
-    if (++arrived === count) allArrived.resolve();
-    await allArrived.promise;
-    return response;
-  };
-  const ignore = (): void => undefined;
-  const observer = {
-    started: ignore,
-    received: ignore,
-    sent: ignore,
-    ended: (_route: unknown, code: number) => void ended.push(code),
-  };
-  const { url } = await serve({ range: handler }, { observer });
-  const session = connectHttp2(url).on("error", ignore);
-  try {
-    // Nobody reads these streams, so flow control holds their responses back.
-    for (let at = 0; at < count; at++) {
-      const headers = { ":method": "POST", ":path": range.path, "content-type": "application/grpc" };
-      session.request(headers).on("error", ignore).end(frameOf(nothing));
+for (const method of [range, rangeStream])
+  test(`accepted calls of ${method.path} are rejected once their connection has 512 MiB of unread responses`, async () => {
+    const count = 600;
+    const response = RangeResponse.create({ kvs: [KeyValue.create({ value: new Uint8Array(1_000_000) })] });
+    const allArrived = Promise.withResolvers<void>();
+    const ended: number[] = [];
+    let arrived = 0;
+    const handler = async (): Promise<object> => {
+      if (++arrived === count) allArrived.resolve();
+      await allArrived.promise;
+      return response;
+    };
+    const ignore = (): void => undefined;
+    const observer = {
+      started: ignore,
+      received: ignore,
+      sent: ignore,
+      ended: (_route: unknown, code: number) => void ended.push(code),
+    };
+    const router = toyRouter({ range: handler });
+    router.serverStream(rangeStream, async (_request, _context, sink) => {
+      await handler();
+      sink.write({ rangeResponse: response });
+    });
+    const { url } = await serve({}, { router, observer });
+    const session = connectHttp2(url).on("error", ignore);
+    try {
+      // Nobody reads these streams, so flow control holds their responses back.
+      for (let at = 0; at < count; at++) {
+        const headers = { ":method": "POST", ":path": method.path, "content-type": "application/grpc" };
+        session.request(headers).on("error", ignore).end(frameOf(nothing));
+      }
+      await until(() => ended.length === count);
+    } finally {
+      session.destroy();
     }
-    await until(() => ended.length === count);
-  } finally {
-    session.destroy();
-  }
-  assert.deepEqual([...new Set(ended)], [0, 8]);
-});
+    assert.deepEqual(new Set(ended), new Set([0, 8]));
+  });

@@ -7,6 +7,7 @@ import { type CallCodec, doInTurns, type MessageSource } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
+import { congestionError } from "./congestion.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode, type RpcError } from "./rpc-error.ts";
@@ -104,6 +105,8 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
   }
 
   write(message: object, frames?: SharedFrames): boolean {
+    const congested = congestionError(this.route, this.wire);
+    if (congested !== null) this.end(congested);
     if (this.isEnded) return true;
     const frame = frames?.get(this.codec) ?? this.codec.encode(this.route, message);
     frames?.set(this.codec, frame);

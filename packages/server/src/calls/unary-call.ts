@@ -2,15 +2,15 @@
  * A unary call: the hot path. It runs when its message is whole, without waiting for the client's half-close.
  */
 
-import { kvService } from "@quorate/etcd-api";
 import { type CallCodec, doInTurns, type MessageSource } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { TracedCall } from "./call-tracer.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
+import { congestionError } from "./congestion.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
-import { RpcCode, RpcError } from "./rpc-error.ts";
+import { RpcCode } from "./rpc-error.ts";
 
 /** A route of this kind. */
 type UnaryRoute = Extract<Route, { kind: "unary" }>;
@@ -195,10 +195,9 @@ export class UnaryCall implements CallReceiver {
 
   private send(frame: Uint8Array): void {
     if (this.isEnded) return;
-    // A range has no effect, so its response can be dropped. That of a write must be sent.
-    if (this.wire.isCongested === true && this.route.method.path === kvService.methods.range.path) {
-      const text = "too many responses on this connection have not been read; read them, then retry";
-      this.fail(new RpcError(RpcCode.resourceExhausted, text));
+    const congested = congestionError(this.route, this.wire);
+    if (congested !== null) {
+      this.fail(congested);
       return;
     }
     this.finish(RpcCode.ok);
