@@ -123,8 +123,6 @@ async function run(args: readonly string[]): Promise<number> {
     });
     const options = [
       "--test",
-      // A loop that outlives its failed test must not keep the run from ending.
-      "--test-force-exit",
       "--test-reporter=spec",
       `--test-concurrency=${concurrency}`,
       `--test-timeout=${isDrill ? drillTimeoutMs : timeoutMs}`,
