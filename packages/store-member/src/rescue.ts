@@ -312,7 +312,7 @@ async function copySurvivor(disk: NodeDisk, place: SurvivorPlace, copyDir: strin
 
 function checkSameCluster(one: StoreSurvey, other: StoreSurvey, { dataDir }: SurvivorPlace): void {
   if (one.identity.clusterId === other.identity.clusterId) {
-    if (one.birth === other.birth) return;
+    if (one.clusterIncarnation === other.clusterIncarnation) return;
     throw definitely(
       "refused",
       `${dataDir} belongs to another cluster with the same token, or is from the other side of a restore or of --force-new-cluster: give directories of one cluster`,

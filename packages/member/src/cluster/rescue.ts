@@ -43,7 +43,7 @@ export type Survey = {
   readonly uncommitted: number;
   readonly members: readonly MemberInfo[];
   /** Distinguishes clusters that have the same token and therefore the same ID; see `birth.ts`. */
-  readonly birth?: number;
+  readonly clusterIncarnation?: number;
 };
 
 /** What was done. */
@@ -161,7 +161,7 @@ function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Sur
     commit,
     uncommitted: lastIndex - commit,
     members: replica.roster.list(),
-    birth: replica.roster.birth,
+    clusterIncarnation: replica.roster.birth,
   };
 }
 
