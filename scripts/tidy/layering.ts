@@ -33,6 +33,7 @@ const everythingBelowCli = [
   "member",
   "store-member",
   "registry",
+  "registry-server",
   "server",
   "tracing",
   "consul",
@@ -68,10 +69,27 @@ export const house: ReadonlyMap<string, Layer> = new Map([
     }),
   ],
   [
+    "registry-server",
+    layer(["storage", "member", "store-member", "store", "registry", "etcd-api", "doctor"]),
+  ],
+  [
     "server",
-    layer(["options", "member", "store-member", "store", "registry", "etcd-api", "doctor", "dashboard"], {
-      testImports: ["bytes", "storage", "transport"],
-    }),
+    layer(
+      [
+        "options",
+        "member",
+        "store-member",
+        "store",
+        "registry",
+        "registry-server",
+        "etcd-api",
+        "doctor",
+        "dashboard",
+      ],
+      {
+        testImports: ["bytes", "storage", "transport"],
+      },
+    ),
   ],
   ["tracing", layer(["bytes", "raft", "member", "server"])],
   ["consul", layer(["bytes", "store", "member", "store-member", "registry", "server"])],

@@ -18,6 +18,7 @@ export {
 } from "./key-layout.ts";
 export type { Beat, BeatVerdict } from "./peers/messages.ts";
 export { RegistryFormatError } from "./records/field-reader.ts";
+export { checkerOf, hostMemberAttribute, hostMemberOf } from "./records/host-binding.ts";
 export {
   type Check,
   type CheckDefinition,

@@ -2,6 +2,16 @@
  * The public face of `@quorate/server`: a server, what it is told, and the seam of its handlers.
  */
 
+export {
+  type AnswerStanding,
+  type DeregisterOptions,
+  defaultNamespace,
+  type NamedBeat,
+  type RegistrationOptions,
+  type RegistryCaller,
+  RegistryDesk,
+  registeredFrom,
+} from "@quorate/registry-server";
 export { type AuditRecord, type AuditSink, auditLine } from "./auth/audit.ts";
 export {
   type AuthSettings,
@@ -35,17 +45,7 @@ export type { LogLevel, ServerLog } from "./listen/front-log.ts";
 export { LineLimit, logFrontEvents } from "./listen/front-log.ts";
 export { hostOf } from "./rate-limit.ts";
 export { checkNetworks } from "./registry/probes/address-policy.ts";
-export {
-  type AnswerStanding,
-  type DeregisterOptions,
-  defaultNamespace,
-  type NamedBeat,
-  type RegistrationOptions,
-  type RegistryCaller,
-  RegistryDesk,
-  registeredFrom,
-} from "./registry/registry-desk.ts";
-export type { RegistryServerSettings } from "./registry/registry-host.ts";
+export type { RegistryServerSettings } from "./registry/start-registry.ts";
 export { type AdmittedCaller, type Caller, Callers, type OutsideRequest } from "./services/callers.ts";
 export { serverVersion } from "./services/version.ts";
 export { serverSettingNames } from "./setting-names.ts";

@@ -7,7 +7,7 @@ import type { StoreMemberSettings } from "@quorate/store-member";
 import type { AuthSettings } from "./auth/auth-settings.ts";
 import type { BackupSettings } from "./backups/backups.ts";
 import type { ServerEncryption } from "./encryption/keyring.ts";
-import type { RegistryServerSettings } from "./registry/registry-host.ts";
+import type { RegistryServerSettings } from "./registry/start-registry.ts";
 
 /** TLS of a listener; files are read again when they change. */
 export type TlsSettings = {

@@ -6,6 +6,7 @@
 import { kvService, type Method } from "@quorate/etcd-api";
 import { clusterIdOf, type LogPlace, type MemberSeams, memberIdOf } from "@quorate/member";
 import { VirtualClock } from "@quorate/member/test/virtual-clock";
+import { assembleRegistry } from "@quorate/registry-server";
 import { LogStore, MemoryDisk } from "@quorate/storage";
 import { MemoryBackend } from "@quorate/store";
 import { assembleStoreMember, type StoreMember, type StoreMemberSettings } from "@quorate/store-member";
@@ -16,7 +17,6 @@ import { ownThread } from "../src/auth/password-desk.ts";
 import { Router } from "../src/calls/router.ts";
 import { RpcError } from "../src/calls/rpc-error.ts";
 import { makeProber } from "../src/registry/probes/prober.ts";
-import { assembleRegistry } from "../src/registry/registry-host.ts";
 import { registerRegistry } from "../src/registry/registry-service.ts";
 import { ServerCore } from "../src/services/core.ts";
 import { makeGatekeeper } from "../src/services/gatekeeper.ts";

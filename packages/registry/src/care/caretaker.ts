@@ -9,6 +9,7 @@ import type { NodeId, Random } from "@quorate/raft";
 import type { RegistryEventSink } from "../event.ts";
 import type { Beat, BeatVerdict } from "../peers/messages.ts";
 import type { RecordBook, RecordChange } from "../record-book.ts";
+import { checkerOf } from "../records/host-binding.ts";
 import {
   type Check,
   type Health,
@@ -118,7 +119,7 @@ export class Caretaker {
   /** Begins to look after everything that this member owns, after a start. */
   resume(): void {
     for (const record of this.parts.book.catalog.all()) {
-      if (record.kind === "instance" && record.owner === this.parts.self) this.begin(record, 1);
+      if (record.kind === "instance" && checkerOf(record) === this.parts.self) this.begin(record, 1);
     }
   }
 
@@ -187,7 +188,7 @@ export class Caretaker {
   release(namespace: string, service: string): number {
     const held = this.parts.book.directory
       .instances(namespace, service)
-      .filter(({ protection, owner }) => protection !== null && owner === this.parts.self);
+      .filter((instance) => instance.protection !== null && checkerOf(instance) === this.parts.self);
     for (const instance of held) this.expire(instance, "released by an operator");
     return held.length;
   }
@@ -200,7 +201,7 @@ export class Caretaker {
     if (from !== null && this.contradicts(change)) return;
     const { self, awake, book } = this.parts;
     const care = this.cares.get(key);
-    if (record.kind === "removal" || record.owner !== self) {
+    if (record.kind === "removal" || checkerOf(record) !== self) {
       if (care === undefined) return;
       const isHeard = awake.now - care.heardAtMs < this.patienceMs(former);
       const isSilent =
@@ -225,7 +226,7 @@ export class Caretaker {
       const isSameLife = former?.kind === "instance" && former.fence === record.fence;
       if (!isSameLife) this.end(key);
       // Whoever reported at another member has twice the time to find this one.
-      this.begin(record, isSameLife && former.owner !== self ? 2 : 1);
+      this.begin(record, isSameLife && checkerOf(former) !== self ? 2 : 1);
     }
   }
 

@@ -139,6 +139,10 @@ export type Instance = Version &
     readonly isDraining: boolean;
     readonly protection: Protection | null;
     readonly flapping: Flapping | null;
+    /** Host-bound only: its heartbeats arrive at its owner while the member of its host cannot be reached. */
+    readonly isAdopted?: true;
+    /** Host-bound only: the member that checks it is lost. Set on what the directory shows; never stored or sent. */
+    readonly isHostLost?: true;
   };
 
 /**
@@ -180,9 +184,10 @@ export function worstOf(states: readonly Health[]): Health {
   return worst;
 }
 
-/** The state of an instance as others see it: maintenance and flapping count as critical. */
+/** The state of an instance as others see it: maintenance, flapping and a lost host count as critical. */
 export function healthOf(instance: Instance): Health {
-  if (instance.maintenance !== null || instance.flapping !== null) return "critical";
+  if (instance.maintenance !== null || instance.flapping !== null || instance.isHostLost === true)
+    return "critical";
   return worstOf(instance.checks.map(({ status }) => status));
 }
 

@@ -2,11 +2,11 @@
  * Who asks the registry for something, by any front.
  */
 
+import type { RegistryCaller } from "@quorate/registry-server";
 import type { CallContext } from "../calls/call.ts";
 import { refusalError } from "../calls/error-table.ts";
 import { hostOf } from "../rate-limit.ts";
 import type { ServerCore } from "../services/core.ts";
-import type { RegistryCaller } from "./registry-desk.ts";
 
 /** The caller behind a request that was let in. */
 export function makeCaller(core: ServerCore, context: CallContext): RegistryCaller {

@@ -26,9 +26,9 @@ import {
   readRegistration,
   registrationLimits,
 } from "@quorate/registry";
+import { type AnswerStanding, defaultNamespace } from "@quorate/registry-server";
 import type { SharedFrames } from "../calls/call.ts";
 import { RpcCode, RpcError } from "../calls/rpc-error.ts";
-import { type AnswerStanding, defaultNamespace } from "./registry-desk.ts";
 
 /** A registration as it was sent, checked. @throws RpcError that names the field */
 export function toRegistration(message: RegistrationMessage | null): Registration {

@@ -10,6 +10,12 @@ import {
   registryService,
 } from "@quorate/etcd-api";
 import { type Difference, type Following, type Health, isOffered, keyOf } from "@quorate/registry";
+import {
+  defaultNamespace,
+  type NamedBeat,
+  type RegistryCaller,
+  type RegistryDesk,
+} from "@quorate/registry-server";
 import type { CallContext, ResponseSink } from "../calls/call.ts";
 import { refusalError } from "../calls/error-table.ts";
 import type { Router } from "../calls/router.ts";
@@ -19,7 +25,6 @@ import type { ServerCore } from "../services/core.ts";
 import { LeaderGuard } from "../services/leader-guard.ts";
 import { untilAborted } from "../services/request-stream.ts";
 import { makeCaller } from "./registry-caller.ts";
-import { defaultNamespace, type NamedBeat, type RegistryCaller, type RegistryDesk } from "./registry-desk.ts";
 import {
   fromInstance,
   fromRecord,

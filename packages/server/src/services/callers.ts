@@ -8,6 +8,7 @@
  */
 
 import { createHmac, randomBytes } from "node:crypto";
+import type { RegistryCaller } from "@quorate/registry-server";
 import type { Result } from "@quorate/store";
 import type { StoreCallOptions } from "@quorate/store-member";
 import { outsidePath } from "../auth/access-table.ts";
@@ -15,7 +16,6 @@ import type { CallContext } from "../calls/call.ts";
 import { etcdError, refusalError } from "../calls/error-table.ts";
 import { type OriginGuard, originGuardOf } from "../http/origin-guard.ts";
 import { makeCaller } from "../registry/registry-caller.ts";
-import type { RegistryCaller } from "../registry/registry-desk.ts";
 import type { ServerCore } from "./core.ts";
 
 /** What is known of a request before it is known who asks. */

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { type Instance, keyOf, type RegistryRecord, type Removal } from "@quorate/registry";
-import { type JournalTiming, type OpenJournal, openJournal } from "../src/registry/journal.ts";
+import { type JournalTiming, type OpenJournal, openJournal } from "../src/journal.ts";
 
 const directories: string[] = [];
 after(() => Promise.all(directories.map((directory) => rm(directory, { recursive: true }))));

@@ -3,12 +3,14 @@
  */
 
 import { shellWord } from "@quorate/doctor";
+import { RpcCode, RpcError } from "@quorate/etcd-api";
 import {
   type Beat,
   type BeatVerdict,
   clipText,
   type Directory,
   type DrainReport,
+  hostMemberAttribute,
   type Instance,
   keyOf,
   nameCharsMax,
@@ -25,8 +27,7 @@ import {
   type StoreCaller,
   type StoreMember,
 } from "@quorate/store-member";
-import { RpcCode, RpcError } from "../calls/rpc-error.ts";
-import type { RegistryMetrics } from "../metrics/registry-metrics.ts";
+import type { RegistryMeters } from "./meters.ts";
 
 /** Who calls. */
 export type RegistryCaller = {
@@ -50,6 +51,8 @@ export type RegistrationOptions = {
   readonly role?: string;
   /** The fence that the caller had: whoever took the id over since then keeps it. Null: it is taken from whoever has it. */
   readonly formerFence?: number | null;
+  /** Binds the instance to this member's host. Default null: it is floating, whatever its attributes say. */
+  readonly hostMember?: number | null;
 };
 
 /** What an answer is worth. */
@@ -66,7 +69,7 @@ export type RegistryDeskParts = {
   readonly storeMember: StoreMember;
   readonly node: RegistryNode;
   readonly consistent: ConsistentNamespaces;
-  readonly metrics?: RegistryMetrics | undefined;
+  readonly metrics?: RegistryMeters | undefined;
 };
 
 /** The attribute of an instance that says from where it was registered. */
@@ -120,7 +123,14 @@ export class RegistryDesk {
     // Who takes an id over must be allowed to remove what has it.
     if (known !== null && known.service !== service)
       this.demandInstance("write", namespace, known.service, id, caller);
-    const attributes = { ...registration.attributes, [registeredFrom]: caller.address };
+    // The binding allows health checks of the member's own addresses, so a client cannot set it as an attribute.
+    const attributes: Record<string, string> = {
+      ...registration.attributes,
+      [registeredFrom]: caller.address,
+    };
+    const { hostMember = null } = options;
+    if (hostMember === null) delete attributes[hostMemberAttribute];
+    else attributes[hostMemberAttribute] = String(hostMember);
     const complete = { ...registration, attributes };
     if (this.modeOf(namespace) === "cp")
       return asRpc(() => this.parts.consistent.register(complete, options, caller.ask));

@@ -11,16 +11,8 @@ import {
   type RegistrySettings,
 } from "@quorate/registry";
 import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
-import type { RegistryMetrics } from "../metrics/registry-metrics.ts";
-import { openJournal } from "./journal.ts";
-import { makeProber } from "./probes/prober.ts";
+import type { RegistryMeters } from "./meters.ts";
 import { RegistryDesk } from "./registry-desk.ts";
-
-/** What a server is told about its registry. */
-export type RegistryServerSettings = {
-  /** Networks (CIDR) where checks of instances may go, besides the address from which they were registered. Default none. */
-  readonly checkNetworks: readonly string[];
-};
 
 /** What the registry stands on. */
 export type RegistryHostParts = Pick<RegistrySeams, "clock" | "wallNow" | "random" | "journal" | "prober"> & {
@@ -29,7 +21,7 @@ export type RegistryHostParts = Pick<RegistrySeams, "clock" | "wallNow" | "rando
   /** Records that the journal kept. */
   readonly restored?: NonNullable<RegistrySettings["restored"]>;
   readonly onEvent: RegistryEventSink;
-  readonly metrics?: RegistryMetrics;
+  readonly metrics?: RegistryMeters;
 };
 
 /** The registry of one server, running. */
@@ -73,33 +65,6 @@ export function assembleRegistry({
     stop: async () => {
       consistent.stop();
       await node.stop();
-    },
-  };
-}
-
-/** What a server's registry stands on. */
-export type StartRegistryParts = Pick<
-  RegistryHostParts,
-  "storeMember" | "clock" | "random" | "onEvent" | "metrics"
-> & {
-  readonly dataDir: string;
-  readonly settings: RegistryServerSettings;
-  /** Takes sentences about the journal that somebody must know. */
-  readonly onWarning: (message: string) => void;
-};
-
-/** Starts the registry with its journal in the data directory, and with looks at instances over the network. */
-export async function startRegistry(parts: StartRegistryParts): Promise<RegistryHost> {
-  const { dataDir, settings, onWarning, ...others } = parts;
-  const file = await openJournal({ directory: dataDir, onWarning });
-  const prober = makeProber({ allowedNetworks: settings.checkNetworks });
-  const { journal, restored } = file;
-  const { desk, stop } = assembleRegistry({ ...others, wallNow: Date.now, journal, restored, prober });
-  return {
-    desk,
-    stop: async () => {
-      await stop();
-      await file.close();
     },
   };
 }

@@ -1,0 +1,44 @@
+/**
+ * Starts the registry in a server, with the real disk, the real time and health checks over the network.
+ */
+
+import {
+  assembleRegistry,
+  openJournal,
+  type RegistryHost,
+  type RegistryHostParts,
+} from "@quorate/registry-server";
+import { makeProber } from "./probes/prober.ts";
+
+/** What a server is told about its registry. */
+export type RegistryServerSettings = {
+  /** Networks (CIDR) where checks of instances may go, besides the address from which they were registered. Default none. */
+  readonly checkNetworks: readonly string[];
+};
+
+/** What a server's registry stands on. */
+export type StartRegistryParts = Pick<
+  RegistryHostParts,
+  "storeMember" | "clock" | "random" | "onEvent" | "metrics"
+> & {
+  readonly dataDir: string;
+  readonly settings: RegistryServerSettings;
+  /** Takes sentences about the journal that somebody must know. */
+  readonly onWarning: (message: string) => void;
+};
+
+/** Starts the registry with its journal in the data directory, and with looks at instances over the network. */
+export async function startRegistry(parts: StartRegistryParts): Promise<RegistryHost> {
+  const { dataDir, settings, onWarning, ...others } = parts;
+  const file = await openJournal({ directory: dataDir, onWarning });
+  const prober = makeProber({ allowedNetworks: settings.checkNetworks });
+  const { journal, restored } = file;
+  const { desk, stop } = assembleRegistry({ ...others, wallNow: Date.now, journal, restored, prober });
+  return {
+    desk,
+    stop: async () => {
+      await stop();
+      await file.close();
+    },
+  };
+}
