@@ -14,7 +14,7 @@ import { Auth } from "./administration/auth.ts";
 import { Cluster } from "./administration/cluster.ts";
 import { Maintenance } from "./administration/maintenance.ts";
 import { Caller, type CallOptions } from "./calls/caller.ts";
-import type { DuplexStream } from "./calls/endpoint.ts";
+import type { DuplexStream } from "./calls/connection.ts";
 import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
 import { closedError } from "./client-error.ts";
 import type { KeyValue } from "./keys/key-value.ts";

@@ -3,6 +3,7 @@
  */
 
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
 import { type Clock, type Random, systemClock } from "./clock.ts";
@@ -62,6 +63,8 @@ export type ClientOptions = {
   readonly clock?: Clock;
   /** Default: `Math.random`. */
   readonly random?: Random;
+  /** Creates the connection to an endpoint, for simulation. Default: gRPC. */
+  readonly dial?: (url: string) => Connection;
 };
 
 /** The names of {@link ClientOptions}, by which misspelled ones are found. */
@@ -79,6 +82,7 @@ export const clientOptionNames: OptionNames<ClientOptions> = {
   onEvent: true,
   clock: true,
   random: true,
+  dial: true,
 };
 
 /** Where an endpoint is, in the words of the gRPC library. */
@@ -98,6 +102,7 @@ export type Settings = {
   readonly watchBufferBytesMax: number;
   readonly clock: Clock;
   readonly random: Random;
+  readonly dial: ((url: string) => Connection) | null;
   readonly emit: (event: ClientEvent) => void;
 };
 
@@ -120,6 +125,7 @@ export function resolveSettings(options: ClientOptions): Settings {
     watchBufferBytesMax: positive("watchBufferBytesMax", options.watchBufferBytesMax ?? 16 * 1024 * 1024),
     clock: options.clock ?? systemClock,
     random: options.random ?? Math.random,
+    dial: options.dial ?? null,
     emit(event) {
       try {
         onEvent?.(event);

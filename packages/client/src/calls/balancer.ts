@@ -5,7 +5,7 @@
 import { ClientError } from "../client-error.ts";
 import { backOffMs } from "../clock.ts";
 import type { Settings } from "../settings.ts";
-import { Endpoint } from "./endpoint.ts";
+import { type Endpoint, GrpcConnection } from "./endpoint.ts";
 
 const none: ReadonlySet<Endpoint> = new Set();
 
@@ -17,7 +17,12 @@ export class Balancer {
 
   constructor(settings: Settings) {
     this.settings = settings;
-    this.endpoints = settings.addresses.map((address) => new Endpoint(address, settings));
+    this.endpoints = settings.addresses.map((address) => ({
+      url: address.url,
+      connection: settings.dial?.(address.url) ?? new GrpcConnection(address, settings),
+      failures: 0,
+      suspectUntilMs: 0,
+    }));
     this.preferredIndex = Math.floor(settings.random() * this.endpoints.length);
   }
 
@@ -69,7 +74,7 @@ export class Balancer {
 
   /** Ends all connections. */
   close(): void {
-    for (const endpoint of this.endpoints) endpoint.close();
+    for (const endpoint of this.endpoints) endpoint.connection.close();
   }
 
   private at(index: number): Endpoint {

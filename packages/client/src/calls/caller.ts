@@ -9,7 +9,8 @@ import { asUnknown, ClientError, closedError, toClientError } from "../client-er
 import { backOffMs, pause } from "../clock.ts";
 import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
-import { canceledError, type DuplexStream, type Endpoint, encodeToBuffer } from "./endpoint.ts";
+import type { DuplexStream } from "./connection.ts";
+import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
 
@@ -123,7 +124,12 @@ export class Caller {
       try {
         if (plan.withToken) token = await this.token();
         const metadata = callMetadata(token, plan.requiresLeader);
-        for await (const response of endpoint.serverStream(method, message, metadata, plan.signal)) {
+        for await (const response of endpoint.connection.serverStream(
+          method,
+          message,
+          metadata,
+          plan.signal,
+        )) {
           hasBegun = true;
           yield response;
         }
@@ -146,7 +152,7 @@ export class Caller {
     const plan = this.plan(method, {}, options);
     const endpoint = await this.connected(plan);
     const metadata = callMetadata(await this.token(), options.requiresLeader ?? true);
-    return { endpoint: endpoint.url, stream: endpoint.duplex(method, metadata, plan.signal) };
+    return { endpoint: endpoint.url, stream: endpoint.connection.duplex(method, metadata, plan.signal) };
   }
 
   /** Makes sure that there is a connection, and a token. Throws ClientError. */
@@ -203,12 +209,12 @@ export class Caller {
     plan: Plan,
     token: { used: string },
   ): Promise<Response> {
-    await endpoint.ready(this.dialLimits(plan));
+    await endpoint.connection.ready(this.dialLimits(plan));
     if (plan.withToken) token.used = await this.token();
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();
-    return endpoint.unary(method, message, callMetadata(token.used, plan.requiresLeader), limits);
+    return endpoint.connection.unary(method, message, callMetadata(token.used, plan.requiresLeader), limits);
   }
 
   /** Resolves when every watch that was begun by now has started. Throws ClientError: then nothing was sent. */
@@ -239,7 +245,7 @@ export class Caller {
       const endpoint = plan.pinned ?? this.balancer.pick(tried);
       tried.add(endpoint);
       try {
-        await endpoint.ready(this.dialLimits(plan));
+        await endpoint.connection.ready(this.dialLimits(plan));
         return endpoint;
       } catch (cause) {
         const error = toClientError(cause);

@@ -16,50 +16,24 @@ import { decode, encode, type Method } from "@quorate/etcd-api";
 import { ClientError, closedError } from "../client-error.ts";
 import { timerMsMax } from "../clock.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
+import type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./connection.ts";
 import { statusError } from "./status.ts";
-
-/** How long one call may take and who may end it early. */
-export type CallLimits = {
-  /** Milliseconds; Infinity for streams. */
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal | null;
-};
-
-/** A stream both ways that is open. */
-export type OpenStream<Request> = {
-  /** Nothing happens if the stream has ended. */
-  send(request: Request): void;
-  /** Ends it. Its `onEnd` is not called any more. */
-  cancel(): void;
-};
-
-/** A stream both ways whose messages are read at the reader's pace; leaving the loop ends it. Throws ClientError. */
-export type DuplexStream<Request, Response> = AsyncIterable<Response> & {
-  /** Nothing happens if the stream has ended. */
-  send(request: Request): void;
-  /** No more will be sent; the server may still answer. */
-  end(): void;
-  /** Ends it; a loop over it ends, too, without an error. */
-  cancel(): void;
-};
-
-/** What an open stream tells. */
-export type StreamListener<Response> = {
-  onMessage(response: Response): void;
-  /** Once, when the stream has ended by itself; null if the server ended it in good order. */
-  onEnd(error: ClientError | null): void;
-};
 
 const messageBytesMax = 2 ** 31 - 1;
 
-/** A connection to one member, made when it is needed. */
-export class Endpoint {
+/** One member as the balancer sees it. */
+export type Endpoint = {
   readonly url: string;
-  /** Failures in a row; the balancer's. */
-  failures = 0;
-  /** Until then others are preferred, by the clock; the balancer's. */
-  suspectUntilMs = 0;
+  readonly connection: Connection;
+  /** Consecutive failures. */
+  failures: number;
+  /** Other endpoints are preferred until this time on the client's clock. */
+  suspectUntilMs: number;
+};
 
+/** A gRPC connection to one member, established on first use. */
+export class GrpcConnection implements Connection {
+  private readonly url: string;
   private readonly client: Client;
   private readonly settings: Settings;
   /** Ends of the calls that are under way: closing the library's client does not end them. */

@@ -103,7 +103,7 @@ export class StreamSession<Request extends object, Response extends object> {
     let token = "";
     let served: Served;
     try {
-      await endpoint.ready({ timeoutMs: dialTimeoutMs, signal: this.ended });
+      await endpoint.connection.ready({ timeoutMs: dialTimeoutMs, signal: this.ended });
       token = await caller.token();
       served = await this.stream(endpoint, token, requiresLeader);
     } catch (cause) {
@@ -128,7 +128,7 @@ export class StreamSession<Request extends object, Response extends object> {
       // What served for a moment has served.
       resolve({ forMs: sinceMs === null ? 0 : Math.max(1, clock.nowMs() - sinceMs), error });
     };
-    const stream = endpoint.open(this.method, callMetadata(token, requiresLeader), {
+    const stream = endpoint.connection.open(this.method, callMetadata(token, requiresLeader), {
       onMessage: (response: Response) => {
         if (sinceMs === null) {
           sinceMs = clock.nowMs();

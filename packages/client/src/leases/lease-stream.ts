@@ -5,7 +5,8 @@
 
 import { LeaseKeepAliveRequest, type LeaseKeepAliveResponse, leaseService } from "@quorate/etcd-api";
 import { type Caller, callMetadata } from "../calls/caller.ts";
-import type { Endpoint, OpenStream } from "../calls/endpoint.ts";
+import type { OpenStream } from "../calls/connection.ts";
+import type { Endpoint } from "../calls/endpoint.ts";
 import { conceal } from "../calls/token.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { backOffMs, pause } from "../clock.ts";
@@ -94,7 +95,7 @@ export class LeaseStream {
       if (!this.isWanted()) return;
       const endpoint = balancer.pick();
       try {
-        await endpoint.ready({ timeoutMs: settings.dialTimeoutMs, signal: lifetime });
+        await endpoint.connection.ready({ timeoutMs: settings.dialTimeoutMs, signal: lifetime });
         this.token = await this.caller.token();
         if (this.isWanted()) this.start(endpoint);
         return;
@@ -107,10 +108,14 @@ export class LeaseStream {
   }
 
   private start(endpoint: Endpoint): void {
-    const stream = endpoint.open(leaseService.methods.leaseKeepAlive, callMetadata(this.token, true), {
-      onMessage: (response) => this.receive(endpoint, response),
-      onEnd: (error) => this.onEnd(endpoint, error),
-    });
+    const stream = endpoint.connection.open(
+      leaseService.methods.leaseKeepAlive,
+      callMetadata(this.token, true),
+      {
+        onMessage: (response) => this.receive(endpoint, response),
+        onEnd: (error) => this.onEnd(endpoint, error),
+      },
+    );
     this.open = { endpoint, stream };
   }
 

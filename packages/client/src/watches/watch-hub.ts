@@ -131,7 +131,7 @@ export class WatchHub {
       if (!this.isWanted()) return;
       const endpoint = balancer.pick();
       try {
-        await endpoint.ready({ timeoutMs: settings.dialTimeoutMs, signal: lifetime });
+        await endpoint.connection.ready({ timeoutMs: settings.dialTimeoutMs, signal: lifetime });
         this.token = await this.caller.token();
       } catch (cause) {
         const error = toClientError(cause);

@@ -19,7 +19,8 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { type Endpoint, encodeToBuffer, type OpenStream } from "../calls/endpoint.ts";
+import type { OpenStream } from "../calls/connection.ts";
+import { type Endpoint, encodeToBuffer } from "../calls/endpoint.ts";
 import { ClientError } from "../client-error.ts";
 import type { Clock } from "../clock.ts";
 import { revisionOf } from "../keys/operation.ts";
@@ -89,7 +90,7 @@ export class WatchStream {
     this.owner = owner;
     this.clock = clock;
     this.answerTimeoutMs = answerTimeoutMs;
-    this.stream = endpoint.open(watchService.methods.watch, metadata, {
+    this.stream = endpoint.connection.open(watchService.methods.watch, metadata, {
       onMessage: (response) => this.receive(response),
       onEnd: (error) => {
         this.stopTimer();
@@ -274,7 +275,7 @@ export async function tellsProgressInOrder(
 ): Promise<boolean> {
   const limits = { timeoutMs: requestTimeoutMs, signal: null };
   const message = encodeToBuffer(status, StatusRequest.create());
-  const answer = await endpoint.unary(status, message, metadata, limits).catch(() => null);
+  const answer = await endpoint.connection.unary(status, message, metadata, limits).catch(() => null);
   return answer === null || isOrdered(answer.version);
 }
 

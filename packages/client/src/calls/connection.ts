@@ -1,0 +1,74 @@
+/**
+ * The client's network seam: calls to one member, without retries or failover. Production uses gRPC (endpoint.ts). The simulator
+ * passes its own implementation as the `dial` option.
+ */
+
+import type { Metadata } from "@grpc/grpc-js";
+import type { Method } from "@quorate/etcd-api";
+import type { ClientError } from "../client-error.ts";
+
+/** How long one call may take and who may end it early. */
+export type CallLimits = {
+  /** Milliseconds; Infinity for streams. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | null;
+};
+
+/** A stream both ways that is open. */
+export type OpenStream<Request> = {
+  /** Nothing happens if the stream has ended. */
+  send(request: Request): void;
+  /** Ends it. Its `onEnd` is not called any more. */
+  cancel(): void;
+};
+
+/** A stream both ways whose messages are read at the reader's pace; leaving the loop ends it. Throws ClientError. */
+export type DuplexStream<Request, Response> = AsyncIterable<Response> & {
+  /** Nothing happens if the stream has ended. */
+  send(request: Request): void;
+  /** No more will be sent; the server may still answer. */
+  end(): void;
+  /** Ends it; a loop over it ends, too, without an error. */
+  cancel(): void;
+};
+
+/** What an open stream tells. */
+export type StreamListener<Response> = {
+  onMessage(response: Response): void;
+  /** Once, when the stream has ended by itself; null if the server ended it in good order. */
+  onEnd(error: ClientError | null): void;
+};
+
+/** A connection to one member. Every failure is a ClientError. `message` is the encoded request. */
+export type Connection = {
+  /** Resolves when the connection is established. If it rejects, nothing was sent. */
+  ready(limits: CallLimits): Promise<void>;
+  /** Sends one request and returns the response. Enforces `limits` itself. */
+  unary<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    message: Buffer,
+    metadata: Metadata,
+    limits: CallLimits,
+  ): Promise<Response>;
+  /** Opens a bidirectional stream that pushes its responses to a listener. */
+  open<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    metadata: Metadata,
+    listener: StreamListener<Response>,
+  ): OpenStream<Request>;
+  /** Sends one request and yields the responses. */
+  serverStream<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    message: Buffer,
+    metadata: Metadata,
+    signal: AbortSignal | null,
+  ): AsyncGenerator<Response, void, undefined>;
+  /** Opens a bidirectional stream whose responses the caller pulls. */
+  duplex<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    metadata: Metadata,
+    signal: AbortSignal | null,
+  ): DuplexStream<Request, Response>;
+  /** Closes the connection. Unary calls in flight fail with `closed`, and streams stop without `onEnd`. */
+  close(): void;
+};
