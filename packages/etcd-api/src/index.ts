@@ -209,6 +209,7 @@ export {
   type LongForm,
   type MessageType,
 } from "./message-type.ts";
+export { aborted, untilAborted } from "./request-stream.ts";
 export { RpcCode, RpcError } from "./rpc-error.ts";
 export type { Method, Service } from "./service.ts";
 export { type DecodeLimits, defaultDecodeLimits, noBytes, WireReader } from "./wire-reader.ts";

@@ -14,4 +14,11 @@ export {
   RegistryDesk,
   registeredFrom,
 } from "./registry-desk.ts";
+export {
+  type RegistryCall,
+  type RegistryHandlerDeps,
+  type RegistryRouter,
+  type RegistryStream,
+  routeRegistry,
+} from "./registry-handlers.ts";
 export { assembleRegistry, type RegistryHost, type RegistryHostParts } from "./registry-host.ts";

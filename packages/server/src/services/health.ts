@@ -3,12 +3,11 @@
  */
 
 import type { HealthCheckRequest, HealthCheckResponse } from "@quorate/etcd-api";
-import { healthService, ServingStatus } from "@quorate/etcd-api";
+import { aborted, healthService, ServingStatus } from "@quorate/etcd-api";
 import type { CallContext, ResponseSink } from "../calls/call.ts";
 import type { Router } from "../calls/router.ts";
 import { RpcCode, RpcError } from "../calls/rpc-error.ts";
 import type { ServerCore } from "./core.ts";
-import { aborted } from "./request-stream.ts";
 
 /** Registers the service. */
 export function registerHealth(router: Router, core: ServerCore): void {

@@ -3,12 +3,11 @@
  */
 
 import type * as etcd from "@quorate/etcd-api";
-import { leaseService } from "@quorate/etcd-api";
+import { leaseService, untilAborted } from "@quorate/etcd-api";
 import type { CallContext, ResponseSink } from "../calls/call.ts";
 import type { Router } from "../calls/router.ts";
 import { ofKind, type ServerCore } from "./core.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
-import { untilAborted } from "./request-stream.ts";
 
 /**
  * Keep-alives of one stream that are under way at once. Clients put all their leases on one stream, and an expired lease

@@ -17,7 +17,9 @@
  */
 
 import {
+  aborted,
   FilterType,
+  untilAborted,
   WatchCreateRequest,
   type WatchRequest,
   type WatchResponse,
@@ -32,7 +34,6 @@ import type { Router } from "../calls/router.ts";
 import type { RpcError } from "../calls/rpc-error.ts";
 import type { ServerCore } from "./core.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
-import { aborted, untilAborted } from "./request-stream.ts";
 import { controlResponse, eventResponses, fragmentsOf, isSmall, noWatchId } from "./watch-responses.ts";
 
 /** Watches on one stream, and bytes of their keys; beyond it a watch is answered as refused. */

@@ -9,6 +9,8 @@ import {
   RegisteredInstance,
   Registration as RegistrationMessage,
   RegistryCheck,
+  RpcCode,
+  RpcError,
   Standing,
 } from "@quorate/etcd-api";
 import type { MemberClock } from "@quorate/member";
@@ -26,9 +28,7 @@ import {
   readRegistration,
   registrationLimits,
 } from "@quorate/registry";
-import { type AnswerStanding, defaultNamespace } from "@quorate/registry-server";
-import type { SharedFrames } from "../calls/call.ts";
-import { RpcCode, RpcError } from "../calls/rpc-error.ts";
+import { type AnswerStanding, defaultNamespace } from "./registry-desk.ts";
 
 /** A registration as it was sent, checked. @throws RpcError that names the field */
 export function toRegistration(message: RegistrationMessage | null): Registration {
@@ -215,6 +215,9 @@ export function listResponse(
   const shown = instances.map((instance) => fromInstance(instance, nameOf));
   return ListInstancesResponse.create({ instances: shown, index, standing: fromStanding(standing) });
 }
+
+/** The encoded form of one message that goes to many streams, by codec. */
+export type SharedFrames = Map<object, Uint8Array>;
 
 /** A list that goes to many. */
 export type SharedList = { readonly response: ListInstancesResponse; readonly frames: SharedFrames };
