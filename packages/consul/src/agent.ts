@@ -4,6 +4,7 @@
 
 import { createHash } from "node:crypto";
 import type { PeerStatus } from "@quorate/member";
+import { HostAddresses } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { ClusterView, MemberNode } from "./services/nodes.ts";
 
@@ -23,6 +24,7 @@ export type NodeSettings = {
 export class Agent implements ClusterView {
   readonly storeMember: StoreMember;
   readonly datacenter: string;
+  readonly hostAddresses: HostAddresses;
   private readonly settings: NodeSettings;
   /** Who led last, as far as this member knows. */
   private lastLead = 0;
@@ -31,6 +33,8 @@ export class Agent implements ClusterView {
     this.storeMember = storeMember;
     this.datacenter = datacenter;
     this.settings = settings;
+    const { member } = storeMember;
+    this.hostAddresses = new HostAddresses(() => member.members().find(({ id }) => id === member.id));
   }
 
   /** This node's name. */

@@ -12,12 +12,14 @@ import {
   type DrainReport,
   hostMemberAttribute,
   type Instance,
+  keepDisplacedInstances,
   keyOf,
   nameCharsMax,
   namespacePrefix,
   type Registration,
   RegistryFormatError,
   type RegistryNode,
+  registeredAtAttribute,
 } from "@quorate/registry";
 import { prefixEnd } from "@quorate/store";
 import {
@@ -90,6 +92,7 @@ export class RegistryDesk {
     this.parts = parts;
     this.node = parts.node;
     this.directory = parts.node.directory;
+    keepDisplacedInstances(parts.node, parts.storeMember.member.id);
   }
 
   /** `ap` unless somebody said otherwise. */
@@ -125,6 +128,7 @@ export class RegistryDesk {
       this.demandInstance("write", namespace, known.service, id, caller);
     // The binding allows health checks of the member's own addresses, so a client cannot set it as an attribute.
     const attributes: Record<string, string> = {
+      [registeredAtAttribute]: String(this.parts.storeMember.member.id),
       ...registration.attributes,
       [registeredFrom]: caller.address,
     };

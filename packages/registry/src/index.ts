@@ -5,6 +5,12 @@
 export { Directory, type DirectoryListener, type Follower, type Following } from "./directory.ts";
 export type { RegistryEvent, RegistryEventSink } from "./event.ts";
 export {
+  fallbackIdAttribute,
+  keepDisplacedInstances,
+  registrationOf,
+  withFallbackId,
+} from "./id-conflicts.ts";
+export {
   encodeEndpoint,
   instanceKey,
   type KeyVersion,
@@ -18,7 +24,15 @@ export {
 } from "./key-layout.ts";
 export type { Beat, BeatVerdict } from "./peers/messages.ts";
 export { RegistryFormatError } from "./records/field-reader.ts";
-export { checkerOf, hostMemberAttribute, hostMemberOf } from "./records/host-binding.ts";
+export {
+  checkerOf,
+  homeMemberOf,
+  hostMemberAttribute,
+  hostMemberOf,
+  isLocalhost,
+  originOf,
+  registeredAtAttribute,
+} from "./records/host-binding.ts";
 export {
   type Check,
   type CheckDefinition,

@@ -427,6 +427,11 @@ export class RegistryNode {
     return this.book.instance(keyOf({ namespace, id }));
   }
 
+  /** What this member knows of an ID: the instance, or its removal. */
+  record(namespace: string, id: string): RegistryRecord | null {
+    return this.book.catalog.get(keyOf({ namespace, id })) ?? null;
+  }
+
   /** Instances that this member looks after. */
   owned(namespace: string): readonly Instance[] {
     const { self } = this.seams.links;

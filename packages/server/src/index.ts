@@ -45,6 +45,7 @@ export type { LogLevel, ServerLog } from "./listen/front-log.ts";
 export { LineLimit, logFrontEvents } from "./listen/front-log.ts";
 export { hostOf } from "./rate-limit.ts";
 export { checkNetworks } from "./registry/probes/address-policy.ts";
+export { HostAddresses } from "./registry/probes/host-addresses.ts";
 export type { RegistryServerSettings } from "./registry/start-registry.ts";
 export { type AdmittedCaller, type Caller, Callers, type OutsideRequest } from "./services/callers.ts";
 export { serverVersion } from "./services/version.ts";

@@ -11,6 +11,7 @@ import { TestAuthority } from "@quorate/transport/test-certificates";
 import { Router } from "../src/calls/router.ts";
 import { RpcCode, RpcError } from "../src/calls/rpc-error.ts";
 import { Front } from "../src/listen/front.ts";
+import { HostAddresses } from "../src/registry/probes/host-addresses.ts";
 import { NameResolver } from "../src/registry/probes/name-resolver.ts";
 import { makeProber } from "../src/registry/probes/prober.ts";
 import { closeLater } from "./front-fixture.ts";
@@ -315,6 +316,51 @@ describe("a look whose address is not allowed", () => {
     assert.equal((await look(http(url))).status, "passing");
     const { output } = await look(http(url), { from: "10.0.0.1" });
     assert.match(output, /^localhost: .*127\.0\.0\.1 is not allowed/);
+  });
+});
+
+describe("a check of the member's own host", () => {
+  const addresses = new HostAddresses(() => ({
+    addresses: ["10.254.0.1:2380"],
+    clientUrls: ["http://127.0.0.12:2379", "http://10.254.0.99:2379"],
+  }));
+  /** The result of a check that member 1 runs. */
+  async function probe(port: number, changes: Partial<Instance>, allowedNetworks: string[] = []) {
+    const check = checkOf({ kind: "tcp", target: `localhost:${port}`, tls: null });
+    const instance = { ...instanceWith(check, ""), address: "10.254.0.7", ...changes };
+    return makeProber({ allowedNetworks, host: { member: 1, addresses } })(instance, check);
+  }
+
+  test("knows the host's addresses in every spelling, and no others", () => {
+    for (const own of ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]", "", "[::ffff:10.254.0.1]", "127.0.0.12"])
+      assert.ok(addresses.has(own), own);
+    for (const other of ["127.0.0.21", "10.254.0.99", "example.org"]) assert.ok(!addresses.has(other), other);
+  });
+
+  test("runs for host-bound instances, and where a local client registered", async () => {
+    const port = await listen(createTcpServer());
+    for (const changes of [
+      { attributes: { hostMember: "1", registeredFrom: "10.254.0.1" } },
+      { attributes: { hostMember: "1", registeredFrom: "" } },
+      { attributes: { registeredAt: "1", registeredFrom: "[::ffff:127.0.0.1]" } },
+      { attributes: { registeredFrom: "127.0.0.1" } },
+      { attributes: { registeredAt: "2", registeredFrom: "127.0.0.1" }, address: "127.0.0.1" },
+    ])
+      assert.equal((await probe(port, changes)).status, "passing", JSON.stringify(changes));
+  });
+
+  test("does not run for a remote client, for another host, or after a takeover", async () => {
+    let count = 0;
+    const port = await listen(createTcpServer(() => count++));
+    const remote = await probe(port, { attributes: { hostMember: "1", registeredFrom: "10.254.0.7" } });
+    assert.match(remote.output, /is not allowed/);
+    for (const attribute of ["hostMember", "registeredAt"]) {
+      const attributes = { [attribute]: "2", registeredFrom: "127.0.0.1" };
+      const { status, output, isSilent } = await probe(port, { attributes }, ["127.0.0.0/8"]);
+      assert.deepEqual([status, isSilent], ["critical", false]);
+      assert.match(output, /means the host of the member that accepted the registration/);
+    }
+    assert.equal(count, 0);
   });
 });
 

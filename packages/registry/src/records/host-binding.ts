@@ -23,3 +23,23 @@ export function hostMemberOf({ attributes }: Pick<Registration, "attributes">): 
 export function checkerOf(instance: Instance): NodeId {
   return instance.isAdopted === true ? instance.owner : (hostMemberOf(instance) ?? instance.owner);
 }
+
+/** The attribute that holds the ID of the member that accepted a registration, in decimal. Release cbdfdf0 does not set it. */
+export const registeredAtAttribute = "registeredAt";
+
+/** The member of an instance's host, or else the one that accepted its registration. A takeover does not change it; null: unknown. */
+export function homeMemberOf(instance: Pick<Registration, "attributes">): NodeId | null {
+  return hostMemberOf(instance) ?? (Number(instance.attributes[registeredAtAttribute]) || null);
+}
+
+/** The host from which an instance was registered: `member ID` for a member's own host, or else the client's address. */
+export function originOf(instance: Instance): string {
+  const from = instance.attributes["registeredFrom"] ?? "";
+  const isAtMember = hostMemberOf(instance) !== null || from === "" || isLocalhost(from);
+  return isAtMember ? `member ${homeMemberOf(instance) ?? instance.owner}` : from;
+}
+
+/** Whether a name or address means another machine on every host. The rest of 127.0.0.0/8 is taken for distinct hosts. */
+export function isLocalhost(address: string): boolean {
+  return /^(localhost|\[?((::ffff:)?127\.0\.0\.1|::1)\]?)$/i.test(address);
+}

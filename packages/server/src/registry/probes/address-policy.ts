@@ -1,6 +1,6 @@
 /**
- * Where checks may go. Clients name the addresses that a member is to look at, so a check is a request that somebody else has this
- * member make: it leaves only for the client's own address, and for networks that the operator has named.
+ * Where health checks may go. Clients name the addresses that a member probes, so a check is a request made on somebody else's
+ * behalf: it goes only to the client's own host, and to networks that the operator has allowed.
  */
 
 import { BlockList, isIP, SocketAddress } from "node:net";
@@ -37,9 +37,9 @@ export class AddressPolicy {
     if (to === null) return `${address} is no address`;
     if (has(linkLocal, to)) return `${address} is a link-local address; no check goes there, whatever is set`;
     if (has(this.allowed, to)) return null;
-    const from = registeredFrom === undefined ? null : parse(registeredFrom);
-    if (from?.address === to.address) return null;
-    const owner = from === null ? "" : `not the address that registered the instance (${from.address}), and `;
+    const from = registeredFrom === undefined ? null : canonicalAddress(registeredFrom);
+    if (from === to.address) return null;
+    const owner = from === null ? "" : `not the address that registered the instance (${from}), and `;
     return `${address} is not allowed: it is ${owner}in no network of ${networksSetting}`;
   }
 }
@@ -47,6 +47,12 @@ export class AddressPolicy {
 /** Looks at addresses and networks as {@link AddressPolicy} takes them. @throws Error that names the one that is neither */
 export function checkNetworks(texts: readonly string[]): void {
   networks(texts);
+}
+
+/** An IP address in the one form in which it is compared; null: the text is no IP address. */
+export function canonicalAddress(text: string): string | null {
+  // The addresses of IPv6 clients come in brackets.
+  return parse(text.replace(/^\[(.*)\]$/, "$1"))?.address ?? null;
 }
 
 type Address = { readonly address: string; readonly family: Family };

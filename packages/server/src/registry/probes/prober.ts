@@ -2,8 +2,17 @@
  * Looks at instances over the network: for the registry, and for people who want to see for themselves.
  */
 
-import type { Check, Instance, ProbeResult, Prober } from "@quorate/registry";
-import { AddressPolicy } from "./address-policy.ts";
+import {
+  type Check,
+  homeMemberOf,
+  hostMemberOf,
+  type Instance,
+  isLocalhost,
+  type ProbeResult,
+  type Prober,
+} from "@quorate/registry";
+import { AddressPolicy, canonicalAddress } from "./address-policy.ts";
+import type { HostAddresses } from "./host-addresses.ts";
 import { lookByHttp } from "./http-look.ts";
 import { lookByGrpc, lookByPing } from "./http2-looks.ts";
 import { type Look, LookError } from "./look.ts";
@@ -19,7 +28,12 @@ export type ProberSettings = {
   readonly allowedNetworks: readonly string[];
   /** Authorities of instances' certificates, in PEM. Default: those that Node trusts. */
   readonly authorities?: readonly string[];
+  /** The member that runs the checks, and the addresses of its host. Default: checks are not run by a member. */
+  readonly host?: { readonly member: number; readonly addresses: Pick<HostAddresses, "has"> };
 };
+
+/** What the choice of addresses depends on. */
+type Probed = Pick<Instance, "attributes"> & Partial<Pick<Instance, "address">>;
 
 /** What came of a look. */
 export type Sight = ProbeResult & {
@@ -30,10 +44,7 @@ export type Sight = ProbeResult & {
 };
 
 /** Looks at an instance in the way that a check names. Never rejects. */
-export type Looker = (
-  instance: Pick<Instance, "attributes">,
-  check: Pick<Check, "probe" | "timeoutMs">,
-) => Promise<Sight>;
+export type Looker = (instance: Probed, check: Pick<Check, "probe" | "timeoutMs">) => Promise<Sight>;
 
 /** Longest output, in characters: as much as a record holds. */
 const outputCharsMax = 4096;
@@ -55,11 +66,12 @@ export function makeProber(settings: ProberSettings): Prober {
  * Makes a looker. An instance's attribute `registeredFrom` is the address, without a port, of the client that registered it.
  * @throws Error that names a network that is none
  */
-export function makeLooker({ allowedNetworks, authorities }: ProberSettings): Looker {
+export function makeLooker({ allowedNetworks, authorities, host }: ProberSettings): Looker {
   const policy = new AddressPolicy(allowedNetworks);
   const resolver = new NameResolver();
-  return async ({ attributes }, check) => {
-    const visit = new Visit({ policy, resolver, registeredFrom: attributes["registeredFrom"], authorities });
+  return async (instance, check) => {
+    const refusal = (address: string): string | null => refusalOf(address, instance, policy, host);
+    const visit = new Visit({ refusal, resolver, authorities });
     const late = Promise.withResolvers<null>();
     const timer = setTimeout(() => late.resolve(null), Math.min(check.timeoutMs, timerMsMax));
     const beganMs = performance.now();
@@ -90,6 +102,28 @@ export function makeLooker({ allowedNetworks, authorities }: ProberSettings): Lo
       visit.close();
     }
   };
+}
+
+/** Why a check of an instance may not go to an address; null: it may. */
+function refusalOf(
+  to: string,
+  instance: Probed,
+  policy: AddressPolicy,
+  host: ProberSettings["host"],
+): string | null {
+  const from = instance.attributes["registeredFrom"];
+  if (host === undefined) return policy.refusal(to, from);
+  const isBound = hostMemberOf(instance) !== null;
+  if ((homeMemberOf(instance) ?? host.member) === host.member) {
+    // A node's own record is host-bound even if a remote client added the check.
+    const isOwn = isBound && from !== undefined && host.addresses.has(from) && host.addresses.has(to);
+    return policy.refusal(to, isOwn ? to : from);
+  }
+  // An instance that advertises a loopback address is of use only where all members share one machine.
+  const { address = "" } = instance;
+  const isSameMachine = !isBound && (isLocalhost(address) || /^127(\.\d+){3}$/.test(address));
+  if (isSameMachine || !isLocalhost(canonicalAddress(to) ?? to)) return policy.refusal(to, from);
+  return `${to} means the host of the member that accepted the registration, and another member runs this check; register the instance again, or check an address that all members reach`;
 }
 
 async function lookAt({ probe }: Pick<Check, "probe">, visit: Visit): Promise<Look> {

@@ -1,5 +1,5 @@
 /**
- * One look's way to an instance: from a name to a connection, past the {@link AddressPolicy}.
+ * One look's way to an instance: from a name to a connection, past the address policy.
  *
  * A name is resolved once, and connections go to the very addresses that were checked: a name that means something else a moment
  * later leads nowhere.
@@ -10,7 +10,6 @@ import { once } from "node:events";
 import { connect, isIP, type Socket } from "node:net";
 import { checkServerIdentity, connect as connectTls } from "node:tls";
 import type { ProbeTls } from "@quorate/registry";
-import type { AddressPolicy } from "./address-policy.ts";
 import { LookError } from "./look.ts";
 import type { NameResolver } from "./name-resolver.ts";
 
@@ -22,10 +21,9 @@ export type VisitTls = ProbeTls & { readonly protocols: readonly string[] };
 
 /** What a {@link Visit} stands on. */
 export type VisitParts = {
-  readonly policy: AddressPolicy;
+  /** Why the check may not go to an IP address; null: it may. */
+  readonly refusal: (address: string) => string | null;
   readonly resolver: NameResolver;
-  /** Address of the client that registered the instance. */
-  readonly registeredFrom: string | undefined;
   /** Authorities of instances' certificates, in PEM; undefined: those that Node trusts. */
   readonly authorities: readonly string[] | undefined;
 };
@@ -73,9 +71,9 @@ export class Visit {
 
   /** The addresses of a host to which a check may go. */
   private async resolve(host: string): Promise<LookupAddress[]> {
-    const { policy, resolver, registeredFrom } = this.parts;
+    const { refusal, resolver } = this.parts;
     const found = await resolver.resolve(host, this.over.signal);
-    const refusals = found.map(({ address }) => policy.refusal(address, registeredFrom));
+    const refusals = found.map(({ address }) => refusal(address));
     const allowed = found.filter((_address, at) => refusals[at] === null);
     if (allowed.length > 0) return allowed;
     const name = isIP(host) === 0 ? `${host}: ` : "";

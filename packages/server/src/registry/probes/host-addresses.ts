@@ -1,0 +1,55 @@
+/**
+ * The addresses of a member's own host: clients that call from them run beside the member, and their checks may go there.
+ */
+
+import { networkInterfaces } from "node:os";
+import type { MemberInfo } from "@quorate/member";
+import { isLocalhost } from "@quorate/registry";
+import { canonicalAddress } from "./address-policy.ts";
+
+/** Reading the interfaces is a system call, and they rarely change. */
+const cacheMs = 5000;
+
+/** Recognizes the addresses of this host. */
+export class HostAddresses {
+  private readonly member: () => Pick<MemberInfo, "addresses" | "clientUrls"> | undefined;
+  private known = new Set<string | null>();
+  private readAtMs = Number.NEGATIVE_INFINITY;
+
+  /** @param member this member's entry in the cluster's member list */
+  constructor(member: () => Pick<MemberInfo, "addresses" | "clientUrls"> | undefined) {
+    this.member = member;
+  }
+
+  /**
+   * Whether an address is 127.0.0.1, ::1, that of a network interface, or one that the member advertises to its peers. The rest of
+   * 127.0.0.0/8 counts only where the member uses it. The empty address is that of a Unix socket's client.
+   */
+  has(address: string): boolean {
+    if (address === "" || isLocalhost(address)) return true;
+    if (performance.now() - this.readAtMs > cacheMs) this.read();
+    return this.known.has(canonicalAddress(address));
+  }
+
+  private read(): void {
+    const { addresses = [], clientUrls = [] } = this.member() ?? {};
+    const hosts = [
+      ...interfaceAddresses(),
+      ...addresses.map((address) => address.replace(/:\d+$/, "")),
+      // Any other client URL that no interface has may be a load balancer's.
+      ...clientUrls.map((url) => URL.parse(url)?.hostname ?? "").filter((host) => host.startsWith("127.")),
+    ];
+    this.known = new Set(hosts.map(canonicalAddress));
+    this.known.delete(null);
+    this.readAtMs = performance.now();
+  }
+}
+
+function interfaceAddresses(): readonly string[] {
+  try {
+    return Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address));
+  } catch {
+    // Sandboxes without netlink sockets cannot list interfaces.
+    return [];
+  }
+}
