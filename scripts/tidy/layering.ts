@@ -70,7 +70,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ],
   [
     "registry-server",
-    layer(["storage", "member", "store-member", "store", "registry", "etcd-api", "doctor"]),
+    layer(["storage", "transport", "member", "store-member", "store", "registry", "etcd-api", "doctor"]),
   ],
   [
     "server",

@@ -305,6 +305,11 @@ export class Member<Result> {
     return this.parts.server.application.ask(peer, bytes, timeoutMs);
   }
 
+  /** Stops this member because something beside it cannot go on, such as a file whose sync failed; see {@link failed}. */
+  fail(what: string, cause: unknown): void {
+    this.engine.fail(what, cause);
+  }
+
   // --- membership
 
   /** Adds a member: first as learner, then, unless `as` says otherwise, as voter when it has caught up. */

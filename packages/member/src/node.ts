@@ -37,7 +37,7 @@ import type { StateMachine } from "./replica/state-machine.ts";
 import { nodeSettingNames } from "./setting-names.ts";
 
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
-export { checkNodeVersion, renameFile, replaceFile, syncDirectory } from "@quorate/storage";
+export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory } from "@quorate/storage";
 /** Node's clock and its random numbers, and how certificates are read and judged, for who serves clients by the same rules. */
 export {
   type CertificateEnd,

@@ -1,291 +1,281 @@
 /**
- * The registry's records on disk, so that a member that starts again knows what it looked after.
+ * The records of AP namespaces on disk, in the file `registry/journal`. See journal-format.ts for its format.
  *
- * The file `registry/journal` has a line per record that changed, behind its checksum; of several about one instance the last
- * counts. It is written some time after the change, and synced only when it is written anew: the last moments are known to the
- * other members, and to clients that report.
- *
- *     quorate-registry-journal 1
- *     5a0c3f12 {"kind":"time","ms":1767225600000}
- *     91be07d4 {"kind":"instance","namespace":"default","service":"web","id":"web-1",…}
+ * Changes are written in batches, one at a time, each with one sync (group commit). A caller that waits starts a batch at once;
+ * changes that nobody waits for, such as health and records from peers, are collected for a moment first. The file is rewritten
+ * when more than half of it is out of date.
  */
 
-import { createReadStream } from "node:fs";
-import { type FileHandle, mkdir, open, truncate } from "node:fs/promises";
-import { dirname, join } from "node:path";
-import { crc32 } from "node:zlib";
-import { renameFile, replaceFile } from "@quorate/member/node";
-import { keyOf, type RegistryJournal, type RegistryRecord, readRecord } from "@quorate/registry";
+import { keyOf, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
+import { type Disk, DiskError, type DiskFile, joinPath } from "@quorate/storage";
+import type { CancelTimer, Clock } from "@quorate/transport";
+import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
 
 /** Times in milliseconds. */
 export type JournalTiming = {
-  /** Changes wait for so long to be written together. */
+  /** How long changes that nobody waits for are collected. */
   readonly gatherMs: number;
-  /** Between two attempts while the disk refuses. */
+  /** Between two attempts while the disk rejects writes. */
   readonly retryMs: number;
-  /** So often the time is written at least, as a sign that the member was there. */
+  /** The time is written at least this often, so that a restart can tell how long the member was down. */
   readonly signMs: number;
 };
 
-/** What {@link openJournal} is told. */
+/** Options of {@link openJournal}. */
 export type JournalSettings = {
   /** The member's data directory; nobody else may write there. */
   readonly directory: string;
-  /** Takes sentences for the log: a damaged file, a disk that refuses (once, until it has worked again). */
+  readonly disk: Disk;
+  readonly clock: Clock;
+  /** Milliseconds since 1970. */
+  readonly wallNow: () => number;
+  /** Receives log messages: a damaged file, or a disk that rejects writes (once, until it has worked again). */
   readonly onWarning: (text: string) => void;
+  /** Called once when a sync fails. Nothing is known about the file then, and the member must stop. */
+  readonly onFailure: (error: Error) => void;
   readonly timing?: Partial<JournalTiming>;
 };
 
-/** A journal that is open. */
+/** An open journal. */
 export type OpenJournal = {
-  readonly journal: RegistryJournal;
-  /** What it held, and when it was written last, in milliseconds since 1970; 0: never. */
+  readonly journal: Required<RegistryJournal>;
+  /** What it held, and when it was last written, in milliseconds since 1970; 0: never. */
   readonly restored: { readonly records: readonly RegistryRecord[]; readonly savedMs: number };
-  /** Writes what waits, durably. */
+  /** Writes what is pending, durably, and closes the file. */
   close(): Promise<void>;
 };
 
-const timingDefault: JournalTiming = { gatherMs: 100, retryMs: 30_000, signMs: 600_000 };
-const formatName = "quorate-registry-journal";
-const formatVersion = "1";
-/** No record is longer: beyond it a line has lost its end. */
-const lineBytesMax = 1024 * 1024;
-/** Read and written at a time, in bytes and in characters: others have their turn in between. */
-const portion = 64 * 1024;
-/** A shorter file is never written anew. */
-const anewBytesMin = 1024 * 1024;
-const checksumChars = 8;
-const lineFeed = 10;
+const timingDefault: JournalTiming = { gatherMs: 100, retryMs: 5000, signMs: 600_000 };
+/** A shorter file is never rewritten. */
+const rewriteBytesMin = 1024 * 1024;
 
-/** Opens the journal, or makes it. Never fails: without a disk the member goes on, and has forgotten its instances when it starts again. */
-export async function openJournal({ directory, onWarning, timing }: JournalSettings): Promise<OpenJournal> {
-  const path = join(directory, "registry", "journal");
+/** Opens or creates the journal. Never rejects: while the disk rejects writes, the member serves reads and `sync` rejects. */
+export async function openJournal(settings: JournalSettings): Promise<OpenJournal> {
+  const writer = new JournalWriter(settings);
   const reader = new JournalReader();
-  await reader.read(path);
+  await reader.read(settings.disk, writer.path);
   const records = Array.from(reader.entries.values(), ({ record }) => record);
-  const writer = new JournalWriter(path, onWarning, { ...timingDefault, ...timing });
   await writer.begin(reader, records);
   return { journal: writer, restored: { records, savedMs: reader.savedMs }, close: () => writer.close() };
 }
 
-/** What a file has, as far as it can be read. */
-class JournalReader {
-  /** The last of each instance, and the length of its line. */
-  readonly entries = new Map<string, { readonly record: RegistryRecord; readonly bytes: number }>();
-  savedMs = 0;
-  /** Up to the end of the last line that has one: what is behind it was being written when the process ended. */
-  bytes = 0;
-  /** What is wrong with the file, first of all, as a sentence goes on behind its name; null: nothing. */
-  damage: string | null = null;
-  private line = 0;
-  private isForeign = false;
-
-  /** Never rejects. */
-  async read(path: string): Promise<void> {
-    let rest = Buffer.alloc(0);
-    try {
-      for await (const part of createReadStream(path, { highWaterMark: portion }) as AsyncIterable<Buffer>) {
-        const bytes = Buffer.concat([rest, part]);
-        let from = 0;
-        for (let end = bytes.indexOf(lineFeed); end >= 0; end = bytes.indexOf(lineFeed, from)) {
-          this.take(bytes.subarray(from, end));
-          from = end + 1;
-        }
-        this.bytes += from;
-        rest = bytes.subarray(from);
-        if (rest.length > lineBytesMax) throw new Error("a line without an end");
-      }
-    } catch (error) {
-      if (["ENOENT", "ENOTDIR"].includes((error as NodeJS.ErrnoException).code ?? "")) return;
-      this.damage ??= `cannot be read behind line ${this.line} (${messageOf(error)})`;
-    }
-  }
-
-  private take(line: Buffer): void {
-    this.line++;
-    if (this.isForeign) return;
-    try {
-      if (this.line === 1) this.takeHead(line.toString("utf8"));
-      else this.takeEntry(line);
-    } catch (error) {
-      this.damage ??= `is damaged in line ${this.line} (${messageOf(error)})`;
-    }
-  }
-
-  private takeHead(text: string): void {
-    const [name, version] = text.split(" ");
-    if (name !== formatName || version === undefined) throw new Error("it does not name the format");
-    if (version === formatVersion) return;
-    this.isForeign = true;
-    this.damage = `has format ${version}, which this release does not know`;
-  }
-
-  private takeEntry(line: Buffer): void {
-    const text = line.subarray(checksumChars + 1);
-    if (line.toString("latin1", 0, checksumChars) !== checksumOf(text)) throw new Error("wrong checksum");
-    const value = JSON.parse(text.toString("utf8")) as { readonly kind: string; readonly ms: number };
-    if (value.kind === "time") {
-      // The clock may have been set back since.
-      this.savedMs = Math.max(this.savedMs, value.ms);
-    } else {
-      const record = readRecord(value);
-      this.entries.set(keyOf(record), { record, bytes: line.length + 1 });
-    }
-  }
-}
-
 class JournalWriter implements RegistryJournal {
-  private readonly path: string;
-  private readonly onWarning: (text: string) => void;
+  readonly path: string;
+  private readonly folder: string;
+  private readonly settings: JournalSettings;
   private readonly timing: JournalTiming;
-  private readonly signs: NodeJS.Timeout;
-  /** Changes that are not written, the last of each instance. */
-  private readonly waiting = new Map<string, RegistryRecord>();
+  /** Changes that are not written yet, the last of each instance. */
+  private readonly pending = new Map<string, RegistryRecord>();
   private all: () => Iterable<RegistryRecord> = () => [];
-  /** Null: the file must be written anew before anything is added. */
-  private file: FileHandle | null = null;
+  /** Null: the file must be rewritten before anything is appended. */
+  private file: DiskFile | null = null;
   private bytes = 0;
-  /** How long the file was without what is out of date, when that was known last. */
-  private heldBytes = 0;
-  /** Where a damaged file goes when another takes its place; null: there is none. */
-  private aside: string | null = null;
-  private isRefused = false;
-  private timer: NodeJS.Timeout | null = null;
-  private work: Promise<void> | null = null;
+  /** The length of each instance's last line, and their sum. */
+  private readonly lineBytes = new Map<string, number>();
+  private liveBytes = 0;
+  /** Where a damaged file is moved when another replaces it; null: there is none. */
+  private asidePath: string | null = null;
+  /** Why the last batch failed; null: it is durable. */
+  private error: Error | null = null;
+  /** The batch that is being written, and the one after it if a caller waits for that. Neither rejects. */
+  private running: Promise<Error | null> | null = null;
+  private next: Promise<Error | null> | null = null;
+  private cancelBatch: CancelTimer | null = null;
+  private cancelSign: CancelTimer | null = null;
   private isClosed = false;
+  private hasFailed = false;
 
-  constructor(path: string, onWarning: (text: string) => void, timing: JournalTiming) {
-    this.path = path;
-    this.onWarning = onWarning;
-    this.timing = timing;
-    this.signs = setInterval(() => this.schedule(0), timing.signMs).unref();
+  constructor(settings: JournalSettings) {
+    this.settings = settings;
+    this.timing = { ...timingDefault, ...settings.timing };
+    this.folder = joinPath(settings.directory, "registry");
+    this.path = joinPath(this.folder, "journal");
   }
 
-  /** Goes on with a file that was read. */
+  /** Continues a file that was read. */
   async begin(found: JournalReader, records: readonly RegistryRecord[]): Promise<void> {
+    const { wallNow, onWarning } = this.settings;
     this.all = () => records;
     if (found.damage !== null) {
-      this.aside = `${this.path}.damaged-${new Date().toISOString().replaceAll(":", "-")}`;
-      this.onWarning(
-        `${this.path} ${found.damage}: it is kept as ${this.aside}. ${records.length} records of it are used, and the other members bring the rest. Look at the disk; then the file can go`,
+      this.asidePath = `${this.path}.damaged-${Math.round(wallNow())}`;
+      onWarning(
+        `${this.path} ${found.damage}: it is kept as ${this.asidePath}. ${records.length} records of it are used, and the other members supply the rest. Check the disk; then the file can be deleted`,
       );
     } else if (found.bytes > 0) {
-      this.bytes = found.bytes;
-      for (const { bytes } of found.entries.values()) this.heldBytes += bytes;
-      await this.reopen().catch((error: unknown) => this.refuse(error));
+      for (const [key, { bytes }] of found.entries) this.count(key, bytes);
+      await this.reopen(found.bytes).catch((error: unknown) => this.noteError(error));
     }
-    await this.write();
+    await this.startBatch();
+    this.sign();
   }
 
   append(records: readonly RegistryRecord[], all: () => Iterable<RegistryRecord>): void {
     if (this.isClosed) return;
     this.all = all;
-    for (const record of records) this.waiting.set(keyOf(record), record);
-    this.schedule(this.timing.gatherMs);
+    for (const record of records) this.pending.set(keyOf(record), record);
+    this.schedule();
+  }
+
+  async sync(): Promise<void> {
+    if (this.isClosed) throw new Error("the member is stopping");
+    // After an error only the timer tries again, because each attempt rewrites the whole file.
+    const isNeeded = this.error === null && this.pending.size > 0;
+    const error = await (isNeeded ? this.nextBatch() : (this.error ?? this.running));
+    if (error !== null) throw error;
   }
 
   async close(): Promise<void> {
     this.isClosed = true;
-    clearInterval(this.signs);
-    if (this.timer !== null) clearTimeout(this.timer);
-    await this.work;
-    await this.write();
-    await this.file?.sync().catch((error: unknown) => this.refuse(error));
-    await this.file?.close();
-    this.file = null;
+    this.cancelSign?.();
+    await this.nextBatch();
+    await this.closeFile();
   }
 
-  private schedule(delayMs: number): void {
-    if (this.isClosed || this.timer !== null || this.work !== null) return;
-    const waitMs = this.isRefused ? this.timing.retryMs : delayMs;
-    this.timer = setTimeout(() => {
-      this.timer = null;
-      this.work = this.write().then(() => {
-        this.work = null;
-        if (this.isRefused || this.waiting.size > 0) this.schedule(this.timing.gatherMs);
-      });
-    }, waitMs).unref();
+  private sign(): void {
+    this.cancelSign = this.settings.clock.setTimer(() => {
+      this.schedule();
+      this.sign();
+    }, this.timing.signMs);
   }
 
-  /** Never rejects. */
-  private async write(): Promise<void> {
-    const isLong = this.bytes > anewBytesMin && this.bytes > 2 * this.heldBytes;
+  private schedule(): void {
+    if (this.isClosed || this.hasFailed || this.running !== null) return;
+    const { gatherMs, retryMs } = this.timing;
+    this.cancelBatch ??= this.settings.clock.setTimer(
+      () => void this.nextBatch(),
+      this.error === null ? gatherMs : retryMs,
+    );
+  }
+
+  /** A batch that starts after this call. */
+  private nextBatch(): Promise<Error | null> {
+    if (this.next !== null) return this.next;
+    if (this.running === null) return this.startBatch();
+    this.next = this.running.then(() => {
+      this.next = null;
+      return this.startBatch();
+    });
+    return this.next;
+  }
+
+  private startBatch(): Promise<Error | null> {
+    this.cancelBatch?.();
+    this.cancelBatch = null;
+    this.running = this.writeBatch().then(() => {
+      this.running = null;
+      if (this.error !== null || this.pending.size > 0) this.schedule();
+      return this.error;
+    });
+    return this.running;
+  }
+
+  private async writeBatch(): Promise<void> {
+    if (this.hasFailed) return;
+    const isLong = this.bytes > rewriteBytesMin && this.bytes > 2 * this.liveBytes;
     try {
-      if (this.file === null || isLong) await this.writeAnew();
-      else this.bytes += await this.put(this.file, "", this.waiting.values());
-      this.isRefused = false;
+      if (this.file === null || isLong) await this.rewrite();
+      else await this.write(this.file, "", this.pending.values());
+      this.error = null;
     } catch (error) {
-      await this.refuse(error);
+      await this.noteError(error);
     }
   }
 
-  private async writeAnew(): Promise<void> {
+  /** Replaces the file by one that holds only the present records. */
+  private async rewrite(): Promise<void> {
+    const { disk } = this.settings;
+    const draftPath = `${this.path}.new`;
     // Windows cannot replace a file that is open.
-    const former = this.file;
-    this.file = null;
-    await former?.close();
-    await mkdir(dirname(this.path), { recursive: true, mode: 0o700 });
-    const write = async (file: FileHandle): Promise<number> => {
-      const bytes = await this.put(file, `${formatName} ${formatVersion}\n`, this.all());
-      if (this.aside !== null) {
-        await file.sync();
-        await renameFile(this.path, this.aside);
-        this.aside = null;
-      }
-      return bytes;
-    };
-    this.bytes = await replaceFile(this.path, write, { isOnlyWriter: true });
-    this.heldBytes = this.bytes;
-    this.file = await open(this.path, "a");
-  }
-
-  /** Cuts off what has no end, and goes on behind the rest. */
-  private async reopen(): Promise<void> {
-    await truncate(this.path, this.bytes);
-    this.file = await open(this.path, "a");
-  }
-
-  /** Writes records, as they are at this moment, behind the time; returns how many bytes that were. Nothing waits any more. */
-  private async put(file: FileHandle, head: string, records: Iterable<RegistryRecord>): Promise<number> {
-    const present = [...records];
-    this.waiting.clear();
-    let text = head + lineOf({ kind: "time", ms: Date.now() });
-    let bytes = 0;
-    const flush = async (): Promise<void> => {
-      const part = Buffer.from(text);
-      text = "";
-      bytes += part.length;
-      await file.appendFile(part);
-    };
-    for (const record of present) {
-      text += lineOf(record);
-      if (text.length >= portion) await flush();
+    await this.closeFile();
+    await disk.createDirectory(this.folder);
+    if ((await disk.list(this.folder)).includes("journal.new")) await disk.remove(draftPath);
+    this.file = await disk.open(draftPath, "create");
+    this.bytes = 0;
+    this.lineBytes.clear();
+    this.liveBytes = 0;
+    try {
+      await this.write(this.file, headLine, this.all());
+    } catch (error) {
+      // A draft that filled the disk must not keep it full.
+      await this.closeFile();
+      await disk.remove(draftPath).catch(() => undefined);
+      throw error;
     }
-    await flush();
-    return bytes;
+    await this.closeFile();
+    if (this.asidePath !== null) await disk.rename(this.path, this.asidePath);
+    this.asidePath = null;
+    await disk.rename(draftPath, this.path);
+    await this.mustSync(disk.syncDirectory(this.folder));
+    this.file = await disk.open(this.path, "write");
   }
 
-  private async refuse(cause: unknown): Promise<void> {
+  /** Truncates an incomplete last line. The name is synced because the process may have stopped just after a rewrite. */
+  private async reopen(bytes: number): Promise<void> {
+    const { disk } = this.settings;
+    this.file = await disk.open(this.path, "write");
+    await this.file.truncate(bytes);
+    await this.mustSync(this.file.datasync());
+    await this.mustSync(disk.syncDirectory(this.folder));
+    this.bytes = bytes;
+  }
+
+  /** Appends the time and the records as they are now, and syncs. */
+  private async write(file: DiskFile, head: string, records: Iterable<RegistryRecord>): Promise<void> {
+    const present = [...records];
+    this.pending.clear();
+    let text = head + lineOf({ kind: "time", ms: Math.round(this.settings.wallNow()) });
+    for (const record of present) {
+      if (text.length >= chunkBytes) {
+        await this.put(file, text);
+        text = "";
+      }
+      const line = lineOf(record);
+      this.count(keyOf(record), Buffer.byteLength(line));
+      text += line;
+    }
+    await this.put(file, text);
+    await this.mustSync(file.datasync());
+  }
+
+  private async put(file: DiskFile, text: string): Promise<void> {
+    const bytes = Buffer.from(text);
+    await file.write(bytes, this.bytes);
+    this.bytes += bytes.length;
+  }
+
+  private count(key: string, bytes: number): void {
+    this.liveBytes += bytes - (this.lineBytes.get(key) ?? 0);
+    this.lineBytes.set(key, bytes);
+  }
+
+  private async mustSync(syncing: Promise<void>): Promise<void> {
+    try {
+      await syncing;
+    } catch (error) {
+      this.hasFailed = true;
+      this.settings.onFailure(asError(error));
+      throw error;
+    }
+  }
+
+  private async closeFile(): Promise<void> {
     const { file } = this;
     this.file = null;
     await file?.close().catch(() => undefined);
-    if (this.isRefused) return;
-    this.isRefused = true;
-    this.onWarning(
-      `${this.path} cannot be written (${messageOf(cause)}). The member goes on; should it start again, it asks the others for its instances. Make room, or allow it to write there: it tries again every ${this.timing.retryMs / 1000} s`,
+  }
+
+  private async noteError(cause: unknown): Promise<void> {
+    const isFirst = this.error === null;
+    const reason = cause instanceof DiskError ? cause.what : asError(cause).message;
+    this.error = new Error(`${this.path} cannot be written (${reason})`, { cause });
+    await this.closeFile();
+    if (!isFirst || this.hasFailed) return;
+    this.settings.onWarning(
+      `${this.error.message}. Until it can, this member acknowledges no change to an AP namespace. Make room, or allow it to write there: it tries again every ${this.timing.retryMs / 1000} s`,
     );
   }
 }
 
-function lineOf(value: object): string {
-  const text = JSON.stringify(value);
-  return `${checksumOf(text)} ${text}\n`;
-}
-
-function checksumOf(text: string | Uint8Array): string {
-  return crc32(text).toString(16).padStart(checksumChars, "0");
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+function asError(value: unknown): Error {
+  return value instanceof Error ? value : new Error(String(value));
 }

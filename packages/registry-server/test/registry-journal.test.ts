@@ -3,7 +3,10 @@ import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
+import { makeNodeClock } from "@quorate/member/node";
+import { until } from "@quorate/member/test/until";
 import { type Instance, keyOf, type RegistryRecord, type Removal } from "@quorate/registry";
+import { type Disk, type DiskOperation, type InjectedFault, MemoryDisk, NodeDisk } from "@quorate/storage";
 import { type JournalTiming, type OpenJournal, openJournal } from "../src/journal.ts";
 
 const directories: string[] = [];
@@ -50,19 +53,34 @@ function removal(id: string, seq: number): Removal {
 
 type Opened = OpenJournal & {
   readonly warnings: readonly string[];
+  readonly failures: readonly Error[];
   /** Keeps a record as a member does. */
   keep(...records: RegistryRecord[]): void;
   /** What was read, by id. */
   readonly held: string;
 };
 
-async function open(directory: string, timing: Partial<JournalTiming> = {}): Promise<Opened> {
+async function open(
+  directory: string,
+  timing: Partial<JournalTiming> = {},
+  disk: Disk = new NodeDisk(),
+): Promise<Opened> {
   const warnings: string[] = [];
-  const opened = await openJournal({ directory, onWarning: (text) => warnings.push(text), timing });
+  const failures: Error[] = [];
+  const opened = await openJournal({
+    directory,
+    disk,
+    clock: makeNodeClock(),
+    wallNow: Date.now,
+    onWarning: (text) => warnings.push(text),
+    onFailure: (error) => failures.push(error),
+    timing,
+  });
   const all = new Map(opened.restored.records.map((record) => [keyOf(record), record]));
   return {
     ...opened,
     warnings,
+    failures,
     keep: (...records) => {
       for (const record of records) all.set(keyOf(record), record);
       opened.journal.append(records, () => all.values());
@@ -190,13 +208,13 @@ describe("damage", () => {
     const [aside = "", ...others] = (await readdir(join(directory, "registry"))).filter(
       (name) => name !== "journal",
     );
-    assert.match(aside, /^journal\.damaged-2/);
+    assert.match(aside, /^journal\.damaged-\d+$/);
     assert.deepEqual(others, []);
     assert.deepEqual(await readFile(join(directory, "registry", aside)), damaged);
     assert.equal(journal.warnings.length, 1);
     const [warning = ""] = journal.warnings;
     assert.ok(warning.startsWith(`${path} is damaged in line 5 (wrong checksum): it is kept as `), warning);
-    assert.match(warning, new RegExp(`${aside}\\. 2 records of it are used.*Look at the disk`));
+    assert.match(warning, new RegExp(`${aside}\\. 2 records of it are used.*Check the disk`));
     await journal.close();
     const next = await open(directory);
     assert.deepEqual([next.held, next.warnings], ["a:1 c:1", []]);
@@ -237,7 +255,7 @@ describe("a disk that refuses", () => {
     journal.keep(instance("a"));
     await journal.close();
     assert.equal(journal.warnings.length, 1);
-    assert.match(journal.warnings[0] ?? "", /registry\/journal cannot be written \(EEXIST.*Make room/);
+    assert.match(journal.warnings[0] ?? "", /registry\/journal cannot be written \(ENOTDIR.*Make room/);
   });
 
   test("is written to when it takes it again", async () => {
@@ -246,11 +264,114 @@ describe("a disk that refuses", () => {
     const journal = await open(directory, { gatherMs: 0, retryMs: 1 });
     journal.keep(instance("a"), instance("b"));
     await rm(join(directory, "registry"));
-    let names: readonly string[] = [];
-    while (!names.includes("journal")) names = await readdir(join(directory, "registry")).catch(() => []);
+    await until(async () =>
+      (await readdir(join(directory, "registry")).catch((): string[] => [])).includes("journal"),
+    );
     await journal.close();
     const next = await open(directory);
     assert.deepEqual([next.held, next.warnings], ["a:1 b:1", []]);
     await next.close();
+  });
+});
+
+describe("sync", () => {
+  async function memoryDisk(
+    onOperation: (operation: DiskOperation) => InjectedFault | null,
+  ): Promise<MemoryDisk> {
+    const disk = new MemoryDisk({ onOperation });
+    await disk.createDirectory("data");
+    return disk;
+  }
+
+  test("resolves only for records that survive a power loss at any operation, rewrites included", async () => {
+    const large = { attributes: { note: "x".repeat(4000) } };
+    let acknowledged = 0;
+    const crashes: { disk: MemoryDisk; seq: number }[] = [];
+    let isRewritten = false;
+    const disk: MemoryDisk = await memoryDisk(({ kind }) => {
+      if (acknowledged > 0 && kind === "rename") isRewritten = true;
+      if (acknowledged > 0 && kind !== "write") crashes.push({ disk: disk.fork(), seq: acknowledged });
+      return null;
+    });
+    const journal = await open("data", {}, disk);
+    for (let seq = 1; seq <= 9; seq++) {
+      journal.keep(...Array.from({ length: 40 }, (_, at) => ({ ...instance(`web-${at}`, seq), ...large })));
+      await journal.journal.sync();
+      acknowledged = seq;
+    }
+    await journal.close();
+    assert.ok(isRewritten);
+    for (const { disk: copy, seq } of crashes) {
+      copy.crash();
+      const next = await open("data", {}, copy);
+      await next.close();
+      assert.equal(next.restored.records.filter((record) => record.seq >= seq).length, 40);
+      assert.deepEqual(next.warnings, []);
+    }
+  });
+
+  test("is shared by callers that wait at the same time", async () => {
+    let syncs = 0;
+    const disk = await memoryDisk(({ kind }) => {
+      if (kind === "datasync") syncs++;
+      return null;
+    });
+    const journal = await open("data", {}, disk);
+    syncs = 0;
+    await Promise.all(
+      Array.from({ length: 100 }, (_, at) => {
+        journal.keep(instance(`web-${at}`));
+        return journal.journal.sync();
+      }),
+    );
+    assert.equal(syncs, 2);
+    const copy = disk.fork();
+    await journal.close();
+    copy.crash();
+    const next = await open("data", {}, copy);
+    await next.close();
+    assert.equal(next.restored.records.length, 100);
+  });
+
+  test("rejects while the disk is full, and resolves again when there is room", async () => {
+    let isFull = false;
+    const disk = await memoryDisk(({ kind }) =>
+      isFull && kind === "write" ? { kind: "error", code: "full" } : null,
+    );
+    const journal = await open("data", { retryMs: 1 }, disk);
+    isFull = true;
+    for (const id of ["a", "b"]) {
+      journal.keep(instance(id));
+      await assert.rejects(journal.journal.sync(), /data\/registry\/journal cannot be written/);
+    }
+    isFull = false;
+    await until(() =>
+      journal.journal.sync().then(
+        () => true,
+        () => false,
+      ),
+    );
+    const copy = disk.fork();
+    await journal.close();
+    copy.crash();
+    const next = await open("data", {}, copy);
+    await next.close();
+    assert.deepEqual([next.held, journal.warnings.length, journal.failures], ["a:1 b:1", 1, []]);
+  });
+
+  test("that fails is reported once, and nothing is acknowledged after it", async () => {
+    let isBroken = false;
+    const disk = await memoryDisk(({ kind }) =>
+      isBroken && kind === "datasync" ? { kind: "error", code: "io" } : null,
+    );
+    const journal = await open("data", { retryMs: 1 }, disk);
+    isBroken = true;
+    journal.keep(instance("a"));
+    await assert.rejects(journal.journal.sync());
+    isBroken = false;
+    journal.keep(instance("b"));
+    await assert.rejects(journal.journal.sync());
+    await journal.close();
+    assert.equal(journal.failures.length, 1);
   });
 });

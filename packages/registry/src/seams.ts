@@ -30,10 +30,12 @@ export type ProbeResult = {
 /** Looks at instances over the network. Never rejects; obeys the check's time-out. */
 export type Prober = (instance: Instance, check: Check) => Promise<ProbeResult>;
 
-/** Where records outlive the process. Losing the last moments of it is no harm: peers and clients know them. */
+/** Where records outlive the process. */
 export type RegistryJournal = {
-  /** Takes records that changed; `all` gives everything, if it is time to write it anew. */
+  /** Takes records that changed; `all` returns every record, for when the journal is rewritten. */
   append(records: readonly RegistryRecord[], all: () => Iterable<RegistryRecord>): void;
+  /** Resolves when everything appended so far is durable, and rejects if it cannot be. Without it, nothing waits for a disk. */
+  sync?(): Promise<void>;
 };
 
 /** Everything that a {@link RegistryNode} stands on. */

@@ -2,6 +2,7 @@
  * Starts the registry in a server, with the real disk, the real time and health checks over the network.
  */
 
+import { NodeDisk } from "@quorate/member/node";
 import {
   assembleRegistry,
   openJournal,
@@ -30,7 +31,14 @@ export type StartRegistryParts = Pick<
 /** Starts the registry with its journal in the data directory, and with looks at instances over the network. */
 export async function startRegistry(parts: StartRegistryParts): Promise<RegistryHost> {
   const { dataDir, settings, onWarning, ...others } = parts;
-  const file = await openJournal({ directory: dataDir, onWarning });
+  const file = await openJournal({
+    directory: dataDir,
+    disk: new NodeDisk(),
+    clock: parts.clock,
+    wallNow: Date.now,
+    onWarning,
+    onFailure: (error) => parts.storeMember.member.fail("the registry's journal could not be synced", error),
+  });
   const prober = makeProber({ allowedNetworks: settings.checkNetworks });
   const { journal, restored } = file;
   const { desk, stop } = assembleRegistry({ ...others, wallNow: Date.now, journal, restored, prober });
