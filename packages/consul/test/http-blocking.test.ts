@@ -15,6 +15,7 @@ class Thing {
   looks = 0;
   answers = 0;
   newest: number | null = null;
+  isEventuallyConsistent = false;
   readonly watchers = new Set<() => void>();
   readonly kit: ApiKit;
 
@@ -22,9 +23,10 @@ class Thing {
     this.kit = new ApiKit([
       {
         method: "GET",
-        path: "/v1/thing",
+        path: "/v1/thing/:name",
         handle: (request) => ({
           shape: `thing ${String(request.isPretty)}`,
+          isEventuallyConsistent: this.isEventuallyConsistent,
           version: () => `${this.index} ${this.value}`,
           look: () => {
             this.looks++;
@@ -110,6 +112,37 @@ describe("a blocking query", () => {
     assert.equal(await timed(thing, line, connection), '"first" 7 after 1 s');
     assert.equal(await timed(thing, line, connection), '"first" 7 after 1 s');
     assert.equal(await timed(thing, line), '"first" 7 after 0 s');
+    // A proxy sends the queries of many clients over one connection.
+    assert.equal(await timed(thing, "GET /v1/thing/other?index=999", connection), '"first" 7 after 0 s');
+  });
+
+  it("gets a response at once for an index of 16 digits, also as Lua writes it", async () => {
+    const thing = new Thing();
+    for (const index of ["1798267425000123", "1.7982674250001e%2B15", "1.7e+15", "1e+015", "2E15"])
+      assert.equal(await timed(thing, `GET /v1/thing?index=${index}`), '"first" 7 after 0 s', index);
+  });
+
+  describe("that is ahead of an eventually consistent member", () => {
+    function lagging(): Thing {
+      return Object.assign(new Thing(), { newest: 1000, isEventuallyConsistent: true });
+    }
+
+    it("gets the member's index at its timeout, not its own", async () => {
+      assert.equal(await timed(lagging(), "GET /v1/thing?index=9&wait=16s"), '"first" 7 after 17 s');
+    });
+
+    it("keeps waiting while the member catches up", async () => {
+      const thing = lagging();
+      thing.kit.time.at(2000, () => thing.set("second"));
+      thing.kit.time.at(2500, () => thing.set("third"));
+      assert.equal(await timed(thing, "GET /v1/thing?index=9&wait=16s"), '"third" 9 after 17 s');
+    });
+
+    it("is told of a change that stays below its index", async () => {
+      const thing = lagging();
+      thing.kit.time.at(2000, () => thing.set("second"));
+      assert.equal(await timed(thing, "GET /v1/thing?index=9&wait=16s"), '"second" 8 after 3 s');
+    });
   });
 
   it("keeps the client's index where that is of the same log, and nothing has changed since", async () => {

@@ -8,7 +8,7 @@
 
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import { type Answer, ConsulError } from "./answer.ts";
-import type { ConsulRequest } from "./request.ts";
+import type { Blocking, ConsulRequest } from "./request.ts";
 import { TimerWheel } from "./timer-wheel.ts";
 
 /** Something to look at, and to wait for. */
@@ -25,6 +25,11 @@ export type Resource = {
   readonly after?: number;
   /** Told that a client has its answer, and of which index, or does not want it any more. */
   readonly answered?: (index: number) => void;
+  /**
+   * Members accept changes independently, so a client with a greater index may have seen content that this member lacks.
+   * Such a client is never sent its own index back, and it is told of changes that stay below its index. Default false.
+   */
+  readonly isEventuallyConsistent?: boolean;
   /** What the header says of the consistency, if not what was asked for. */
   readonly effective?: string;
 };
@@ -34,8 +39,8 @@ export type Look = {
   /** Grows with every change of what is answered, and with nothing else if possible; never falls. At least 1. */
   readonly index: number;
   /**
-   * The greatest index that anything has here, where resources share a log: a client that knows a greater one has it from
-   * another one. Default: `index`.
+   * The greatest index that a client can have from this cluster. A client with a greater one gets a response at once.
+   * Default: `index`.
    */
   readonly newest?: number;
   /** Makes the answer; called once, and only if there is somebody to be answered. */
@@ -52,12 +57,17 @@ export type BlockingParts = {
 const waitsMax = 50_000;
 /** Answered between two turns of the event loop: some milliseconds of work. */
 const wakesPerTurn = 32;
-/** How long a look is kept for others: as long as those who were woken together come by. */
+/** How long a response is kept for other requests, and beyond that until all queries that were woken have had it. */
 const sharedMs = 250;
 /** Of the time that a client wants to wait, so much may be added, so that they do not all come back at once. */
 const jitterShare = 16;
-/** How often a connection is told at once that its index is from elsewhere. */
+/** Time between two immediate responses for the same path on one connection, if its index is not from this cluster. */
 const strangerMs = 1000;
+/** Paths of one connection for which that time is tracked, and the characters that tell them apart. */
+const strangersMax = 100;
+const pathCharsMax = 128;
+/** How long a member that has begun to catch up gets to reach a client's index. */
+const catchUpMs = 1000;
 
 type Wait = { isOver: boolean; isWoken: boolean; isQueued: boolean; resume: () => void };
 type Shared = {
@@ -73,7 +83,7 @@ export class BlockingQueries {
   private readonly waits = new Set<Wait>();
   private queue: Wait[] = [];
   private readonly shared = new Map<string, Shared>();
-  private readonly strangers = new WeakMap<object, number>();
+  private readonly strangers = new WeakMap<object, Map<string, number>>();
   private isReleased = false;
 
   constructor(parts: BlockingParts) {
@@ -95,8 +105,8 @@ export class BlockingQueries {
     if (after === 0 || index > after || after > newest) return this.finish(request, resource, 0);
     if (this.waits.size >= waitsMax)
       throw new ConsulError(429, `${waitsMax} blocking queries wait already; try again later`);
-    await this.hold(request, resource, after, waitMs);
-    return this.finish(request, resource, after);
+    await this.hold(request, resource, { after, waitMs }, index);
+    return this.finish(request, resource, resource.isEventuallyConsistent === true ? 0 : after);
   }
 
   /** Answers all who wait with what there is; from now on nobody waits. */
@@ -109,8 +119,8 @@ export class BlockingQueries {
   private async hold(
     request: ConsulRequest,
     resource: Resource,
-    after: number,
-    waitMs: number,
+    { after, waitMs }: Blocking,
+    firstIndex: number,
   ): Promise<void> {
     const { random } = this.parts;
     const wait: Wait = { isOver: this.isReleased, isWoken: false, isQueued: false, resume: () => undefined };
@@ -119,15 +129,22 @@ export class BlockingQueries {
     const cancel = this.wheel.at(limitMs, () => this.end(wait));
     const unwatch = resource.watch(() => this.wake(wait));
     request.head.onClose(() => this.end(wait));
+    let cancelCatchUp: (() => void) | null = null;
     try {
-      // What happened between the first look and the watch was told to nobody.
-      while (!wait.isOver && (await this.indexOf(resource)) <= after) {
+      // The resource may have changed between the first read and the start of the watch.
+      while (!wait.isOver) {
+        const index = await this.indexOf(resource);
+        if (index > after) break;
+        if (index === after) cancelCatchUp?.();
+        else if (index !== firstIndex && resource.isEventuallyConsistent === true)
+          cancelCatchUp ??= this.wheel.at(catchUpMs, () => this.end(wait));
         if (!wait.isWoken && !wait.isOver) await new Promise<void>((resolve) => (wait.resume = resolve));
         wait.isWoken = false;
       }
     } finally {
       this.waits.delete(wait);
       cancel();
+      cancelCatchUp?.();
       unwatch();
     }
   }
@@ -149,15 +166,22 @@ export class BlockingQueries {
 
   private look(resource: Resource): Shared {
     const version = resource.version();
-    const known = this.shared.get(resource.shape);
+    const { shape } = resource;
+    const known = this.shared.get(shape);
     if (known?.version === version) return known;
     const look = Promise.resolve(resource.look());
     const shared: Shared = { version, look, answer: null };
-    if (this.shared.size === 0) this.wheel.at(sharedMs, () => this.shared.clear());
-    this.shared.set(resource.shape, shared);
+    if (this.shared.size === 0) this.wheel.at(sharedMs, () => this.expireShared());
+    this.shared.set(shape, shared);
     // What went wrong once is tried anew by the next.
-    look.catch(() => this.shared.delete(resource.shape));
+    look.catch(() => this.shared.delete(shape));
     return shared;
+  }
+
+  /** Drops the shared responses after the queries that are queued now have taken them, however long that takes. */
+  private expireShared(): void {
+    const resume = (): void => this.parts.clock.defer(() => this.shared.clear());
+    this.wake({ isOver: true, isWoken: false, isQueued: false, resume });
   }
 
   private wake(wait: Wait): void {
@@ -184,10 +208,14 @@ export class BlockingQueries {
   };
 
   /** A client whose index is from elsewhere begins anew. One that keeps coming with such, from behind a proxy, must not spin. */
-  private async slowDown({ head: { connection } }: ConsulRequest): Promise<void> {
+  private async slowDown({ head: { connection }, path }: ConsulRequest): Promise<void> {
     const nowMs = this.parts.clock.now();
-    const fromMs = this.strangers.get(connection) ?? nowMs;
-    this.strangers.set(connection, Math.max(nowMs, fromMs) + strangerMs);
+    const paths = this.strangers.get(connection) ?? new Map<string, number>();
+    this.strangers.set(connection, paths);
+    const key = path.slice(0, pathCharsMax);
+    if (paths.size >= strangersMax && !paths.has(key)) paths.clear();
+    const fromMs = paths.get(key) ?? nowMs;
+    paths.set(key, Math.max(nowMs, fromMs) + strangerMs);
     if (fromMs > nowMs) await new Promise<void>((resolve) => void this.wheel.at(fromMs - nowMs, resolve));
   }
 }

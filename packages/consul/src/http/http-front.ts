@@ -5,6 +5,7 @@
 import type { HttpRequest, HttpResponse } from "@quorate/server";
 import { type Answer, textAnswer } from "./answer.ts";
 import type { Api } from "./api.ts";
+import { encodeAnswer } from "./compression.ts";
 import type { RequestHead } from "./request.ts";
 
 /** What a body may have where its route does not say: a registration with a hundred checks. */
@@ -48,7 +49,11 @@ export async function serveRequest(
   if (body === "overloaded") respond(request, response, overloaded);
   else if (body === "too-large")
     respond(request, response, textAnswer(413, `Request body too large, max size: ${bodyBytesMax} bytes`));
-  else respond(request, response, await api.answer(found, head, body), api.isClosing);
+  else {
+    const answer = await api.answer(found, head, body);
+    if (response.destroyed) return;
+    respond(request, response, await encodeAnswer(answer, head.headers["accept-encoding"]), api.isClosing);
+  }
 }
 
 function headOf(request: HttpRequest, response: HttpResponse): RequestHead {

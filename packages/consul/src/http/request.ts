@@ -31,6 +31,8 @@ export type Blocking = {
   readonly waitMs: number;
 };
 
+/** An integer, or a large one as Lua writes it: `1.7e+15`. A plus sign that was not escaped arrives as a space. */
+const indexPattern = /^(-?\d{1,20}|\d(\.\d{1,20})?e[+ ]?0?1\d)$/i;
 const waitDefaultMs = 5 * 60_000;
 const waitMsMax = 10 * 60_000;
 
@@ -100,12 +102,12 @@ export class ConsulRequest {
   /** @throws ConsulError 400 */
   get blocking(): Blocking {
     const index = this.query.get("index") ?? "";
-    if (index !== "" && !/^-?\d{1,20}$/.test(index)) throw badRequest("Invalid index");
+    if (index !== "" && !indexPattern.test(index)) throw badRequest("Invalid index");
     const wait = this.query.get("wait") ?? "";
     const waitMs = wait === "" ? waitDefaultMs : parseDurationMs(wait.replace(/^[+-]/, ""));
     if (waitMs === null) throw badRequest("Invalid wait time");
     // Some clients begin with -1.
-    const after = Math.max(0, Number(index));
+    const after = Math.max(0, Math.floor(Number(index.replace(" ", "+"))));
     return {
       after,
       waitMs: waitMs === 0 || wait.startsWith("-") ? waitDefaultMs : Math.min(waitMs, waitMsMax),
