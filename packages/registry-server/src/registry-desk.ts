@@ -53,6 +53,8 @@ export type RegistrationOptions = {
   readonly role?: string;
   /** The fence that the caller had: whoever took the id over since then keeps it. Null: it is taken from whoever has it. */
   readonly formerFence?: number | null;
+  /** Changes only the live incarnation that has `formerFence`, and keeps its drain. Default false. */
+  readonly isUpdate?: boolean;
   /** Binds the instance to this member's host. Default null: it is floating, whatever its attributes say. */
   readonly hostMember?: number | null;
 };
@@ -146,8 +148,9 @@ export class RegistryDesk {
       );
     }
     const registered = this.node.register(complete, options);
-    if (registered.ok) return registered.instance;
-    throw new RpcError(refusalCodes[registered.code], registered.message);
+    if (!registered.ok) throw new RpcError(refusalCodes[registered.code], registered.message);
+    await durably(this.node.commit(namespace, id));
+    return registered.instance;
   }
 
   /** Removes an instance for good; with a fence only that life of it. False: there is none. @throws RpcError, MemberError */
@@ -162,8 +165,10 @@ export class RegistryDesk {
       const byHand = reason === "operator" ? by : null;
       return this.parts.consistent.deregister(namespace, id, fence, byHand, caller.ask);
     }
-    if (known === null || (fence !== null && known.fence !== fence)) return false;
-    return this.node.deregister(namespace, id, reason, by);
+    const isKnown = known !== null && this.node.deregister(namespace, id, reason, by, fence);
+    // A retry finds nothing to remove, and must not return before the first attempt's removal is durable.
+    await durably(this.node.commit(namespace, id));
+    return isKnown;
   }
 
   /** Takes signs of life and states that clients report. Verdicts are in the order of the beats. @throws RpcError, MemberError */
@@ -196,7 +201,7 @@ export class RegistryDesk {
   ): Promise<boolean> {
     this.demandKnown("write", namespace, id, caller);
     const reason = givenReason === null ? null : clipText(givenReason, "textChars");
-    if (this.modeOf(namespace) === "ap") return this.node.setMaintenance(namespace, id, reason);
+    if (this.modeOf(namespace) === "ap") return durably(this.node.setMaintenance(namespace, id, reason));
     return this.parts.consistent.edit(
       namespace,
       id,
@@ -208,7 +213,7 @@ export class RegistryDesk {
   /** Hides an instance, and waits until nobody sends calls to it, or the time is over. @throws RpcError, MemberError */
   async drain(namespace: string, id: string, limitMs: number, caller: RegistryCaller): Promise<DrainReport> {
     const known = this.demandKnown("write", namespace, id, caller);
-    if (this.modeOf(namespace) === "ap") return this.node.drain(namespace, id, limitMs);
+    if (this.modeOf(namespace) === "ap") return durably(this.node.drain(namespace, id, limitMs));
     const isKnown = await this.parts.consistent.edit(
       namespace,
       id,
@@ -281,12 +286,24 @@ async function asRpc<Value>(run: () => Promise<Value>): Promise<Value> {
   }
 }
 
+/** Reports a change that could not be made durable so that a client tries another member. */
+async function durably<Value>(committing: Promise<Value>): Promise<Value> {
+  try {
+    return await committing;
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    const message = `the change is in effect but may be lost: ${reason}; repeat it at another member`;
+    throw new RpcError(RpcCode.unavailable, message, { cause });
+  }
+}
+
 const noEnd = new Uint8Array();
 const refusalCodes = {
   invalid: RpcCode.invalidArgument,
   changed: RpcCode.aborted,
   removed: RpcCode.failedPrecondition,
   taken: RpcCode.alreadyExists,
+  gone: RpcCode.notFound,
   full: RpcCode.resourceExhausted,
 } as const;
 

@@ -50,6 +50,7 @@ export {
   type RegistryRecord,
   type Removal,
   type RemovalReason,
+  type Stamps,
   type Version,
   worstOf,
 } from "./records/instance.ts";

@@ -8,8 +8,18 @@
 import type { NodeId } from "@quorate/raft";
 import { Directory } from "./directory.ts";
 import { Catalog } from "./records/catalog.ts";
-import { type Instance, keyOf, type RegistryRecord, type Removal, type Version } from "./records/instance.ts";
+import { checkerOf, hostMemberOf } from "./records/host-binding.ts";
+import {
+  type Instance,
+  keyOf,
+  type RegistryRecord,
+  type Removal,
+  type Stamps,
+  type Version,
+} from "./records/instance.ts";
+import { reissue, stampsAfter } from "./records/later-wins.ts";
 import { clipText } from "./records/read-record.ts";
+import { compareMarks, markOf } from "./records/version.ts";
 import type { RegistryJournal } from "./seams.ts";
 
 /** A record that changed here. */
@@ -38,6 +48,8 @@ export class RecordBook {
   readonly directory: Directory;
   private readonly parts: RecordBookParts;
   private readonly listeners: ((change: RecordChange) => void)[] = [];
+  /** Members whose host-bound instances are shown as critical. */
+  private readonly lostHosts = new Set<NodeId>();
 
   constructor(parts: RecordBookParts) {
     this.parts = parts;
@@ -67,22 +79,42 @@ export class RecordBook {
       owner: this.parts.self,
       changedUs: Math.max(this.nowUs(), (former?.changedUs ?? 0) + 1),
     };
-    if (draft.kind === "removal")
-      return this.keep({ ...draft, ...version, by: clipText(draft.by, "textChars") });
-    return this.keep({ ...draft, ...version });
+    if (draft.kind === "instance") return this.keep({ ...stored(draft), ...version });
+    const stamps = draft.stamps ?? former?.stamps;
+    const by = clipText(draft.by, "textChars");
+    return this.keep({ ...draft, ...version, by, ...(stamps === undefined ? null : { stamps }) });
+  }
+
+  /** Records that an instance of this member was registered again unchanged. Readers notice nothing. */
+  repeat(instance: Instance, stamps: Stamps): void {
+    this.keep({ ...instance, seq: instance.seq + 1, stamps });
   }
 
   /** Begins a new life of an instance, above all that is known of former ones. */
   begin(draft: Omit<Instance, keyof Version>): RegistryRecord {
     const former = this.catalog.get(keyOf(draft));
     const nowUs = this.nowUs();
-    const fence = Math.max(nowUs, (former?.fence ?? 0) + 1);
-    return this.keep({ ...draft, fence, seq: 1, owner: this.parts.self, changedUs: nowUs });
+    const fence = stampsAfter("register", former, nowUs).idUs;
+    return this.keep({ ...stored(draft), fence, seq: 1, owner: this.parts.self, changedUs: nowUs });
   }
 
-  /** Takes a record of another member. True: it was news. */
+  /** Takes a record of another member. True: it changed what this member holds. */
   receive(record: RegistryRecord, from: NodeId): boolean {
-    return this.merge(record, from);
+    const held = this.catalog.get(keyOf(record));
+    const order = held === undefined ? 0 : compareMarks(markOf(record), markOf(held));
+    const reissued =
+      held === undefined || order === 0 ? null : order > 0 ? reissue(record, held) : reissue(held, record);
+    return reissued === null ? this.merge(record, from) : this.merge(reissued, null);
+  }
+
+  /** Shows host-bound instances as critical while the member that checks them is lost, and as they were when it is back. */
+  showLostHosts(isLost: (member: NodeId) => boolean): void {
+    const { hostBound } = this.catalog;
+    for (const member of new Set([...this.lostHosts, ...hostBound.keys()])) {
+      if (isLost(member) === this.lostHosts.has(member)) continue;
+      if (!this.lostHosts.delete(member)) this.lostHosts.add(member);
+      for (const key of [...(hostBound.get(member) ?? [])]) this.show(key, this.catalog.instance(key));
+    }
   }
 
   /** Takes a record that this member wrote down in a former life. */
@@ -111,7 +143,7 @@ export class RecordBook {
     const { isNew, former } = this.catalog.merge(record);
     if (!isNew) return false;
     const key = keyOf(record);
-    this.show(key, record);
+    if (!isRepetition(record, former)) this.show(key, record);
     this.parts.journal.append([record], () => this.catalog.all());
     const change = { key, record, former, from };
     for (const listener of this.listeners) listener(change);
@@ -119,6 +151,33 @@ export class RecordBook {
   }
 
   private show(key: string, record: RegistryRecord | null): void {
-    this.directory.replace(key, record?.kind === "instance" ? record : null);
+    const instance = record?.kind === "instance" ? record : null;
+    const isHostLost =
+      instance !== null && this.lostHosts.has(checkerOf(instance)) && hostMemberOf(instance) !== null;
+    this.directory.replace(key, isHostLost ? { ...instance, isHostLost } : instance);
   }
+}
+
+/** Whether a record follows another by {@link RecordBook.repeat} alone. */
+function isRepetition(record: RegistryRecord, former: RegistryRecord | null): boolean {
+  return (
+    record.kind === "instance" &&
+    former?.kind === "instance" &&
+    record.changedUs === former.changedUs &&
+    record.fence === former.fence &&
+    record.owner === former.owner &&
+    record.seq > former.seq &&
+    JSON.stringify(contentOf(record)) === JSON.stringify(contentOf(former))
+  );
+}
+
+function contentOf(instance: Instance): object {
+  return { ...instance, seq: 0, stamps: undefined };
+}
+
+/** A draft without what only the directory shows. */
+function stored(draft: Omit<Instance, keyof Version>): Omit<Instance, keyof Version> {
+  if (draft.isHostLost === undefined) return draft;
+  const { isHostLost: _shown, ...rest } = draft;
+  return rest;
 }

@@ -11,6 +11,7 @@ import { Signs } from "./care/signs.ts";
 import type { Directory } from "./directory.ts";
 import type { RegistryEventSink } from "./event.ts";
 import { BeatDesk } from "./peers/beat-desk.ts";
+import { GroupCommit } from "./peers/group-commit.ts";
 import { caretakerOf, Liveness } from "./peers/liveness.ts";
 import {
   type Beat,
@@ -25,6 +26,7 @@ import { Spread } from "./peers/spread.ts";
 import { RecordBook } from "./record-book.ts";
 import { removalLifeMs } from "./records/catalog.ts";
 import { RegistryFormatError } from "./records/field-reader.ts";
+import { checkerOf, hostMemberOf } from "./records/host-binding.ts";
 import {
   type Check,
   type Instance,
@@ -33,6 +35,7 @@ import {
   type Registration,
   type RegistryRecord,
 } from "./records/instance.ts";
+import { registrationSteps, stampsAfter } from "./records/later-wins.ts";
 import { clipText, readRegistration } from "./records/read-record.ts";
 import type { Mark } from "./records/version.ts";
 import type { RegistrySeams } from "./seams.ts";
@@ -45,6 +48,10 @@ export type RegistryTiming = {
   readonly compareMs: number;
   /** For an answer of another member. */
   readonly requestTimeoutMs: number;
+  /** The longest that an acknowledgement waits for a peer, in each of at most two rounds. */
+  readonly replicateMs?: number;
+  /** The longest that an acknowledgement waits for the disk before it fails, in each of at most two rounds. */
+  readonly syncMs?: number;
   /** Silence after which a member is doubted. */
   readonly suspicionMs: number;
   /** Longest time until a new instance is looked at. */
@@ -59,10 +66,12 @@ export type RegistryTiming = {
 };
 
 /** The defaults. */
-export const registryTimingDefault: RegistryTiming = Object.freeze({
+export const registryTimingDefault: Required<RegistryTiming> = Object.freeze({
   gatherMs: 50,
   compareMs: 5000,
   requestTimeoutMs: 1000,
+  replicateMs: 500,
+  syncMs: 5000,
   suspicionMs: 4000,
   firstLookMs: 2000,
   verifyMs: 5000,
@@ -106,12 +115,18 @@ export type RegisterOptions = {
   readonly replacesChecks?: boolean;
   /** The fence that the caller had: whoever took the id over since then keeps it. Default null: it is taken from whoever has it. */
   readonly formerFence?: number | null;
+  /** Changes only the live incarnation that has `formerFence`, and keeps its drain. Default false. */
+  readonly isUpdate?: boolean;
 };
 
-/** What came of a registration. `removed`: by hand a moment ago; `taken`: somebody else has the id; `full`: there is no room. */
+/** What came of a registration. `removed`: by hand a moment ago; `taken`: somebody else has the id; `full`: there is no room; `gone`: an update of an incarnation that is not registered here. */
 export type Registered =
   | { readonly ok: true; readonly instance: Instance }
-  | { readonly ok: false; readonly code: "invalid" | "removed" | "taken" | "full"; readonly message: string };
+  | {
+      readonly ok: false;
+      readonly code: "invalid" | "removed" | "taken" | "full" | "gone";
+      readonly message: string;
+    };
 
 /** What this member's answers are worth. */
 export type Standing = {
@@ -146,7 +161,7 @@ export class RegistryNode {
   /** What there is to see. */
   readonly directory: Directory;
   private readonly seams: RegistrySeams;
-  private readonly timing: RegistryTiming;
+  private readonly timing: Required<RegistryTiming>;
   private readonly limits: RegistryLimits;
   private readonly emit: RegistryEventSink;
   private readonly book: RecordBook;
@@ -156,6 +171,9 @@ export class RegistryNode {
   private readonly liveness: Liveness;
   private readonly spread: Spread;
   private readonly beats: BeatDesk;
+  private readonly commits: GroupCommit;
+  /** Instances of this member's host that another member wrote last. */
+  private readonly strayed = new Set<string>();
   /** Exchanges with members that fail, until one has not failed for a while. */
   private readonly failures = new Map<
     NodeId,
@@ -233,7 +251,8 @@ export class RegistryNode {
       adopt: (key) => this.adopt(key),
       onSilence: (owner, error) => this.spread.noteSilence(owner, error),
     });
-    this.book.subscribe(({ key, record }) => this.noteBan(key, record));
+    this.commits = new GroupCommit({ clock, journal, spread: this.spread, timing });
+    this.book.subscribe(({ key, record }) => this.noteRecord(key, record));
     if (settings.restored !== undefined) this.restore(settings.restored);
     const nowMs = clock.now();
     this.sweptAtMs = nowMs;
@@ -251,7 +270,7 @@ export class RegistryNode {
 
   /**
    * Registers an instance, or changes what is said of it, and looks after it from now on. Checks that it had keep their state;
-   * what is the same as before wakes nobody.
+   * what is the same as before wakes nobody. Acknowledge it only after {@link commit}.
    */
   register(registration: Registration, options: RegisterOptions = {}): Registered {
     const key = keyOf(registration);
@@ -268,6 +287,11 @@ export class RegistryNode {
       return { ok: false, code: "taken", message };
     }
     const former = known?.kind === "instance" && options.isNewLife !== true ? known : null;
+    const isUpdate = options.isUpdate === true;
+    if (isUpdate && (former === null || former.fence !== (options.formerFence ?? former.fence))) {
+      const message = `this incarnation of ${registration.id} is not registered; register it again`;
+      return { ok: false, code: "gone", message };
+    }
     if (known?.kind !== "instance" && this.book.catalog.instanceCount >= this.limits.instancesMax) {
       const message = `there are ${this.limits.instancesMax} instances already, as many as this member holds`;
       return { ok: false, code: "full", message };
@@ -279,7 +303,7 @@ export class RegistryNode {
       checks: mergedChecks(registration, former, options.replacesChecks ?? true, nowMs),
       registeredMs: former?.registeredMs ?? nowMs,
       maintenance: former?.maintenance ?? null,
-      isDraining: false,
+      isDraining: isUpdate && former?.isDraining === true,
       protection: former?.protection ?? null,
       flapping: former?.flapping ?? null,
     };
@@ -290,13 +314,17 @@ export class RegistryNode {
         code: "invalid",
         message: `with the checks that ${draft.id} has already, ${excess}`,
       };
-    if (former !== null && former.owner === this.seams.links.self && isSame(draft, former)) {
+    const stamps = stampsAfter(isUpdate ? "update" : "register", known, this.book.nowUs());
+    if (former?.owner === this.seams.links.self && former.isAdopted !== true && isSame(draft, former)) {
+      // It must still win over a deregistration that this member has not heard of yet.
+      this.book.repeat(former, stamps);
       this.caretaker.hear(key);
       return { ok: true, instance: former };
     }
-    // A life that has ended, or one that its client ends, is followed by one with a fence of its own.
-    if (former === null) this.book.begin(draft);
-    else this.book.write(draft, registrationSteps);
+    // An incarnation that has ended, or that its client ends, is followed by one with a fence of its own.
+    if (former === null)
+      this.book.begin({ ...draft, stamps: { idUs: stamps.idUs, contentUs: stamps.contentUs } });
+    else this.book.write({ ...draft, stamps }, registrationSteps);
     this.caretaker.hear(key);
     const instance = this.book.instance(key);
     if (instance === null) throw new RangeError(`${key} went while it was registered`);
@@ -308,14 +336,36 @@ export class RegistryNode {
     return { ok: true, instance };
   }
 
-  /** Removes an instance for good, wherever it was registered. False: there is none. */
-  deregister(namespace: string, id: string, reason: "client" | "operator", by: string): boolean {
+  /**
+   * Removes an instance for good, wherever it was registered; with a fence, only that incarnation. False: there is none.
+   * Acknowledge it only after {@link commit}.
+   */
+  deregister(
+    namespace: string,
+    id: string,
+    reason: "client" | "operator",
+    by: string,
+    fence: number | null = null,
+  ): boolean {
     const instance = this.book.instance(keyOf({ namespace, id }));
-    if (instance === null) return false;
+    if (instance === null || instance.fence !== (fence ?? instance.fence)) return false;
     const { service } = instance;
-    this.book.write({ kind: "removal", namespace, service, id, reason, by });
+    const stamps = stampsAfter(
+      fence === null ? "deregister" : "deregister-incarnation",
+      instance,
+      this.book.nowUs(),
+    );
+    this.book.write({ kind: "removal", namespace, service, id, reason, by, stamps });
     this.emit({ kind: "removed", namespace, service, id, reason, by });
     return true;
+  }
+
+  /**
+   * Resolves when what this member holds of an instance is on its disk, and the peers that respond within `replicateMs` have it too.
+   * @throws Error if the journal cannot be written, or takes longer than `syncMs`. The change is in effect, but may not last.
+   */
+  commit(namespace: string, id: string): Promise<void> {
+    return this.commits.commit(keyOf({ namespace, id }));
   }
 
   /** Takes reports about instances, whoever looks after them. Verdicts are in the order of the beats. */
@@ -329,17 +379,21 @@ export class RegistryNode {
     return verdicts;
   }
 
-  /** An instance's client went without a word: it is looked at now. */
+  /** The connection of an instance's client broke: the instance is probed now. */
   doubt(namespace: string, id: string): void {
     const key = keyOf({ namespace, id });
-    // Nobody else knows that the client is gone.
-    this.adopt(key);
+    const instance = this.book.instance(key);
+    if (instance === null) return;
+    // No other member knows that the client is gone.
+    if (hostMemberOf(instance) === null) this.adopt(key);
     void this.caretaker.doubt(key);
     // The port of a process that is being killed may outlive its connections.
-    this.seams.clock.setTimer(() => void this.caretaker.doubt(key), secondLookMs);
+    this.seams.clock.setTimer(() => {
+      if (this.book.instance(key)?.fence === instance.fence) void this.caretaker.doubt(key);
+    }, secondLookMs);
   }
 
-  /** Takes an instance out of service, or back. False: there is none. */
+  /** Takes an instance out of service, or back. False: there is none. @throws as {@link commit} does */
   setMaintenance(namespace: string, id: string, reason: string | null): Promise<boolean> {
     return this.order(keyOf({ namespace, id }), { maintenance: reason });
   }
@@ -372,11 +426,18 @@ export class RegistryNode {
 
   /**
    * Hides an instance from everybody who looks for its service, and waits until they have been told: at this member, at all that
-   * can be reached, and until answers that were given are too old to be used.
+   * can be reached, and until answers that were given are too old to be used. With a fence, only that incarnation is drained.
+   * @throws as {@link commit} does
    */
-  async drain(namespace: string, id: string, limitMs: number): Promise<DrainReport> {
+  async drain(
+    namespace: string,
+    id: string,
+    limitMs: number,
+    fence: number | null = null,
+  ): Promise<DrainReport> {
     const key = keyOf({ namespace, id });
-    if (!(await this.order(key, { isDraining: true }))) return { isKnown: false, unconfirmed: [] };
+    if (!(await this.order(key, { isDraining: true, ...(fence === null ? null : { fence }) })))
+      return { isKnown: false, unconfirmed: [] };
     const service = this.book.catalog.get(key)?.service;
     if (service === undefined) return { isKnown: false, unconfirmed: [] };
     await this.spread.flush();
@@ -437,7 +498,7 @@ export class RegistryNode {
     const { self } = this.seams.links;
     const all: Instance[] = [];
     for (const record of this.book.catalog.all()) {
-      if (record.kind === "instance" && record.owner === self && record.namespace === namespace)
+      if (record.kind === "instance" && checkerOf(record) === self && record.namespace === namespace)
         all.push(record);
     }
     return all;
@@ -501,9 +562,14 @@ export class RegistryNode {
 
   private tick(): void {
     const pausedMs = this.awake.look();
-    if (pausedMs > 0) this.emit({ kind: "paused", pausedMs });
+    if (pausedMs > 0) {
+      this.emit({ kind: "paused", pausedMs });
+      this.liveness.noteOwnPause();
+    }
     const nowMs = this.seams.clock.now();
     this.liveness.tick();
+    this.book.showLostHosts((member) => this.liveness.isLost(member));
+    this.reclaim();
     this.noteCompany();
     this.spread.tick((peer) => this.liveness.isHeard(peer));
     this.caretaker.tick();
@@ -521,6 +587,27 @@ export class RegistryNode {
     this.cancelTick = this.seams.clock.setTimer(() => this.tick(), tickMs);
   }
 
+  private noteRecord(key: string, record: RegistryRecord): void {
+    this.noteBan(key, record);
+    if (record.kind === "instance" && this.isStrayed(record)) this.strayed.add(key);
+  }
+
+  private isStrayed(instance: Instance): boolean {
+    const { self } = this.seams.links;
+    return hostMemberOf(instance) === self && instance.owner !== self;
+  }
+
+  /** Takes back instances of this host that another member adopted, or that a member of an earlier release took over. */
+  private reclaim(): void {
+    for (const key of this.strayed) {
+      this.strayed.delete(key);
+      const instance = this.book.instance(key);
+      if (instance === null || !this.isStrayed(instance)) continue;
+      const { isAdopted: _ended, ...reclaimed } = instance;
+      this.book.write(reclaimed, 2);
+    }
+  }
+
   /** Counted from here and now: clocks of others say nothing. */
   private noteBan(key: string, record: RegistryRecord): void {
     if (record.kind === "removal" && record.reason === "operator")
@@ -528,7 +615,7 @@ export class RegistryNode {
     else this.bans.delete(key);
   }
 
-  /** Looks after the instances of members that are lost, as far as they fall to this one. */
+  /** Takes over this member's share of the floating instances of members that are lost. */
   private takeOver(): void {
     const { self } = this.seams.links;
     const { owners } = this.book.catalog;
@@ -536,7 +623,8 @@ export class RegistryNode {
     const living = this.liveness.living();
     const orphans: Instance[] = [];
     for (const record of this.book.catalog.all()) {
-      if (record.kind !== "instance" || !this.liveness.isLost(record.owner)) continue;
+      if (record.kind !== "instance" || !this.liveness.isLost(record.owner) || hostMemberOf(record) !== null)
+        continue;
       if (caretakerOf(keyOf(record), living) === self) orphans.push(record);
       if (orphans.length === takeOverMax) break;
     }
@@ -557,7 +645,10 @@ export class RegistryNode {
 
   private forgetOthers(): void {
     const { self } = this.seams.links;
-    for (const record of this.book.catalog.all()) if (record.owner !== self) this.book.forget(keyOf(record));
+    for (const record of this.book.catalog.all()) {
+      const isOwn = record.owner === self || (record.kind === "instance" && hostMemberOf(record) === self);
+      if (!isOwn) this.book.forget(keyOf(record));
+    }
   }
 
   private restore({ records, savedMs }: NonNullable<RegistrySettings["restored"]>): void {
@@ -567,54 +658,80 @@ export class RegistryNode {
     this.directory.continueAbove(Math.round(latestMs * 1000));
     for (const record of known) {
       this.book.restore(record);
-      this.noteBan(keyOf(record), record);
+      this.noteRecord(keyOf(record), record);
     }
     if (this.seams.wallNow() - savedMs >= removalLifeMs && this.seams.links.peers().length > 0)
       this.forgetOthers();
     this.caretaker.resume();
   }
 
+  /** The other member that takes an instance's heartbeats; null: this one does, having adopted it if necessary. */
   private ownerOf(key: string): NodeId | null {
-    const record = this.book.catalog.get(key);
-    const { self } = this.seams.links;
-    if (record?.kind !== "instance" || record.owner === self || this.liveness.isLost(record.owner)) {
-      if (record?.kind === "instance" && record.owner !== self) this.adopt(key);
-      return null;
-    }
-    return record.owner;
+    const checker = this.otherChecker(key);
+    if (checker === null || !this.liveness.isLost(checker)) return checker;
+    this.adopt(key);
+    return null;
   }
 
-  /** Looks after an instance from now on, since its member does not answer. */
+  private otherChecker(key: string): NodeId | null {
+    const instance = this.book.instance(key);
+    const checker = instance === null ? null : checkerOf(instance);
+    return checker === this.seams.links.self ? null : checker;
+  }
+
+  /**
+   * Checks an instance from now on, because its client is here and its member does not respond. A host-bound instance is adopted
+   * only if heartbeats are all that it needs: its probes would reach the wrong host from here.
+   */
   private adopt(key: string): void {
     const instance = this.book.instance(key);
-    // Whoever was heard here wins over the verdict of a member that did not hear him.
-    if (instance !== null && instance.owner !== this.seams.links.self) this.book.write(instance, 2);
+    if (instance === null || checkerOf(instance) === this.seams.links.self) return;
+    // Two steps: a member that hears the instance wins over the verdict of one that does not.
+    if (hostMemberOf(instance) === null) this.book.write(instance, 2);
+    else if (livesByHeartbeats(instance)) this.book.write({ ...instance, isAdopted: true }, 2);
   }
 
-  /** Has an order carried out by whoever looks after the instance, so that it meets no other change on its way. */
+  /** Has the member that checks an instance apply an order, so that it meets no other change on its way, and commits it. */
   private async order(key: string, order: Order): Promise<boolean> {
-    const owner = this.ownerOf(key);
-    if (owner === null) return this.obey(key, order);
-    const { links } = this.seams;
+    // A member of an earlier release ignores the fence.
+    if (!isMeant(this.book.instance(key), order)) return false;
+    const checker = this.otherChecker(key);
+    const isKnown =
+      checker === null || this.liveness.isLost(checker)
+        ? this.obey(key, order)
+        : await this.forward(checker, key, order);
+    if (isKnown) await this.commits.commit(key);
+    return isKnown;
+  }
+
+  private async forward(checker: NodeId, key: string, order: Order): Promise<boolean> {
     try {
       const question = encodeMessage({ kind: "order", key, order });
-      const answer = fieldsOf(await links.request(owner, question, this.timing.requestTimeoutMs));
+      const answer = fieldsOf(
+        await this.seams.links.request(checker, question, this.timing.requestTimeoutMs),
+      );
       if (!answer.flag("isKnown")) return false;
-      for (const record of await this.spread.fetch(owner, [key])) this.book.receive(record, owner);
+      for (const record of await this.spread.fetch(checker, [key])) this.book.receive(record, checker);
       return true;
     } catch (error) {
-      this.spread.noteSilence(owner, error);
-      this.adopt(key);
+      this.spread.noteSilence(checker, error);
       return this.obey(key, order);
     }
   }
 
   private obey(key: string, order: Order): boolean {
     const instance = this.book.instance(key);
-    if (instance === null) return false;
+    if (!isMeant(instance, order)) return false;
     const { maintenance = instance.maintenance, isDraining = instance.isDraining } = order;
-    if (maintenance !== instance.maintenance || isDraining !== instance.isDraining)
-      this.book.write({ ...instance, maintenance, isDraining });
+    const stamps = stampsAfter(
+      order.maintenance === undefined ? "drain" : "maintenance",
+      instance,
+      this.book.nowUs(),
+    );
+    const isOwn = instance.owner === this.seams.links.self;
+    if (isOwn && maintenance === instance.maintenance && isDraining === instance.isDraining)
+      this.book.repeat(instance, stamps);
+    else this.book.write({ ...instance, maintenance, isDraining, stamps }, isOwn ? 1 : 3);
     return true;
   }
 
@@ -698,12 +815,6 @@ export class RegistryNode {
   }
 }
 
-/**
- * What somebody registers wins over all that other members found meanwhile of what was there before: each of their findings is
- * one step.
- */
-const registrationSteps = 1000;
-
 /** Between two looks at an instance whose client went without a word. */
 const secondLookMs = 1000;
 
@@ -733,6 +844,17 @@ function mergedChecks(
   });
   if (replaces || former === null) return merged;
   return [...merged, ...former.checks.filter(({ id }) => !merged.some((check) => check.id === id))];
+}
+
+function isMeant(instance: Instance | null, { fence }: Order): instance is Instance {
+  return instance !== null && instance.fence === (fence ?? instance.fence);
+}
+
+function livesByHeartbeats({ checks }: Instance): boolean {
+  const kinds = checks.map(({ probe }) => probe.kind);
+  return (
+    kinds.includes("ttl") && kinds.every((kind) => kind === "ttl" || kind === "none" || kind === "alias")
+  );
 }
 
 /** Which limit a registration exceeds; null: none. */

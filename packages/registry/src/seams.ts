@@ -40,8 +40,9 @@ export type RegistryJournal = {
 
 /** Everything that a {@link RegistryNode} stands on. */
 export type RegistrySeams = {
-  readonly clock: Clock;
-  /** Milliseconds since 1970: fences and times that people see. No decision about a state depends on it. */
+  /** `defer` calls back after the input that the event loop has ready; it lets operations share a sync. */
+  readonly clock: Clock & { defer?(callback: () => void): void };
+  /** Milliseconds since 1970: fences, the order of concurrent operations, and times that people see. */
   readonly wallNow: () => number;
   readonly random: Random;
   readonly links: RegistryLinks;

@@ -20,6 +20,8 @@ export class TestMember {
   readonly events: RegistryEvent[] = [];
   /** How far its wall clock is ahead. */
   clockAheadMs = 0;
+  /** How long a sync of its journal takes. */
+  syncMs = 0;
   isAsleep = false;
   node: RegistryNode;
   private readonly cluster: RegistryCluster;
@@ -100,6 +102,7 @@ export class TestMember {
           return cluster.probe(this, instance);
         },
         journal: {
+          sync: () => (this.syncMs === 0 ? Promise.resolve() : cluster.delay(this.syncMs)),
           append: (records) => {
             for (const record of records) this.journal.set(`${record.namespace}\n${record.id}`, record);
           },

@@ -64,6 +64,12 @@ export class Liveness {
     return [...this.peers].filter((peer) => !this.isHeard(peer));
   }
 
+  /** This member was paused, so the silence of its peers says nothing until it has read what they sent. */
+  noteOwnPause(): void {
+    const { clock, timing } = this.parts;
+    for (const peer of this.peers) this.vouchedUntilMs.set(peer, clock.now() + timing.requestTimeoutMs);
+  }
+
   /** To be called often. */
   tick(): void {
     const { links, clock } = this.parts;
@@ -95,7 +101,9 @@ export class Liveness {
     this.asking.delete(peer);
     if (this.isHeard(peer)) return;
     if (answers.some((heardAgoMs) => heardAgoMs !== null && heardAgoMs < timing.suspicionMs)) {
-      this.vouchedUntilMs.set(peer, clock.now() + timing.suspicionMs / 2);
+      // The witness may have heard it last just before it died: then the next question must not wait long.
+      const leftMs = timing.suspicionMs - Math.min(...answers.filter((heardAgoMs) => heardAgoMs !== null));
+      this.vouchedUntilMs.set(peer, clock.now() + Math.min(leftMs, timing.suspicionMs / 2));
     } else {
       this.lost.add(peer);
       onLost(peer);

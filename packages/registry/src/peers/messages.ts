@@ -37,6 +37,8 @@ export type Order = {
   /** Taken out of service for this reason; null: back in service. */
   readonly maintenance?: string | null;
   readonly isDraining?: boolean;
+  /** The incarnation that it is for. Default: whichever there is. */
+  readonly fence?: number;
 };
 
 /** A question of one member to another. */
@@ -183,6 +185,7 @@ function readOrder(value: unknown): Order {
   const isDraining = fields.optional("isDraining", () => fields.flag("isDraining"));
   const hasMaintenance = typeof value === "object" && value !== null && "maintenance" in value;
   return {
+    ...fields.optional("fence", () => ({ fence: fields.count("fence") })),
     ...(isDraining === null ? {} : { isDraining }),
     ...(hasMaintenance
       ? { maintenance: fields.optional("maintenance", () => fields.text("maintenance", 512)) }

@@ -64,6 +64,8 @@ class Outbox {
   comparedAtMs = Number.NEGATIVE_INFINITY;
   /** The peer may have missed what was news here. */
   isInDoubt = false;
+  /** Its last request failed: no acknowledgement waits for it until one succeeds. */
+  isUnresponsive = false;
 
   /** Whether its set is kept: else a comparison finds everything. */
   get isKept(): boolean {
@@ -109,8 +111,12 @@ export class Spread {
     for (const peer of peers) {
       const outbox = this.outboxOf(peer);
       const isDue = outbox.isInDoubt && clock.now() - outbox.comparedAtMs >= doubtMs;
-      if (!isHeard(peer)) outbox.isBehind = true;
-      else if (outbox.isBehind || isDue) void this.compare(peer);
+      if (!isHeard(peer)) {
+        outbox.isBehind = true;
+        outbox.isUnresponsive = true;
+      } else if (outbox.isBehind || isDue) {
+        void this.compare(peer);
+      }
     }
     if (clock.now() - this.comparedAtMs < timing.compareMs) return;
     this.comparedAtMs = clock.now();
@@ -129,6 +135,29 @@ export class Spread {
     this.cancelGathering?.();
     this.cancelGathering = null;
     await Promise.all(this.parts.links.peers().map((peer) => this.send(peer)));
+  }
+
+  /**
+   * Sends some records at once, ahead of whatever else is queued. Resolves when each peer that can be reached has them, or has
+   * failed to respond; what a peer missed then takes the usual ways. Never rejects.
+   */
+  async replicate(keys: readonly string[]): Promise<void> {
+    const peers = this.parts.links.peers().filter((peer) => !this.outboxOf(peer).isUnresponsive);
+    if (peers.length === 0 || this.isStopped) return;
+    // Later messages are encoded when they are sent, because their records may change until then.
+    const first = this.encodePush(keys.slice(0, recordsPerMessageMax), false);
+    const replicateTo = async (peer: NodeId): Promise<void> => {
+      const outbox = this.outboxOf(peer);
+      try {
+        for (let at = 0; at < keys.length; at += recordsPerMessageMax) {
+          const some = keys.slice(at, at + recordsPerMessageMax);
+          await this.push(peer, outbox, some, at === 0 ? first : this.encodePush(some, false));
+        }
+      } catch (error) {
+        this.giveUp(peer, outbox, error);
+      }
+    };
+    await Promise.all(peers.map(replicateTo));
   }
 
   /** Answers what is asked about records. */
@@ -238,20 +267,34 @@ export class Spread {
       this.gather();
     }
     outbox.isBehind = true;
+    outbox.isUnresponsive = true;
     this.parts.onFailure(peer, error);
   }
 
-  private async sendSome(peer: NodeId, outbox: Outbox): Promise<void> {
-    const { book } = this.parts;
-    const keys = [...outbox.keys].slice(0, recordsPerMessageMax);
-    const records = keys.map((key) => book.catalog.get(key)).filter((record) => record !== undefined);
+  private sendSome(peer: NodeId, outbox: Outbox): Promise<void> {
+    const keys: string[] = [];
+    for (const key of outbox.keys) if (keys.push(key) === recordsPerMessageMax) break;
+    return this.push(peer, outbox, keys, this.encodePush(keys, outbox.isComparing));
+  }
+
+  private encodePush(keys: readonly string[], wereMissed: boolean): Uint8Array {
+    const { catalog } = this.parts.book;
+    const records = keys.map((key) => catalog.get(key)).filter((record) => record !== undefined);
     const unreached = [...this.outboxes].filter(([, { isBehind }]) => isBehind).map(([other]) => other);
+    return encodeMessage({ kind: "push", records, unreached, wereMissed } satisfies Push);
+  }
+
+  private async push(
+    peer: NodeId,
+    outbox: Outbox,
+    keys: readonly string[],
+    message: Uint8Array,
+  ): Promise<void> {
     // What changes while they are under way goes again.
     for (const key of keys) outbox.keys.delete(key);
     try {
-      const wereMissed = outbox.isComparing;
-      const answer = fieldsOf(await this.ask(peer, { kind: "push", records, unreached, wereMissed }));
-      for (const record of readRecords(answer)) book.receive(record, peer);
+      const answer = fieldsOf(await this.request(peer, message));
+      for (const record of readRecords(answer)) this.parts.book.receive(record, peer);
     } catch (error) {
       for (const key of keys) outbox.keys.add(key);
       throw error;
@@ -352,7 +395,13 @@ export class Spread {
   }
 
   private ask(peer: NodeId, question: PeerQuestion): Promise<Uint8Array> {
-    return this.parts.links.request(peer, encodeMessage(question), this.parts.timing.requestTimeoutMs);
+    return this.request(peer, encodeMessage(question));
+  }
+
+  private async request(peer: NodeId, message: Uint8Array): Promise<Uint8Array> {
+    const response = await this.parts.links.request(peer, message, this.parts.timing.requestTimeoutMs);
+    this.outboxOf(peer).isUnresponsive = false;
+    return response;
   }
 
   private outboxOf(peer: NodeId): Outbox {

@@ -4,6 +4,7 @@
 
 import type { NodeId } from "@quorate/raft";
 import { bucketOf, Digest } from "./digest.ts";
+import { checkerOf, hostMemberOf } from "./host-binding.ts";
 import { type Instance, keyOf, type RegistryRecord, type Removal } from "./instance.ts";
 import { compareMarks, type Mark, markOf } from "./version.ts";
 
@@ -25,6 +26,7 @@ export class Catalog {
   /** Removals, in the order in which they were heard of. */
   private readonly removals = new Map<string, Removal>();
   private readonly owned = new Map<NodeId, number>();
+  private readonly bound = new Map<NodeId, Set<string>>();
   private readonly compared = new Digest();
   private readonly buckets = new Map<number, Set<string>>();
   private readonly limits: CatalogLimits;
@@ -38,7 +40,12 @@ export class Catalog {
     return this.records.size;
   }
 
-  /** Members that look after instances, and how many each has. */
+  /** The keys of host-bound instances, by the member that checks them. */
+  get hostBound(): ReadonlyMap<NodeId, ReadonlySet<string>> {
+    return this.bound;
+  }
+
+  /** Members that own floating instances, and how many each has. */
   get owners(): ReadonlyMap<NodeId, number> {
     return this.owned;
   }
@@ -79,7 +86,7 @@ export class Catalog {
     if (former !== null) this.drop(key, former);
     this.records.set(key, record);
     if (record.kind === "removal") this.removals.set(key, record);
-    else this.owned.set(record.owner, (this.owned.get(record.owner) ?? 0) + 1);
+    else this.countInstance(key, record, 1);
     this.compared.toggle(key, markOf(record));
     const bucket = this.buckets.get(bucketOf(key));
     if (bucket === undefined) this.buckets.set(bucketOf(key), new Set([key]));
@@ -118,14 +125,25 @@ export class Catalog {
     return Array.from(keys, (key) => [key, markOf(this.records.get(key) as RegistryRecord)] as const);
   }
 
+  private countInstance(key: string, instance: Instance, by: 1 | -1): void {
+    const member = checkerOf(instance);
+    if (hostMemberOf(instance) === null) {
+      const count = (this.owned.get(member) ?? 0) + by;
+      if (count === 0) this.owned.delete(member);
+      else this.owned.set(member, count);
+      return;
+    }
+    const keys = this.bound.get(member) ?? new Set();
+    if (by === 1) keys.add(key);
+    else keys.delete(key);
+    if (keys.size === 0) this.bound.delete(member);
+    else this.bound.set(member, keys);
+  }
+
   private drop(key: string, record: RegistryRecord): void {
     this.records.delete(key);
     this.removals.delete(key);
-    if (record.kind === "instance") {
-      const left = (this.owned.get(record.owner) ?? 1) - 1;
-      if (left === 0) this.owned.delete(record.owner);
-      else this.owned.set(record.owner, left);
-    }
+    if (record.kind === "instance") this.countInstance(key, record, -1);
     this.compared.toggle(key, markOf(record));
     this.buckets.get(bucketOf(key))?.delete(key);
   }

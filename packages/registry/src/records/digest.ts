@@ -11,7 +11,7 @@ export const digestLength = bucketCount * 2;
 
 /** The bucket of a key. */
 export function bucketOf(key: string): number {
-  return mix(key, 0x9e37_79b9) & (bucketCount - 1);
+  return hashText(key, 0x9e37_79b9) & (bucketCount - 1);
 }
 
 /** 64 bits per bucket: the exclusive or over hashes of what is in it, so that adding and taking away are the same. */
@@ -22,8 +22,8 @@ export class Digest {
   toggle(key: string, { fence, seq, owner, changedUs, isFinal }: Mark): void {
     const text = `${key}\n${fence} ${seq} ${owner} ${changedUs} ${isFinal}`;
     const at = bucketOf(key) * 2;
-    this.sums[at] = (this.sums[at] as number) ^ mix(text, 0x85eb_ca6b);
-    this.sums[at + 1] = (this.sums[at + 1] as number) ^ mix(text, 0xc2b2_ae35);
+    this.sums[at] = (this.sums[at] as number) ^ hashText(text, 0x85eb_ca6b);
+    this.sums[at + 1] = (this.sums[at + 1] as number) ^ hashText(text, 0xc2b2_ae35);
   }
 
   /** Buckets in which another map differs. */
@@ -38,7 +38,7 @@ export class Digest {
 }
 
 /** 32 bits of a text: FNV-1a with another beginning, and the last steps of MurmurHash3, which spread its weak low bits. */
-function mix(text: string, seed: number): number {
+export function hashText(text: string, seed: number): number {
   let hash = seed;
   for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x0100_0193);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85eb_ca6b);

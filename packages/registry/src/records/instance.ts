@@ -111,8 +111,23 @@ export type Version = {
   readonly seq: number;
   /** The member that made it, and that looks after the instance. */
   readonly owner: NodeId;
-  /** When, in microseconds since 1970 by the owner's clock: tells two changes apart that an owner made in two lives. */
+  /**
+   * When, in microseconds since 1970 by the owner's clock: tells apart two changes that an owner made before and after a restart.
+   * A repeated registration that changes nothing keeps it.
+   */
   readonly changedUs: number;
+};
+
+/** When the explicit operations that a record contains were made, in microseconds since 1970; see `later-wins.ts`. */
+export type Stamps = {
+  /** The last registration or deregistration that named no incarnation. */
+  readonly idUs: number;
+  /** The last registration, update or deregistration of any kind. */
+  readonly contentUs: number;
+  /** The last change of maintenance. */
+  readonly maintenanceUs?: number;
+  /** The last drain. */
+  readonly drainUs?: number;
 };
 
 /** Why an instance is kept in its last good state though it is not heard of. */
@@ -139,6 +154,8 @@ export type Instance = Version &
     readonly isDraining: boolean;
     readonly protection: Protection | null;
     readonly flapping: Flapping | null;
+    /** Absent in records of release cbdfdf0, and in CP namespaces. */
+    readonly stamps?: Stamps;
     /** Host-bound only: its heartbeats arrive at its owner while the member of its host cannot be reached. */
     readonly isAdopted?: true;
     /** Host-bound only: the member that checks it is lost. Set on what the directory shows; never stored or sent. */
@@ -160,6 +177,8 @@ export type Removal = Version & {
   readonly reason: RemovalReason;
   /** Who did it, in words. */
   readonly by: string;
+  /** Absent in records of release cbdfdf0. */
+  readonly stamps?: Stamps;
 };
 
 /** What is known of one instance. */

@@ -16,6 +16,7 @@ import type {
   Registration,
   RegistryRecord,
   RemovalReason,
+  Stamps,
   Version,
 } from "./instance.ts";
 
@@ -80,6 +81,7 @@ export function readRecord(value: unknown, path = "record"): RegistryRecord {
       ...readVersion(fields),
       reason: fields.choice("reason", reasons),
       by: fields.text("by", limits.textChars),
+      ...fields.optional("stamps", readStamps),
     };
   }
   return {
@@ -92,6 +94,8 @@ export function readRecord(value: unknown, path = "record"): RegistryRecord {
     isDraining: fields.flag("isDraining"),
     protection: fields.optional("protection", readProtection),
     flapping: fields.optional("flapping", readFlapping),
+    ...fields.optional("stamps", readStamps),
+    ...(fields.optional("isAdopted", () => fields.flag("isAdopted")) === true ? { isAdopted: true } : null),
   } satisfies Instance;
 }
 
@@ -127,6 +131,13 @@ function readVersion(fields: FieldReader): Version {
     owner: fields.count("owner"),
     changedUs: fields.count("changedUs"),
   };
+}
+
+function readStamps(value: unknown, path: string): { readonly stamps: Stamps } {
+  const fields = new FieldReader(value, path);
+  const rare = (name: string): object | null => fields.optional(name, () => ({ [name]: fields.count(name) }));
+  const [idUs, contentUs] = [fields.count("idUs"), fields.count("contentUs")];
+  return { stamps: { idUs, contentUs, ...rare("maintenanceUs"), ...rare("drainUs") } };
 }
 
 function readNote(value: unknown, path: string): string {

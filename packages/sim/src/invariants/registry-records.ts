@@ -34,7 +34,9 @@ export function makeG1(): Checker {
       if (observation.kind !== "registry-shown" || ledger.isOver) return null;
       const { node, atUs, instances } = observation;
       const mine = ledger.member(node);
-      const wrong = instances.find((instance) => mine.held.get(keyOf(instance))?.record !== instance);
+      const wrong = instances.find(
+        (instance) => !isShownAs(mine.held.get(keyOf(instance))?.record, instance),
+      );
       if (wrong !== undefined) return `${node} shows ${wrong.id} otherwise than it holds it`;
       const wholeUs = ledger.wholeSince();
       for (const [id, other] of ledger.members) {
@@ -75,6 +77,11 @@ export function difference(
     if (found !== null) return found;
   }
   return null;
+}
+
+/** A registration that changes nothing raises `seq` alone, and readers go on seeing the record before it. */
+function isShownAs(held: RegistryRecord | undefined, shown: RegistryRecord): boolean {
+  return held !== undefined && held.seq >= shown.seq && isSame({ ...shown, seq: held.seq }, held);
 }
 
 function isSame(one: RegistryRecord, other: RegistryRecord | undefined): boolean {

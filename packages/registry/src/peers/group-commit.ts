@@ -1,0 +1,82 @@
+/**
+ * Acknowledged means kept: an explicit operation is acknowledged when it is on this member's disk, and when the peers that can be
+ * reached have it too.
+ *
+ * Operations that arrive together share a round: one sync, and one message for each peer. One round runs at a time. A peer that
+ * does not respond in time does not fail the round, so a partitioned member acknowledges alone.
+ */
+
+import type { RegistryJournal, RegistrySeams } from "../seams.ts";
+import type { Spread } from "./spread.ts";
+
+/** Times in milliseconds. */
+export type CommitTiming = {
+  /** The longest that a round waits for peers. */
+  readonly replicateMs: number;
+  /** The longest that a round waits for the disk. */
+  readonly syncMs: number;
+};
+
+/** Dependencies of a {@link GroupCommit}. */
+export type GroupCommitDeps = {
+  readonly clock: RegistrySeams["clock"];
+  readonly journal: RegistryJournal;
+  readonly spread: Spread;
+  readonly timing: CommitTiming;
+};
+
+type Round = { readonly keys: Set<string>; readonly done: PromiseWithResolvers<void> };
+
+/** Makes one member's operations durable and known, in rounds. */
+export class GroupCommit {
+  private readonly deps: GroupCommitDeps;
+  private next: Round | null = null;
+  private isRunning = false;
+
+  constructor(deps: GroupCommitDeps) {
+    this.deps = deps;
+  }
+
+  /** Resolves when the present record of this key may be acknowledged. @throws Error if the journal fails or takes too long */
+  commit(key: string): Promise<void> {
+    this.next ??= { keys: new Set(), done: Promise.withResolvers() };
+    const round = this.next;
+    round.keys.add(key);
+    if (!this.isRunning) void this.run();
+    return round.done.promise;
+  }
+
+  private async run(): Promise<void> {
+    const { clock } = this.deps;
+    this.isRunning = true;
+    while (this.next !== null) {
+      // Requests that the event loop has ready join this round.
+      await new Promise<void>((resolve) => (clock.defer === undefined ? resolve() : clock.defer(resolve)));
+      const { keys, done } = this.next;
+      this.next = null;
+      await this.commitAll([...keys]).then(done.resolve, done.reject);
+    }
+    this.isRunning = false;
+  }
+
+  private async commitAll(keys: readonly string[]): Promise<void> {
+    const { journal, spread, timing } = this.deps;
+    const [isSynced] = await Promise.all([
+      this.within(timing.syncMs, journal.sync?.()),
+      this.within(timing.replicateMs, spread.replicate(keys)),
+    ]);
+    if (!isSynced) throw new Error(`the journal was not synced within ${timing.syncMs / 1000} s`);
+  }
+
+  /** Whether the work ended in time. */
+  private async within(limitMs: number, work: Promise<void> | undefined): Promise<boolean> {
+    if (work === undefined) return true;
+    const late = Promise.withResolvers<boolean>();
+    const cancel = this.deps.clock.setTimer(() => late.resolve(false), limitMs);
+    try {
+      return await Promise.race([work.then(() => true), late.promise]);
+    } finally {
+      cancel();
+    }
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * Of two explicit operations on an instance, the later one wins.
+ *
+ * The order of records (version.ts) cannot promise that: a removal outranks every record of its incarnation, and a few changes of
+ * health outrank a change of maintenance. That order is fixed, because members of release cbdfdf0 use it. So records carry the
+ * times of the explicit operations that they contain. A member at which the winner by order meets a record with a later operation
+ * reissues that operation above the winner. Heartbeats and health checks set no time, so they never revive anything.
+ *
+ * A time is above all times of the record that it follows. Wall clocks therefore decide only between operations of which neither
+ * member knew the other.
+ */
+
+import { hashText } from "./digest.ts";
+import type { Instance, RegistryRecord, Stamps } from "./instance.ts";
+import { isFinal } from "./version.ts";
+
+/**
+ * - `register`, `deregister`: addressed to the ID, whichever incarnation has it.
+ * - `update`, `deregister-incarnation`: addressed to one incarnation, by its fence.
+ */
+export type Operation =
+  | "register"
+  | "deregister"
+  | "update"
+  | "deregister-incarnation"
+  | "maintenance"
+  | "drain";
+
+/** How far a registration raises `seq`: above all changes of health that other members made meanwhile, which are one step each. */
+export const registrationSteps = 1000;
+
+/** The stamps of a record after an operation on `former`, at `nowUs` microseconds since 1970. */
+export function stampsAfter(operation: Operation, former: RegistryRecord | undefined, nowUs: number): Stamps {
+  const known = former?.stamps ?? { idUs: former?.fence ?? 0, contentUs: former?.fence ?? 0 };
+  const { contentUs, maintenanceUs = 0, drainUs = 0 } = known;
+  const atUs = Math.max(nowUs, Math.max(contentUs, maintenanceUs, drainUs, former?.fence ?? 0) + 1);
+  switch (operation) {
+    case "register":
+    case "deregister":
+      return { ...known, idUs: atUs, contentUs: atUs };
+    case "update":
+    case "deregister-incarnation":
+      return { ...known, contentUs: atUs };
+    case "maintenance":
+      return { ...known, maintenanceUs: atUs };
+    case "drain":
+      return { ...known, drainUs: atUs };
+  }
+}
+
+/**
+ * A record above `winner` that holds the later operations of `loser`; null if it has none. Members that hold the same two records
+ * get the same result. Records without stamps were written or relayed by an earlier release, and keep their order.
+ */
+export function reissue(winner: RegistryRecord, loser: RegistryRecord): RegistryRecord | null {
+  const { stamps: won } = winner;
+  const { stamps: lost } = loser;
+  if (won === undefined || lost === undefined) return null;
+  const isNamedLater = lost.idUs > won.idUs;
+  if (loser.kind === "removal") {
+    // A member's verdict is no operation.
+    if (!isFinal(loser)) return null;
+    const isLater = isNamedLater || (isFinal(winner) && lost.contentUs > won.contentUs);
+    return isLater ? above(winner, loser, loser, joined(won, lost), winner.fence) : null;
+  }
+  if (isFinal(winner) || loser.fence !== winner.fence) {
+    // The loser's incarnation has ended, so its registration begins another.
+    if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) return null;
+    return above(winner, loser, loser, lost, Math.max(winner.fence + 1, lost.idUs));
+  }
+  const stamps = joined(won, lost);
+  if (winner.kind === "removal")
+    return lost.contentUs > won.contentUs ? above(winner, loser, loser, stamps, winner.fence) : null;
+  const isLater = (name: keyof Stamps): boolean => (lost[name] ?? 0) > (won[name] ?? 0);
+  if (!stampNames.some(isLater)) return null;
+  const merged: Instance = {
+    ...(isLater("contentUs") ? loser : winner),
+    maintenance: (isLater("maintenanceUs") ? loser : winner).maintenance,
+    isDraining: (stamps.drainUs ?? 0) > stamps.idUs,
+  };
+  return above(winner, loser, merged, stamps, winner.fence);
+}
+
+const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs"] as const;
+
+function joined(one: Stamps, other: Stamps): Stamps {
+  const stamps: { -readonly [Name in keyof Stamps]: Stamps[Name] } = { ...one };
+  for (const name of stampNames) {
+    const atUs = other[name] ?? 0;
+    if (atUs > (one[name] ?? 0)) stamps[name] = atUs;
+  }
+  return stamps;
+}
+
+/** Gives `content` a version above `winner`. It keeps its owner, so a hash tells apart what members make of different pairs. */
+function above(
+  winner: RegistryRecord,
+  loser: RegistryRecord,
+  content: RegistryRecord,
+  stamps: Stamps,
+  fence: number,
+): RegistryRecord {
+  const pair = [winner, loser].map((one) => `${one.fence} ${one.seq} ${one.owner} ${one.changedUs}`).join();
+  const changedUs = Math.max(winner.changedUs, loser.changedUs) + 1 + (hashText(pair, 0) % 100_000);
+  return { ...content, stamps, fence, seq: winner.seq + registrationSteps, changedUs };
+}
