@@ -71,6 +71,10 @@ export class Agent implements ClusterView {
     });
   }
 
+  isRemoved(member: number): boolean {
+    return this.storeMember.member.isRemovedMember(member);
+  }
+
   members(): readonly MemberNode[] {
     return this.peers.map((peer): MemberNode => {
       const { host, port } = placeOf(peer);

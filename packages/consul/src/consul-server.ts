@@ -32,8 +32,7 @@ import { admit, kvRoutes } from "./routes/kv-routes.ts";
 import { prometheusRoutes } from "./routes/prometheus-routes.ts";
 import { sessionRoutes } from "./routes/session-routes.ts";
 import { txnRoutes } from "./routes/txn-routes.ts";
-import type { ServiceCatalog } from "./services/catalog.ts";
-import { openServices } from "./services/services.ts";
+import { openServices, type Services } from "./services/services.ts";
 import { CatalogHealth } from "./services/session-health.ts";
 import { ConsulKeys } from "./store/consul-keys.ts";
 
@@ -91,7 +90,7 @@ export class ConsulServer {
   /** Null: there is no member yet, or none any more. */
   private api: Api | null = null;
   private keys: ConsulKeys | null = null;
-  private catalog: ServiceCatalog | null = null;
+  private services: Services | null = null;
 
   private constructor(settings: ConsulSettings) {
     this.settings = settings;
@@ -190,7 +189,7 @@ export class ConsulServer {
       ...routes,
     ];
     this.keys = keys;
-    this.catalog = services.catalog;
+    this.services = services;
     this.api = new Api(this.served, surroundings, { clock: this.clock, random: nodeRandom });
     const { directory } = registry;
     const { catalog } = services;
@@ -204,7 +203,7 @@ export class ConsulServer {
     await this.front?.stop(stopGraceMs, new RpcError(RpcCode.unavailable, "the server is stopping"));
     this.api = null;
     this.keys?.stop();
-    this.catalog?.stop();
+    this.services?.stop();
   }
 
   private readonly handle: HttpHandler = (request, response) => {

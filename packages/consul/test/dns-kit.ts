@@ -40,7 +40,13 @@ export class DnsKit implements DnsSource {
   readonly catalog = new ServiceCatalog({
     clock: this.clock,
     registry: this.registry,
-    cluster: { datacenter: "dc1", members: () => members, watchMembers: () => () => undefined },
+    cluster: {
+      datacenter: "dc1",
+      members: () => members,
+      watchMembers: () => () => undefined,
+      isRemoved: () => false,
+      hostAddresses: new Set(),
+    },
   });
 
   readonly wallNow = (): number => this.cluster.member(1).wallNow();

@@ -475,7 +475,7 @@ describe("whoever waits for a service", () => {
     described = 0;
     const known = member.node.instance("default", "w1");
     assert.ok(known !== null);
-    for (const id of ["w3", "w4"]) member.node.register({ ...known, id });
+    for (const id of ["w3", "w4"]) member.node.register({ ...known, id, attributes: {} });
     const answers = await clock.run(Promise.all(waiting));
     assert.ok(answers.every(({ text }) => text === answers[0]?.text && /w4/.test(text)));
     // Four instances, some of them twice: what the catalog notes, and one answer for all.

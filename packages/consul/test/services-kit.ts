@@ -2,7 +2,13 @@
  * Consul's API for services in front of members of a registry, in virtual time.
  */
 
-import type { Instance, RegistryNode } from "@quorate/registry";
+import {
+  hostMemberAttribute,
+  type Instance,
+  keepDisplacedInstances,
+  type RegistryNode,
+  registeredAtAttribute,
+} from "@quorate/registry";
 import { RegistryCluster } from "@quorate/registry/test/registry-cluster";
 import { hostOf, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
 import type { ClusterView, MemberNode } from "../src/services/nodes.ts";
@@ -23,7 +29,7 @@ export class ServiceMember {
       clock: clockOf(cluster.registry.clock),
       cluster: cluster.view(id),
       registry: this.node,
-      desk: deskOf(this.node),
+      desk: deskOf(this.node, id),
       warn: (message) => void this.warnings.push(message),
       callerOf: async ({ head }) => callerFrom(hostOf(head.peer)),
     });
@@ -58,9 +64,10 @@ export class ServiceMember {
 /** Members that are nodes `n1`, `n2`, … at `10.0.1.1`, `10.0.1.2`, … */
 export class ServiceCluster {
   readonly registry: RegistryCluster;
-  readonly members: readonly ServiceMember[];
+  readonly members: ServiceMember[];
   /** Members that the others take for dead. */
   readonly failed = new Set<number>();
+  private readonly removed = new Set<number>();
   private readonly wakes = new Set<() => void>();
 
   constructor(count = 1) {
@@ -77,10 +84,34 @@ export class ServiceCluster {
     for (const wake of this.wakes) wake();
   }
 
+  /** Kills a member, with its front end. */
+  kill(id: number): void {
+    this.member(id).services.stop();
+    this.registry.member(id).kill();
+    this.fail(id);
+  }
+
+  /** Starts a member again on its journal. */
+  restart(id: number): void {
+    this.failed.delete(id);
+    this.registry.member(id).restart();
+    this.members[id - 1] = new ServiceMember(this, id);
+    for (const wake of this.wakes) wake();
+  }
+
+  /** Removes a member from the cluster. */
+  remove(id: number): void {
+    this.removed.add(id);
+    for (const wake of this.wakes) wake();
+  }
+
   view(self: number): ClusterView {
     return {
       datacenter: "dc1",
-      members: () => this.registry.members.map(({ id }) => this.describe(id, self)),
+      hostAddresses: new Set(["127.0.0.1", `10.0.1.${self}`]),
+      members: () =>
+        this.registry.members.flatMap(({ id }) => (this.removed.has(id) ? [] : this.describe(id, self))),
+      isRemoved: (id) => this.removed.has(id),
       watchMembers: (wake) => {
         this.wakes.add(wake);
         return () => void this.wakes.delete(wake);
@@ -106,17 +137,26 @@ export class ServiceCluster {
   }
 }
 
-function callerFrom(address: string): RegistryCaller {
+/** A caller that may do everything. */
+export function callerFrom(address: string): RegistryCaller {
   return { address, ask: () => Promise.reject(new Error("there is no store")), demand: () => undefined };
 }
 
 /** The registry of one member, open to everybody. */
-function deskOf(node: RegistryNode): ServiceDesk {
+function deskOf(node: RegistryNode, self: number): ServiceDesk {
+  keepDisplacedInstances(node, self);
   return {
     directory: node.directory,
     modeOf: () => "ap",
     register: async (registration, options, { address }): Promise<Instance> => {
-      const attributes = { ...registration.attributes, registeredFrom: address };
+      const { [hostMemberAttribute]: _given, ...given } = registration.attributes;
+      const binding = options.hostMember ? { [hostMemberAttribute]: String(options.hostMember) } : {};
+      const attributes = {
+        [registeredAtAttribute]: String(self),
+        ...given,
+        registeredFrom: address,
+        ...binding,
+      };
       const registered = node.register({ ...registration, attributes }, options);
       if (registered.ok) return registered.instance;
       throw new RpcError(RpcCode.resourceExhausted, registered.message);

@@ -228,6 +228,11 @@ export class Member<Result> {
     return this.engine.replica.roster.list();
   }
 
+  /** Whether the member with this ID was removed from the cluster, as far as this member has applied the log. */
+  isRemovedMember(id: NodeId): boolean {
+    return this.engine.replica.roster.isRemoved(id);
+  }
+
   /** How long ago anything was heard of a member, in milliseconds; null: never, or it is this one. */
   heardAgoMs(peer: NodeId): number | null {
     const heardAtMs = this.engine.transport.stats(peer)?.lastHeardAtMs ?? null;

@@ -8,6 +8,8 @@ import {
   type Directory,
   type Health,
   healthOf,
+  homeMemberOf,
+  hostMemberOf,
   type Instance,
   type RegistrySeams,
   worstOf,
@@ -135,13 +137,11 @@ export class ServiceBook {
 
   /** What is wrong with a host counts for everything there. */
   private healthOfHost(instance: Instance, known: Map<string, Health>): Health {
-    const key = instance.node === "" ? ` ${instance.owner}` : instance.node;
+    const { node, owner, seq, isHostLost } = instance;
+    const key = `${node} ${owner} ${hostMemberOf(instance)} ${homeMemberOf(instance)} ${isHostLost} ${seq === 0}`;
     let health = known.get(key);
     if (health === undefined) {
-      const { nodes } = this.source.catalog;
-      // Others take over the services of a member that is lost, but nobody its place in the cluster.
-      const isReplaced = instance.service !== clusterService;
-      health = worstOf(nodes.checks(nodes.of(instance).Node, isReplaced).map(({ Status }) => Status));
+      health = worstOf(this.source.catalog.nodes.checksOf(instance).map(({ Status }) => Status));
       known.set(key, health);
     }
     return health;

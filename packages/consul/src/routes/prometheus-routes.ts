@@ -44,7 +44,7 @@ export function prometheusRoutes({ catalog, desk, callerOf }: PrometheusRoutesPa
   const { nodes } = catalog;
   const describe = (instance: Instance): Target => {
     const node = nodes.of(instance);
-    const checks = [...nodes.checks(node.Node, true), ...describeServiceChecks(instance, node.Node)];
+    const checks = [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node)];
     return { instance, node, service: describeService(instance, node), health: aggregatedStatus(checks) };
   };
   /** Instances with the services, tags, hosts and health that are asked for; everything but the members without that. */

@@ -131,7 +131,7 @@ export function agentRoutes({ catalog, registrar, desk, callerOf }: AgentRoutesP
   ];
 }
 
-/** Services that this member looks after; not those that somebody registered for other hosts. */
+/** The services bound to this host and the floating ones that this member owns, without those of `catalog/register`. */
 function ownServices(catalog: ServiceCatalog): readonly Instance[] {
   return catalog
     .on(catalog.nodes.self)
@@ -196,7 +196,7 @@ type ServiceHealth = {
 
 function healthOf(catalog: ServiceCatalog, instance: Instance): ServiceHealth {
   const node = catalog.nodes.of(instance);
-  const ofNode = catalog.nodes.checks(node.Node, true).filter(({ CheckID }) => CheckID !== "serfHealth");
+  const ofNode = catalog.nodes.checksOf(instance).filter(({ CheckID }) => CheckID !== "serfHealth");
   const checks = [...describeServiceChecks(instance, node.Node), ...ofNode];
   return {
     AggregatedStatus: aggregatedStatus(checks),

@@ -6,10 +6,18 @@
  */
 
 import type { MemberClock } from "@quorate/member";
-import { type Directory, type Instance, keyOf, type RegistryNode } from "@quorate/registry";
+import {
+  type Directory,
+  fallbackIdAttribute,
+  hostMemberOf,
+  type Instance,
+  keyOf,
+  originOf,
+  type RegistryNode,
+} from "@quorate/registry";
 import { Audience } from "./audience.ts";
 import { Bell } from "./bell.ts";
-import { type CatalogNode, consulIdOf } from "./description.ts";
+import { type CatalogNode, consulIdOf, withoutAddress } from "./description.ts";
 import { type ClusterView, Nodes, nodeNamespace } from "./nodes.ts";
 import { attributeNames, serviceNamespace } from "./service-definition.ts";
 
@@ -25,6 +33,9 @@ export const clusterService = "consul";
 
 /** Services and hosts whose last change is remembered; beyond that all count as changed. */
 const marksMax = 100_000;
+
+/** Hosts that are remembered for one name; beyond that the oldest is forgotten. */
+const formerOriginsMax = 10_000;
 
 /** When things have changed that have no index in the registry. */
 class Marks {
@@ -47,10 +58,12 @@ class Marks {
 /** The catalog of one front. */
 export class ServiceCatalog {
   readonly nodes: Nodes;
+  readonly directory: Directory;
   private readonly parts: CatalogParts;
-  private readonly directory: Directory;
   /** Instances' keys by what else they are called. */
   private readonly keys = new Map<string, Set<string>>();
+  /** For each name in use, the hosts whose instances had it beside another host's and are gone. */
+  private readonly formerOrigins = new Map<string, Set<string>>();
   private readonly audiences = new Map<string, Audience>();
   private readonly bell: Bell;
   private readonly listBell: Bell;
@@ -107,22 +120,21 @@ export class ServiceCatalog {
   /** What runs on a host. */
   on(node: CatalogNode): readonly Instance[] {
     const member = this.nodes.ofCluster.find(({ node: { Node } }) => Node === node.Node);
-    const owned = member === undefined ? [] : this.named(`owner ${member.id}`);
+    const owned =
+      member === undefined ? [] : [...this.named(`bound ${member.id}`), ...this.named(`owner ${member.id}`)];
     const own = this.members().filter(({ owner }) => owner === member?.id);
     return [...own, ...owned, ...this.named(`host ${node.Node}`)];
   }
 
-  /**
-   * Instances by the ID that clients know: on several hosts there may be one each. Those that were registered from `address`, if
-   * there are any, or else all.
-   */
-  withId(id: string, address: string): readonly Instance[] {
-    return this.namedBy(`id ${id}`, address);
+  /** Instances and node records by one of the names that {@link namesOf} gives them, in the order of their keys. */
+  named(name: string): readonly Instance[] {
+    const found = [...(this.keys.get(name) ?? [])].flatMap((key) => this.directory.instance(key) ?? []);
+    return found.sort((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1));
   }
 
-  /** The same for instances and hosts that have a check. */
-  withCheck(check: string, address: string): readonly Instance[] {
-    return this.namedBy(`check ${check}`, address);
+  /** Whether a host gave up `id ID` or `check ID` while another host had it too. Forgotten when no instance has the name. */
+  wasSharedWith(name: string, origin: string): boolean {
+    return this.formerOrigins.get(name)?.has(origin) ?? false;
   }
 
   // --- what has changed
@@ -189,6 +201,7 @@ export class ServiceCatalog {
     if (instance.namespace === nodeNamespace) {
       this.lastHostsIndex = this.lastIndex;
       if (present !== null && this.nodes.note(present)) this.refresh();
+      if (present === null) this.parts.clock.defer(() => this.nodes.restoreSelf());
       this.noteHost(instance.id);
     } else {
       for (const each of [former, present])
@@ -219,17 +232,6 @@ export class ServiceCatalog {
 
   // --- names
 
-  /** Ten thousand hosts may each have a `web`, and report it every ten seconds: nobody looks at all of them for that. */
-  private namedBy(name: string, address: string): readonly Instance[] {
-    const own = this.named(`${name} from ${address}`);
-    return own.length > 0 ? own : this.named(name);
-  }
-
-  private named(name: string): readonly Instance[] {
-    const found = [...(this.keys.get(name) ?? [])].flatMap((key) => this.directory.instance(key) ?? []);
-    return found.sort((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1));
-  }
-
   private rename(former: Instance | null, present: Instance | null): void {
     const [before, after] = [namesOf(former), namesOf(present)];
     const key = keyOf((present ?? former) as Instance);
@@ -237,13 +239,25 @@ export class ServiceCatalog {
       if (after.includes(name)) continue;
       const keys = this.keys.get(name);
       keys?.delete(key);
-      if (keys?.size === 0) this.keys.delete(name);
+      if (keys?.size !== 0) continue;
+      this.keys.delete(name);
+      this.formerOrigins.delete(name);
     }
+    if (former !== null)
+      for (const name of idsOf(former))
+        if (!after.includes(name) && this.keys.has(name)) this.noteFormerOrigin(name, originOf(former));
     for (const name of after) {
       const keys = this.keys.get(name);
       if (keys === undefined) this.keys.set(name, new Set([key]));
       else keys.add(key);
     }
+  }
+
+  private noteFormerOrigin(name: string, origin: string): void {
+    const origins = this.formerOrigins.get(name) ?? new Set();
+    this.formerOrigins.set(name, origins.add(origin));
+    const [oldest = ""] = origins;
+    if (origins.size > formerOriginsMax) origins.delete(oldest);
   }
 
   /** The members, as instances of the service that they are. */
@@ -285,15 +299,31 @@ const clusterInstance: Instance = {
   flapping: null,
 };
 
+/** The IDs by which the agent API finds an instance: `id ID` and `check ID`. */
+function idsOf(instance: Instance): readonly string[] {
+  const checks = instance.checks.map(({ id }) => `check ${id}`);
+  return instance.namespace === nodeNamespace ? checks : [`id ${consulIdOf(instance)}`, ...checks];
+}
+
+/** The names under which an instance is indexed. Thousands of hosts may use one ID, so each ID is also indexed with its host. */
 function namesOf(instance: Instance | null): readonly string[] {
   if (instance === null) return [];
-  const { node, owner, checks, attributes } = instance;
-  const names = checks.map(({ id }) => `check ${id}`);
-  const hosts: string[] = [];
-  if (instance.namespace !== nodeNamespace) {
-    names.push(`id ${consulIdOf(instance)}`);
-    hosts.push(node === "" ? `owner ${owner}` : `host ${node}`);
-  }
-  const from = attributes[attributeNames.registeredFrom];
-  return [...hosts, ...names, ...(from === undefined ? [] : names.map((name) => `${name} from ${from}`))];
+  const { namespace, id, node, owner, address, checks, attributes } = instance;
+  const ids = idsOf(instance);
+  // What `catalog/register` wrote is visible only to the agent of its node.
+  if (attributes[attributeNames.external] !== undefined)
+    return [`host ${node}`, ...ids.map((name) => `${name} on ${node}`)];
+  if (namespace === nodeNamespace && attributes[attributeNames.member] === undefined)
+    return ids.map((name) => `${name} on ${id}`);
+  const origin = originOf(instance);
+  const aliases = checks.flatMap(({ probe }) =>
+    probe.kind === "alias" ? [`alias ${withoutAddress(probe.instance)}`] : [],
+  );
+  const names = [...ids, ...[...ids, ...aliases].map((name) => `${name} from ${origin}`)];
+  if (namespace === nodeNamespace) return names;
+  const [host, fallbackId] = [hostMemberOf(instance), attributes[fallbackIdAttribute]];
+  names.push(`id ${consulIdOf(instance)} at ${address}`);
+  names.push(node !== "" ? `host ${node}` : host === null ? `owner ${owner}` : `bound ${host}`);
+  if (fallbackId !== undefined) names.push(`id ${fallbackId}`);
+  return names;
 }

@@ -67,6 +67,11 @@ export function consulIdOf({ id, attributes }: Instance): string {
   return attributes[attributeNames.consulId] ?? id;
 }
 
+/** The ID that a client gave, from a registry ID with an appended address. */
+export function withoutAddress(id: string): string {
+  return id.split("@", 1)[0] ?? id;
+}
+
 /** `nodeAddress`: that of the node on which the answer shows it. */
 export function describeService(instance: Instance, { Address, Datacenter }: CatalogNode): AgentService {
   const { attributes, taggedAddresses, weights, zone } = instance;

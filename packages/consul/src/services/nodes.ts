@@ -8,6 +8,9 @@
 import type { PeerHealth } from "@quorate/member";
 import {
   type Directory,
+  homeMemberOf,
+  hostMemberAttribute,
+  hostMemberOf,
   type Instance,
   keyOf,
   type Registration,
@@ -24,6 +27,9 @@ import { attributeNames } from "./service-definition.ts";
 /** Where hosts are in the registry; service and id are the host's name. */
 export const nodeNamespace = "consul-nodes";
 
+/** Begins the maintenance reason of an instance whose node is in maintenance. */
+export const nodeMaintenancePrefix = "node maintenance: ";
+
 /** A member as a host. */
 export type MemberNode = {
   /** Its ID in the cluster, by which it owns instances. */
@@ -37,7 +43,11 @@ export type MemberNode = {
 /** The cluster, as the front's agent knows it. */
 export type ClusterView = {
   readonly datacenter: string;
+  /** The addresses of this member's host. */
+  readonly hostAddresses: { has(address: string): boolean };
   members(): readonly MemberNode[];
+  /** Whether a member was removed from the cluster. False for one that this member has not heard of yet. */
+  isRemoved(member: number): boolean;
   /** Calls back when they may have changed. */
   watchMembers(wake: () => void): () => void;
 };
@@ -59,6 +69,8 @@ type Member = MemberNode & {
 export class Nodes {
   /** Rises when something is another way with the members. */
   index: number;
+  /** This member's ID in the cluster. */
+  readonly selfId: number;
   private readonly parts: NodesParts;
   private readonly directory: Directory;
   private members = new Map<number, Member>();
@@ -70,6 +82,7 @@ export class Nodes {
     this.parts = parts;
     this.directory = parts.registry.directory;
     this.index = this.directory.drawIndex();
+    this.selfId = parts.cluster.members().find(({ health }) => health === "self")?.id ?? 0;
     for (const name of this.directory.services(nodeNamespace))
       for (const record of this.directory.instances(nodeNamespace, name)) this.note(record);
     this.refresh();
@@ -81,6 +94,21 @@ export class Nodes {
     const self = [...this.members.values()].find(({ health }) => health === "self");
     if (self === undefined) throw new RangeError("this member is not in its own cluster");
     return self.node;
+  }
+
+  /** False once this member has left the cluster. */
+  get isMember(): boolean {
+    return this.members.has(this.selfId) && !this.parts.cluster.isRemoved(this.selfId);
+  }
+
+  /** Whether a client with this address runs on this member's host. */
+  isLocal(address: string): boolean {
+    return this.parts.cluster.hostAddresses.has(address);
+  }
+
+  /** Writes this member's record again if it was removed, as a predecessor's with the same name may be. */
+  restoreSelf(): void {
+    if (this.isMember && this.record(this.self.Node) === null) this.describeSelf();
   }
 
   /** A host's record has changed. True: it is a member's, whose facts have changed with it. */
@@ -138,10 +166,12 @@ export class Nodes {
     return this.names.get(name)?.node ?? (record === null ? null : this.describe(record));
   }
 
-  /** Where an instance runs: the host that it names, or else the member that looks after it. */
-  of({ node, owner, address }: Instance): CatalogNode {
-    const found = node === "" ? this.members.get(owner)?.node : this.find(node);
-    return found ?? this.unknown(node === "" ? `member-${owner}` : node, address);
+  /** The node of an instance: the one that it names, the member that it is bound to, or else the member that owns it. */
+  of(instance: Instance): CatalogNode {
+    const { node, address } = instance;
+    const member = hostMemberOf(instance) ?? instance.owner;
+    const found = node === "" ? this.members.get(member)?.node : this.find(node);
+    return found ?? this.unknown(node === "" ? `member-${member}` : node, address);
   }
 
   /** What is known of a host in the registry. */
@@ -149,17 +179,32 @@ export class Nodes {
     return this.directory.instance(keyOf({ namespace: nodeNamespace, id: name }));
   }
 
-  /** Checks that count for all of a host's services. `hasServices`: the host has some, which others look after soon if it is lost. */
+  /** The checks of a node. `hasServices`: it stays passing until the other members agree that its member is lost. */
   checks(name: string, hasServices: boolean): readonly HealthCheck[] {
     const record = this.record(name);
     const checks = record === null ? [] : describeNodeChecks(record);
     const member = this.names.get(name);
     if (member === undefined) return checks;
-    const { node, isLost } = member;
-    if (!isLost) return [describeMemberCheck(node, "passing", "Agent alive and reachable"), ...checks];
-    const output = "Agent not live or unreachable";
-    const isReplaced = hasServices ? "; other members are taking its services over" : "";
-    return [describeMemberCheck(node, hasServices ? "passing" : "critical", output + isReplaced), ...checks];
+    const isLost = record?.isHostLost === true || (member.isLost && !hasServices);
+    return [serfHealth(member.node, isLost), ...checks];
+  }
+
+  /** The checks of an instance's node that count for that instance. Only host-bound instances fail with their member. */
+  checksOf(instance: Instance): readonly HealthCheck[] {
+    const node = this.of(instance);
+    const member = this.names.get(node.Node);
+    const isBound = hostMemberOf(instance) !== null;
+    // The members themselves, as the service `consul`, have no records.
+    if (instance.seq === 0 || (member === undefined && !isBound)) return this.checks(node.Node, false);
+    const record = this.record(node.Node);
+    const checks = record === null || isTakenOver(instance) ? [] : describeNodeChecks(record);
+    if (member?.isLost !== true || (isBound && instance.isAdopted !== true))
+      return [serfHealth(node, instance.isHostLost === true), ...checks];
+    const output = `${unreachable}; other members are taking its services over`;
+    return [
+      instance.isHostLost === true ? serfHealth(node, true) : describeMemberCheck(node, "passing", output),
+      ...checks,
+    ];
   }
 
   private complete({ id, node }: MemberNode): MemberNode["node"] {
@@ -199,28 +244,49 @@ export class Nodes {
     };
   }
 
-  /** Tells the others what this host is called, and what is said of it. */
+  /** Publishes this node's name and metadata. The record is host-bound, so only this member runs the node's checks. */
   private describeSelf(): void {
-    const self = this.parts.cluster.members().find(({ health }) => health === "self");
+    const { cluster, registry } = this.parts;
+    const self = cluster.members().find(({ health }) => health === "self");
     if (self === undefined) return;
-    const { id, node } = self;
-    const known = this.record(node.Node);
-    this.parts.registry.register(
-      {
-        ...nodeRegistration(node),
-        attributes: { [attributeNames.nodeId]: node.ID, [attributeNames.member]: String(id) },
-      },
-      { replacesChecks: known === null },
-    );
+    const { node } = self;
+    const id = String(self.id);
+    for (const name of this.directory.services(nodeNamespace))
+      if (name !== node.Node && this.record(name)?.attributes[attributeNames.member] === id)
+        registry.deregister(nodeNamespace, name, "client", `the node is now called ${node.Node}`);
+    const known = this.record(node.Node)?.attributes;
+    // A member that replaces another one of the same name inherits neither checks nor maintenance.
+    const isNew = known === undefined || (known[attributeNames.member] ?? id) !== id;
+    const attributes = {
+      ...(isNew ? {} : known),
+      [attributeNames.nodeId]: node.ID,
+      [attributeNames.member]: id,
+      [hostMemberAttribute]: id,
+    };
+    registry.register({ ...nodeRegistration(node), attributes }, { replacesChecks: isNew, isNewLife: isNew });
   }
 
   /** A member has left the cluster for good. */
   private forget(id: number): void {
-    const name = this.records.get(id);
+    const name = this.records.get(id) ?? "";
     this.records.delete(id);
-    if (name !== undefined)
+    if (this.record(name)?.attributes[attributeNames.member] === String(id))
       this.parts.registry.deregister(nodeNamespace, name, "operator", "its member left the cluster");
   }
+}
+
+const unreachable = "Agent not live or unreachable";
+
+function serfHealth(node: CatalogNode, isLost: boolean): HealthCheck {
+  return isLost
+    ? describeMemberCheck(node, "critical", unreachable)
+    : describeMemberCheck(node, "passing", "Agent alive and reachable");
+}
+
+/** Whether a floating instance is listed on another node than the one at which it was registered. */
+export function isTakenOver(instance: Instance): boolean {
+  const { node, owner } = instance;
+  return node === "" && hostMemberOf(instance) === null && (homeMemberOf(instance) ?? owner) !== owner;
 }
 
 /** A host as a registration, without checks. */

@@ -1,19 +1,28 @@
 /**
- * Registers and changes what Consul's clients name by their own IDs.
+ * Carries out the writes of Consul's agent and catalog APIs.
  *
- * For Consul an ID is one agent's affair: an agent is on every host, and `web` on three hosts is three instances. Here members take
- * the part of agents, clients may change from one to another, and an ID belongs to the cluster. An ID that says no more than the
- * service's name, which is what those get who give none, is therefore told apart by the address that it has; who names it later
- * means the one that he registered.
+ * A service that a client registers from this member's own host is host-bound: it stays with this member and fails with it.
+ * Any other is floating. `identity.ts` decides which instance an ID means.
  */
 
-import { type Check, type Health, type Instance, keyOf, type Registration } from "@quorate/registry";
-import type { RegistryCaller, RegistryDesk } from "@quorate/server";
+import {
+  type Check,
+  type Health,
+  homeMemberOf,
+  hostMemberOf,
+  type Instance,
+  namespacePrefix,
+  type Registration,
+  registeredAtAttribute,
+  registrationOf,
+  withFallbackId,
+} from "@quorate/registry";
+import { type RegistryCaller, type RegistryDesk, RpcCode, RpcError } from "@quorate/server";
 import { badRequest, ConsulError } from "../http/answer.ts";
-import type { ServiceCatalog } from "./catalog.ts";
+import type { CatalogParts, ServiceCatalog } from "./catalog.ts";
 import type { DefinedCheck } from "./check-definition.ts";
-import { consulIdOf } from "./description.ts";
-import { nodeNamespace, nodeRegistration } from "./nodes.ts";
+import { hasNodeAddress, Identities } from "./identity.ts";
+import { isTakenOver, nodeMaintenancePrefix, nodeNamespace, nodeRegistration } from "./nodes.ts";
 import { attributeNames, checked, serviceNamespace } from "./service-definition.ts";
 
 /** The registry, for whoever may be somebody that may do something. */
@@ -32,59 +41,98 @@ export type ServiceDesk = Pick<
 /** What `catalog/register` says of a host. */
 export type HostDefinition = Parameters<typeof nodeRegistration>[0];
 
-/** Instances that an error names. */
-const namesMax = 5;
+/** What a {@link Registrar} depends on. */
+export type RegistrarDeps = Pick<CatalogParts, "clock" | "registry"> & {
+  readonly desk: ServiceDesk;
+  /** Logs a warning for the operator. */
+  readonly warn: (message: string) => void;
+};
+
 /** Services about which somebody is warned. */
 const warningsMax = 1000;
+/** In a CP namespace: how often a registration is placed again because its ID was taken meanwhile, and the first pause. */
+const retriesMax = 6;
+const retryMs = 20;
 
-/** Carries out orders. */
+/** Registers, changes and removes services, checks and nodes. */
 export class Registrar {
   private readonly catalog: ServiceCatalog;
+  private readonly identities: Identities;
+  private readonly deps: RegistrarDeps;
   private readonly desk: ServiceDesk;
-  /** Takes sentences that whoever runs the cluster should read. */
-  private readonly warn: (message: string) => void;
   private readonly warned = new Set<string>();
 
-  constructor(catalog: ServiceCatalog, desk: ServiceDesk, warn: (message: string) => void) {
+  constructor(catalog: ServiceCatalog, deps: RegistrarDeps) {
     this.catalog = catalog;
-    this.desk = desk;
-    this.warn = warn;
+    this.identities = new Identities(catalog);
+    this.deps = deps;
+    this.desk = deps.desk;
   }
 
-  /** Registers a service of this agent, or changes what is said of it. @throws ConsulError, RpcError */
+  /** Registers a service through the agent API, or updates it. @throws ConsulError, RpcError */
   async register(registration: Registration, replacesChecks: boolean, caller: RegistryCaller): Promise<void> {
-    const { service, id, attributes } = registration;
-    const isAddressed = registration.address !== "";
-    const address = isAddressed ? registration.address : this.catalog.nodes.self.Address;
+    for (let retries = 0; ; retries++) {
+      try {
+        return await this.registerOnce(registration, replacesChecks, caller);
+      } catch (error) {
+        const isTaken =
+          error instanceof RpcError &&
+          (error.code === RpcCode.alreadyExists || error.code === RpcCode.aborted);
+        if (!isTaken || retries === retriesMax) throw error;
+        // The directory follows the store, and shows the other registration in a moment.
+        await new Promise<void>((resolve) => this.deps.clock.setTimer(resolve, retryMs * 2 ** retries));
+      }
+    }
+  }
+
+  private async registerOnce(
+    given: Registration,
+    replacesChecks: boolean,
+    caller: RegistryCaller,
+  ): Promise<void> {
+    const { nodes } = this.catalog;
+    const isConsistent = this.desk.modeOf(serviceNamespace) === "cp";
     const complete = {
-      ...registration,
-      address,
-      checks: this.withAliases(registration.checks, caller),
-      attributes: isAddressed ? attributes : { ...attributes, [attributeNames.addressOf]: "node" },
+      ...given,
+      address: given.address || nodes.self.Address,
+      // Instances of a CP namespace have no owner, and their leases remove them.
+      node: isConsistent ? nodes.self.Node : "",
+      checks: this.withAliases(given.checks, caller),
+      attributes: {
+        ...given.attributes,
+        ...(given.address === "" ? { [attributeNames.addressOf]: "node" } : {}),
+        [attributeNames.consulId]: given.id,
+      },
     };
-    const { self } = this.catalog.nodes;
-    // Nobody owns what all have agreed on.
-    const node = this.desk.modeOf(serviceNamespace) === "cp" ? self.Node : "";
-    const named = id === service ? this.distinguished(complete, caller) : complete;
-    const instance = await this.desk.register({ ...named, node }, { replacesChecks }, caller);
-    this.warnOf(service);
-    const maintenance = this.catalog.nodes.record(self.Node)?.maintenance ?? null;
+    const { id, fallbackId, former, duplicates } = this.identities.place(complete, caller.address);
+    const placed = checked(withFallbackId(this.deps.registry, { ...complete, id }, fallbackId));
+    const isLocal = nodes.isLocal(caller.address);
+    // The probes that a remote client defined must not gain access to this host.
+    const dropsProbes =
+      isLocal &&
+      former?.checks.some(isProbed) === true &&
+      !nodes.isLocal(former.attributes[attributeNames.registeredFrom] ?? "");
+    const options = {
+      replacesChecks: replacesChecks || dropsProbes,
+      hostMember: isLocal && !isConsistent ? nodes.selfId : null,
+      formerFence: isConsistent && former === null ? 0 : null,
+    };
+    const instance = await this.desk.register(placed, options, permitted(placed, caller));
+    for (const duplicate of duplicates) await this.remove(duplicate, caller);
+    this.warnOf(given.service);
+    const maintenance = nodes.record(nodes.self.Node)?.maintenance ?? null;
     if (maintenance !== null && instance.maintenance === null)
-      await this.desk.setMaintenance(serviceNamespace, instance.id, nodeReason(maintenance), caller);
+      await this.maintain(instance, nodeMaintenancePrefix + maintenance, caller);
   }
 
-  /** Removes a service, whoever looks after it. @throws ConsulError 404 */
+  /** Removes a service, whichever member checks it. @throws ConsulError 404 */
   async deregister(id: string, caller: RegistryCaller): Promise<void> {
-    const { namespace, id: known } = this.find(id, caller);
-    await this.desk.deregister(namespace, known, { by: byConsul(caller) }, caller);
+    await this.remove(this.find(id, caller), caller);
   }
 
-  /** The instance that a caller means by an ID. @throws ConsulError 404; 400: he may mean several */
+  /** The instance that a caller means by an ID. @throws ConsulError 404; 400 if it may mean several */
   find(id: string, caller: RegistryCaller): Instance {
-    const exact = this.desk.directory.instance(keyOf({ namespace: serviceNamespace, id }));
-    const named = this.catalog.withId(id, caller.address);
-    const found = exact === null || named.includes(exact) ? named : [exact, ...named];
-    const instance = this.choose(found, `Service ID ${JSON.stringify(id)}`, caller);
+    const instance = this.identities.service(id, caller.address);
     if (instance !== null) return instance;
     throw new ConsulError(
       404,
@@ -94,16 +142,15 @@ export class Registrar {
 
   /** Takes the state that a client reports of a check. @throws ConsulError 404: it is registered no more, or never was */
   async report(check: string, status: Health, output: string, caller: RegistryCaller): Promise<void> {
-    const instance = this.choose(
-      this.catalog.withCheck(check, caller.address),
-      `Check ID ${JSON.stringify(check)}`,
-      caller,
-    );
+    const instance = this.identities.check(check, caller.address);
     // Some clients register again because of the status, others because of the words about the TTL.
     const unknown = `Unknown check ID ${JSON.stringify(check)}: it does not have associated TTL; register it again`;
     if (instance === null) throw new ConsulError(404, unknown);
     const { namespace, id } = instance;
-    const [verdict] = await this.desk.report([{ namespace, id, fence: null, check, status, output }], caller);
+    const [verdict] = await this.desk.report(
+      [{ namespace, id, fence: null, check, status, output }],
+      permitted(instance, caller),
+    );
     if (verdict === "unknown-check")
       throw new ConsulError(500, `CheckID ${JSON.stringify(check)} does not have associated TTL`);
     if (verdict !== "taken") throw new ConsulError(404, unknown);
@@ -116,19 +163,14 @@ export class Registrar {
       await this.change(nodes.record(nodes.self.Node) ?? nodeRegistration(nodes.self), [check], caller);
       return;
     }
-    const named = this.catalog.withId(service, caller.address);
-    const instance = this.choose(named, `Service ID ${JSON.stringify(service)}`, caller);
+    const instance = this.identities.service(service, caller.address);
     if (instance === null) throw new ConsulError(404, `ServiceID ${JSON.stringify(service)} does not exist`);
     await this.change(instance, [check], caller);
   }
 
   /** Removes a check. @throws ConsulError 404 */
   async removeCheck(check: string, caller: RegistryCaller): Promise<void> {
-    const instance = this.choose(
-      this.catalog.withCheck(check, caller.address),
-      `Check ID ${JSON.stringify(check)}`,
-      caller,
-    );
+    const instance = this.identities.check(check, caller.address);
     if (instance === null)
       throw new ConsulError(
         404,
@@ -139,20 +181,19 @@ export class Registrar {
 
   /** Takes a service out of service for a reason, or (null) back. @throws ConsulError 404 */
   async setMaintenance(id: string, reason: string | null, caller: RegistryCaller): Promise<void> {
-    const { namespace, id: known } = this.find(id, caller);
-    await this.desk.setMaintenance(namespace, known, reason, caller);
+    await this.maintain(this.find(id, caller), reason, caller);
   }
 
-  /** The same for this host, and all that runs on it: other ways of looking for services know no hosts. */
+  /** The same for this node. Its services are marked too, because the registry's other clients know no nodes. */
   async setNodeMaintenance(reason: string | null, caller: RegistryCaller): Promise<void> {
-    const { nodes } = this.catalog;
-    const former = nodes.record(nodes.self.Node)?.maintenance ?? null;
-    await this.desk.setMaintenance(nodeNamespace, nodes.self.Node, reason, caller);
-    for (const { namespace, id, maintenance } of this.catalog.on(nodes.self)) {
-      const isFree = maintenance === null || (former !== null && maintenance === nodeReason(former));
-      if (isFree)
-        await this.desk.setMaintenance(namespace, id, reason === null ? null : nodeReason(reason), caller);
-    }
+    const { self } = this.catalog.nodes;
+    await this.desk.setMaintenance(nodeNamespace, self.Node, reason, caller);
+    const affected = this.catalog
+      .on(self)
+      .filter((each) => each.seq > 0 && !isTakenOver(each))
+      .filter(({ maintenance }) => maintenance?.startsWith(nodeMaintenancePrefix) ?? reason !== null);
+    const marked = reason === null ? null : nodeMaintenancePrefix + reason;
+    await Promise.all(affected.map((instance) => this.maintain(instance, marked, caller)));
   }
 
   // --- hosts that are no members
@@ -169,11 +210,22 @@ export class Registrar {
     const isSame = isMember || (known !== null && isKept);
     if (isSame && checks.length === 0) return;
     await this.change(isSame && known !== null ? known : nodeRegistration(host), checks, caller);
+    const node = this.catalog.nodes.find(host.Node);
+    if (isSame || node === null) return;
+    const moved = this.catalog
+      .on(node)
+      .filter((each) => hasNodeAddress(each) && each.address !== host.Address);
+    await Promise.all(moved.map((instance) => this.update(instance, { address: host.Address }, caller)));
   }
 
-  /** Registers a service of a host. */
+  /** Registers a service of a node, or changes the one that the node's agent has with this ID. */
   async registerAt(host: string, registration: Registration, caller: RegistryCaller): Promise<void> {
     const { id, address, attributes } = registration;
+    const known = this.at(host, id);
+    if (known !== null && known.attributes[attributeNames.external] === undefined) {
+      await this.update(known, overridden(known, registration), caller);
+      return;
+    }
     const hosts = this.catalog.nodes.find(host)?.Address ?? "";
     const addressOf = address === "" ? { [attributeNames.addressOf]: "node" } : {};
     const complete = {
@@ -202,7 +254,6 @@ export class Registrar {
   /** Removes a check, a service, or (neither is named) a host with all that it has. What is not there is removed. */
   async deregisterAt(host: string, service: string, check: string, caller: RegistryCaller): Promise<void> {
     const { nodes } = this.catalog;
-    const by = { by: byConsul(caller) };
     if (check !== "") {
       const node = nodes.find(host);
       const there = [nodes.record(host), ...(node === null ? [] : this.catalog.on(node))];
@@ -212,65 +263,36 @@ export class Registrar {
     }
     if (service !== "") {
       const instance = this.at(host, service);
-      if (instance !== null) await this.desk.deregister(instance.namespace, instance.id, by, caller);
+      if (instance !== null) await this.remove(instance, caller);
       return;
     }
     const node = nodes.find(host);
-    const isMember = nodes.ofCluster.some((member) => member.node.Node === host);
-    if (node === null || isMember) return;
-    for (const { namespace, id } of this.catalog.on(node))
-      await this.desk.deregister(namespace, id, by, caller);
-    await this.desk.deregister(nodeNamespace, host, by, caller);
+    if (node === null) return;
+    const member = nodes.ofCluster.find((each) => each.node.Node === host);
+    // A running agent would register its services again, and floating ones do not run on a member's host.
+    if (member !== undefined && member.health !== "failed") return;
+    const there = this.catalog.on(node).filter((each) => member === undefined || hostMemberOf(each) !== null);
+    await Promise.all(there.map((instance) => this.remove(instance, caller)));
+    if (member === undefined)
+      await this.desk.deregister(nodeNamespace, host, { by: byConsul(caller) }, caller);
   }
 
+  /** @throws ConsulError 400 if floating instances of several hosts have the ID */
   private at(host: string, service: string): Instance | null {
     const node = this.catalog.nodes.find(host);
-    const there = node === null ? [] : this.catalog.on(node);
-    return there.find((instance) => consulIdOf(instance) === service) ?? null;
+    return node === null ? null : this.identities.onNode(node, service);
   }
 
-  /** Other services, whose state is copied, by their ids in the registry. */
+  /** Replaces the IDs in alias checks by registry IDs. */
   private withAliases(checks: readonly DefinedCheck[], { address }: RegistryCaller): readonly DefinedCheck[] {
-    return checks.map((check) => {
-      const { probe } = check;
-      const [known] = probe.kind === "alias" ? this.catalog.withId(probe.instance, address) : [];
-      return known === undefined ? check : { ...check, probe: { kind: "alias", instance: known.id } };
-    });
-  }
-
-  /** An instance with an ID that is only its service's name, by an id of its own. */
-  private distinguished(registration: Registration, { address: from }: RegistryCaller): Registration {
-    const { id, address, port, attributes } = registration;
-    const own = `${id}@${address.includes(":") ? `[${address}]` : address}:${port}`;
-    const isThere = (each: Instance): boolean => each.address === address && each.port === port;
-    const known = this.catalog
-      .withId(id, from)
-      .filter((each) => each.attributes[attributeNames.external] === undefined);
-    const former =
-      known.find(isThere) ??
-      // Who registers anew with another address, at the same member, means the same.
-      known.find((each) => this.isOwn(each) && each.attributes[attributeNames.registeredFrom] === from);
-    return checked({
-      ...registration,
-      id: former?.id ?? own,
-      attributes: { ...attributes, [attributeNames.consulId]: id },
-    });
-  }
-
-  /** Of several with the same ID the one that the caller registered, here, or at least somewhere. */
-  private choose(
-    found: readonly Instance[],
-    what: string,
-    { address: from }: RegistryCaller,
-  ): Instance | null {
-    const points = (instance: Instance): number =>
-      (this.isOwn(instance) ? 2 : 0) + (instance.attributes[attributeNames.registeredFrom] === from ? 1 : 0);
-    const most = found.reduce((best, each) => Math.max(best, points(each)), 0);
-    const [instance = null, other] = found.filter((each) => points(each) === most);
-    if (instance === null || other === undefined) return instance;
-    const names = found.slice(0, namesMax).map(({ id }) => id);
-    const more = found.length > namesMax ? ` and ${found.length - namesMax} others` : "";
-    throw badRequest(`${what} may mean any of ${names.join(", ")}${more}: name one of these`);
+    return checks.map((check) =>
+      check.probe.kind === "alias"
+        ? {
+            ...check,
+            probe: { kind: "alias", instance: this.identities.aliased(check.probe.instance, address) },
+          }
+        : check,
+    );
   }
 
   /** Names that HTTP takes and DNS does not are told once: somebody may look for them there in vain. */
@@ -286,79 +308,121 @@ export class Registrar {
     const reason = isName
       ? `is the same name as ${others.join(", ")} there`
       : "is no name there: labels have letters, digits and hyphens, and 63 characters at most";
-    this.warn(`the service ${JSON.stringify(service)} cannot be found by DNS as it should: it ${reason}`);
+    this.deps.warn(
+      `the service ${JSON.stringify(service)} cannot be found by DNS as it should: it ${reason}`,
+    );
   }
 
-  private isOwn({ owner }: Instance): boolean {
-    return this.catalog.nodes.ofCluster.some(({ id, health }) => id === owner && health === "self");
-  }
-
-  /** Adds checks to what is registered, or changes them. */
+  /** Adds checks to a service or a node, or changes them. */
   private async change(
     known: Instance | Registration,
     checks: readonly DefinedCheck[],
     caller: RegistryCaller,
   ): Promise<void> {
-    const from = known.attributes[attributeNames.registeredFrom];
-    const isLooking = checks.some(({ probe }) => !["ttl", "alias", "none"].includes(probe.kind));
-    // Checks may go to the address from which an instance was registered, and by nobody else's order.
-    if (isLooking && from !== undefined && from !== caller.address)
-      throw badRequest(`Invalid check: only ${from}, which registered ${known.id}, may have it looked at`);
-    const registration = checked({ ...registrationOf(known), checks: this.withAliases(checks, caller) });
-    await this.desk.register(
-      registration,
-      { replacesChecks: false },
-      { ...caller, address: from ?? caller.address },
+    const { nodes } = this.catalog;
+    // A node has no client of its own: it belongs to the first one that adds a probe.
+    const isFree = known.namespace === nodeNamespace && !known.checks.some(isProbed);
+    const from = isFree
+      ? caller.address
+      : (known.attributes[attributeNames.registeredFrom] ?? caller.address);
+    const isSameHost =
+      from === caller.address ||
+      (hostMemberOf(known) === nodes.selfId && nodes.isLocal(from) && nodes.isLocal(caller.address));
+    // Probes may go to the host from which an instance was registered, and only that host may define them.
+    if (checks.some(isProbed) && !isSameHost)
+      throw badRequest(
+        `Invalid check: only ${from}, which registered ${known.id}, may add a check that probes it`,
+      );
+    const attributes = { ...known.attributes, [attributeNames.registeredFrom]: from };
+    await this.update(
+      known,
+      { checks: merged(known.checks, this.withAliases(checks, caller)), attributes },
+      caller,
     );
   }
 
   private async dropCheck(instance: Instance, check: string, caller: RegistryCaller): Promise<void> {
-    const checks = instance.checks.filter(({ id }) => id !== check);
-    const address = instance.attributes[attributeNames.registeredFrom] ?? caller.address;
+    await this.update(instance, { checks: instance.checks.filter(({ id }) => id !== check) }, caller, true);
+  }
+
+  /** Changes a registration. Its binding and its origin stay, whoever calls at whichever member. */
+  private async update(
+    known: Instance | Registration,
+    changes: Partial<Registration>,
+    caller: RegistryCaller,
+    replacesChecks = false,
+  ): Promise<void> {
+    const changed = { ...registrationOf(known), ...changes };
+    const home = homeMemberOf(known) ?? ("owner" in known ? known.owner : 0);
+    const attributes = {
+      ...changed.attributes,
+      ...(home === 0 ? {} : { [registeredAtAttribute]: String(home) }),
+    };
+    const address = changed.attributes[attributeNames.registeredFrom] ?? caller.address;
     await this.desk.register(
-      checked({ ...registrationOf(instance), checks }),
-      { replacesChecks: true },
-      { ...caller, address },
+      checked({ ...changed, attributes }),
+      { replacesChecks, hostMember: hostMemberOf(known) },
+      { ...permitted(known, caller), address },
     );
+  }
+
+  private async maintain(instance: Instance, reason: string | null, caller: RegistryCaller): Promise<void> {
+    await this.desk.setMaintenance(instance.namespace, instance.id, reason, permitted(instance, caller));
+  }
+
+  private async remove(instance: Instance, caller: RegistryCaller): Promise<void> {
+    const { namespace, id } = instance;
+    await this.desk.deregister(namespace, id, { by: byConsul(caller) }, permitted(instance, caller));
   }
 }
 
-function registrationOf(known: Instance | Registration): Registration {
-  const {
-    namespace,
-    service,
-    id,
-    address,
-    port,
-    tags,
-    meta,
-    taggedAddresses,
-    weights,
-    zone,
-    node,
-    attributes,
-  } = known;
-  const checks: readonly (Check | DefinedCheck)[] = known.checks;
+/** Whether a member connects to the instance for this check. */
+function isProbed({ probe }: Check | DefinedCheck): boolean {
+  return probe.kind !== "ttl" && probe.kind !== "alias" && probe.kind !== "none";
+}
+
+function merged(known: readonly DefinedCheck[], added: readonly DefinedCheck[]): readonly DefinedCheck[] {
+  return [...added, ...known.filter(({ id }) => !added.some((check) => check.id === id))];
+}
+
+/**
+ * What `catalog/register` changes of an agent's service. Consul's agent soon restores the fields that such a request leaves out,
+ * so they stay here.
+ */
+function overridden(known: Instance, given: Registration): Partial<Registration> {
+  const { [attributeNames.addressOf]: _addressOf, ...addressed } = known.attributes;
+  const isEmpty = (values: object): boolean => Object.keys(values).length === 0;
   return {
-    namespace,
-    service,
-    id,
-    address,
-    port,
-    tags,
-    meta,
-    taggedAddresses,
-    weights,
-    zone,
-    node,
-    checks,
-    attributes,
+    service: given.service,
+    tags: given.tags,
+    address: given.address || known.address,
+    port: given.port || known.port,
+    meta: isEmpty(given.meta) ? known.meta : given.meta,
+    taggedAddresses: isEmpty(given.taggedAddresses) ? known.taggedAddresses : given.taggedAddresses,
+    weights: given.weights.passing === 1 && given.weights.warning === 1 ? known.weights : given.weights,
+    checks: merged(known.checks, given.checks),
+    attributes: { ...(given.address === "" ? known.attributes : addressed), ...given.attributes },
   };
 }
 
-/** Of an instance whose host is in maintenance. */
-function nodeReason(reason: string): string {
-  return `node maintenance: ${reason}`;
+/** A permission on the key with the ID that the client gave also covers the registry ID that a second host gets for it. */
+function permitted(
+  { namespace, service, id, attributes }: Registration,
+  caller: RegistryCaller,
+): RegistryCaller {
+  const givenId = attributes[attributeNames.consulId] ?? id;
+  if (givenId === id || givenId === service || attributes[attributeNames.external] !== undefined)
+    return caller;
+  const prefix = `${namespacePrefix(namespace)}${service}/`;
+  const demand: RegistryCaller["demand"] = (access, key, rangeEnd) => {
+    try {
+      caller.demand(access, key, rangeEnd);
+    } catch (error) {
+      if (!Buffer.from(prefix + id).equals(key)) throw error;
+      caller.demand(access, Buffer.from(prefix + givenId), rangeEnd);
+    }
+  };
+  return { ...caller, demand };
 }
 
 function byConsul({ address }: RegistryCaller): string {

@@ -8,6 +8,7 @@ import type { Route } from "../http/routes.ts";
 import { agentRoutes } from "./agent-routes.ts";
 import { type CatalogParts, ServiceCatalog } from "./catalog.ts";
 import { catalogRoutes } from "./catalog-routes.ts";
+import { Reconciler } from "./reconciler.ts";
 import { Registrar, type ServiceDesk } from "./registrar.ts";
 
 /** What it stands on. */
@@ -20,17 +21,26 @@ export type ServicesParts = CatalogParts & {
 };
 
 /** The catalog, and the routes to it. */
-export type Services = { readonly catalog: ServiceCatalog; readonly routes: readonly Route[] };
+export type Services = {
+  readonly catalog: ServiceCatalog;
+  readonly routes: readonly Route[];
+  readonly stop: () => void;
+};
 
 /** Begins to keep the catalog. */
 export function openServices(parts: ServicesParts): Services {
   const { desk, callerOf, cluster } = parts;
   const catalog = new ServiceCatalog(parts);
-  const registrar = new Registrar(catalog, desk, parts.warn);
+  const registrar = new Registrar(catalog, parts);
+  const reconciler = new Reconciler(catalog, parts);
   const { datacenter } = cluster;
   const routes = [
     ...agentRoutes({ catalog, registrar, desk, callerOf }),
     ...catalogRoutes({ catalog, registrar, desk, datacenter, callerOf }),
   ];
-  return { catalog, routes };
+  const stop = (): void => {
+    reconciler.stop();
+    catalog.stop();
+  };
+  return { catalog, routes, stop };
 }

@@ -9,6 +9,7 @@ import {
   type RegistryHost,
   type RegistryHostParts,
 } from "@quorate/registry-server";
+import { HostAddresses } from "./probes/host-addresses.ts";
 import { makeProber } from "./probes/prober.ts";
 
 /** What a server is told about its registry. */
@@ -39,7 +40,12 @@ export async function startRegistry(parts: StartRegistryParts): Promise<Registry
     onWarning,
     onFailure: (error) => parts.storeMember.member.fail("the registry's journal could not be synced", error),
   });
-  const prober = makeProber({ allowedNetworks: settings.checkNetworks });
+  const { member } = parts.storeMember;
+  const addresses = new HostAddresses(() => member.members().find(({ id }) => id === member.id));
+  const prober = makeProber({
+    allowedNetworks: settings.checkNetworks,
+    host: { member: member.id, addresses },
+  });
   const { journal, restored } = file;
   const { desk, stop } = assembleRegistry({ ...others, wallNow: Date.now, journal, restored, prober });
   return {

@@ -1,0 +1,177 @@
+/**
+ * Which instance a client of the agent API means by an ID.
+ *
+ * In Consul an ID is unique only on its agent's host. Here a client may call any member, so an ID names the instance that the
+ * caller's host registered, or else the only one that has it. The registry's IDs are unique in the cluster: the first instance
+ * keeps the ID that its client gave, and further ones get their address and port appended.
+ */
+
+import { createHash } from "node:crypto";
+import {
+  fallbackIdAttribute,
+  homeMemberOf,
+  type Instance,
+  isLocalhost,
+  keyOf,
+  nameCharsMax,
+  originOf,
+} from "@quorate/registry";
+import { badRequest } from "../http/answer.ts";
+import type { ServiceCatalog } from "./catalog.ts";
+import { type CatalogNode, consulIdOf } from "./description.ts";
+import { attributeNames, serviceNamespace } from "./service-definition.ts";
+
+/** Where a registration goes in the registry. */
+export type Placement = {
+  /** Its registry ID. */
+  readonly id: string;
+  /** An ID that no other host's instance has. */
+  readonly fallbackId: string;
+  /** The instance that it updates; null: it is new. */
+  readonly former: Instance | null;
+  /** Other records of the same instance, which it replaces. */
+  readonly duplicates: readonly Instance[];
+};
+
+type Endpoint = Pick<Instance, "address" | "port" | "attributes">;
+
+/** Instances that an error lists. */
+const namesMax = 5;
+
+/** Resolves the IDs of services and checks for callers, who are given by their addresses. */
+export class Identities {
+  private readonly catalog: ServiceCatalog;
+
+  constructor(catalog: ServiceCatalog) {
+    this.catalog = catalog;
+  }
+
+  /** The service that a caller means; null: none. @throws ConsulError 400 if it may mean several */
+  service(id: string, from: string): Instance | null {
+    const exact = this.instance(id);
+    if (exact !== null && consulIdOf(exact) !== id) return exact;
+    return this.choose(this.visible(`id ${id}`, from), `Service ID ${JSON.stringify(id)}`);
+  }
+
+  /** The service or node with the check that a caller means; null: none. @throws ConsulError 400 if it may mean several */
+  check(id: string, from: string): Instance | null {
+    return this.choose(this.visible(`check ${id}`, from), `Check ID ${JSON.stringify(id)}`);
+  }
+
+  /** The service of a node. The node's own comes before floating ones. @throws ConsulError 400 if it may mean several */
+  onNode(node: CatalogNode, id: string): Instance | null {
+    const { catalog } = this;
+    const member = catalog.nodes.ofCluster.find((each) => each.node.Node === node.Node);
+    const own = [
+      ...catalog.named(`id ${id} on ${node.Node}`),
+      ...catalog.named(`id ${id} from member ${member?.id}`),
+    ].find((each) => catalog.nodes.of(each).Node === node.Node);
+    if (own !== undefined || member === undefined) return own ?? null;
+    const there = catalog.named(`id ${id}`).filter((each) => catalog.nodes.of(each).Node === node.Node);
+    return this.choose(there, `Service ID ${JSON.stringify(id)}`);
+  }
+
+  /** The registry ID of the service that an alias check of a caller names. */
+  aliased(id: string, from: string): string {
+    return this.visible(`id ${id}`, from)[0]?.id ?? id;
+  }
+
+  /** Places a registration that has its client's ID and a complete address. */
+  place(registration: Endpoint & Pick<Instance, "id" | "service">, from: string): Placement {
+    const { catalog } = this;
+    const { id, service, address, port } = registration;
+    const origins = this.originsOf(from);
+    const scope = this.scopeOf(registration, origins[0] ?? from);
+    const atEndpoint = catalog
+      .named(`id ${id} at ${address}`)
+      .filter((each) =>
+        isOfUnknownHost(each) && each.attributes[attributeNames.registeredFrom] === from
+          ? each.port === port || id !== service
+          : each.port === port && this.scopeOf(each, originOf(each)) === scope,
+      );
+    const ofCaller = this.registeredBy(`id ${id}`, origins).filter((each) => {
+      // It came here by a takeover, and has the address of the node where it was registered.
+      if (isOfUnknownHost(each) && hasNodeAddress(each)) return each.address === catalog.nodes.self.Address;
+      // One remote client may register a service without an ID at each agent.
+      return id !== service || originOf(each) !== from || this.isHere(each);
+    });
+    const [former = null, ...duplicates] = new Set([...atEndpoint, ...ofCaller.slice(0, 1)]);
+    const addressed = `${id}@${address.includes(":") ? `[${address}]` : address}:${port}`;
+    const fallbackId = fitted(scope === "" ? addressed : `${addressed}@${scope}`);
+    let free = id === service ? fitted(addressed) : id;
+    // An instance keeps its registry ID when its address changes, so even the fallback ID may be taken.
+    for (let count = 1; former === null && this.instance(free) !== null; count++)
+      free = count === 1 ? fallbackId : fitted(`${fallbackId}#${count}`);
+    return { id: former?.id ?? free, fallbackId, former, duplicates };
+  }
+
+  /** The instances of the caller's host with a name, or else those of all hosts. */
+  private visible(name: string, from: string): readonly Instance[] {
+    const origins = this.originsOf(from);
+    const own = this.registeredBy(name, origins);
+    if (own.length > 0) return own;
+    // A repeated deregistration or a late heartbeat must not reach the instance of the host that is left.
+    if (origins.some((origin) => this.catalog.wasSharedWith(name, origin))) return [];
+    return this.catalog.named(name);
+  }
+
+  private registeredBy(name: string, origins: readonly string[]): readonly Instance[] {
+    const { catalog } = this;
+    const own = origins.flatMap((origin) => catalog.named(`${name} from ${origin}`));
+    const isLocal = origins[0] === `member ${catalog.nodes.selfId}`;
+    return isLocal ? [...own, ...catalog.named(`${name} on ${catalog.nodes.self.Node}`)] : own;
+  }
+
+  /** The values of `originOf` that stand for a caller's host, the most specific one first. */
+  private originsOf(from: string): readonly string[] {
+    const { nodes } = this.catalog;
+    if (nodes.isLocal(from)) return [`member ${nodes.selfId}`, from];
+    const beside = nodes.ofCluster.filter(({ node }) => node.Address === from);
+    return [from, ...beside.map(({ id }) => `member ${id}`)];
+  }
+
+  /** The host that tells two equal addresses apart; empty: the address alone identifies the machine. */
+  private scopeOf(endpoint: Endpoint, origin: string): string {
+    const isAtMember = origin.startsWith("member ");
+    if (hasNodeAddress(endpoint)) return isAtMember ? "" : origin;
+    if (!isLocalhost(endpoint.address)) return "";
+    const member = this.catalog.nodes.ofCluster.find(({ id }) => origin === `member ${id}`);
+    return member?.node.Address ?? origin;
+  }
+
+  /** Of several instances, the one that this member lists. */
+  private choose(found: readonly Instance[], what: string): Instance | null {
+    if (found.length <= 1) return found[0] ?? null;
+    const [here, other] = found.filter((each) => this.isHere(each));
+    if (here !== undefined && other === undefined) return here;
+    const names = found.slice(0, namesMax).map(({ id, attributes }) => attributes[fallbackIdAttribute] ?? id);
+    const more = found.length > namesMax ? ` and ${found.length - namesMax} others` : "";
+    throw badRequest(`${what} may mean any of ${names.join(", ")}${more}: name one of these`);
+  }
+
+  private isHere(instance: Instance): boolean {
+    const { nodes } = this.catalog;
+    return nodes.of(instance).Node === nodes.self.Node;
+  }
+
+  private instance(id: string): Instance | null {
+    return this.catalog.directory.instance(keyOf({ namespace: serviceNamespace, id }));
+  }
+}
+
+/** Whether the client gave no address. */
+export function hasNodeAddress({ attributes }: Pick<Instance, "attributes">): boolean {
+  return attributes[attributeNames.addressOf] === "node";
+}
+
+/** Release cbdfdf0 did not record the member at which a local client registered. */
+function isOfUnknownHost(instance: Instance): boolean {
+  return homeMemberOf(instance) === null && originOf(instance).startsWith("member ");
+}
+
+/** An ID within the registry's limit. */
+function fitted(id: string): string {
+  if (id.length <= nameCharsMax) return id;
+  const digest = createHash("sha256").update(id).digest("hex").slice(0, 16);
+  return `${id.slice(0, nameCharsMax - digest.length - 1).toWellFormed()}@${digest}`;
+}

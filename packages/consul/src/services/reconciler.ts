@@ -1,0 +1,143 @@
+/**
+ * Repairs what no request repairs: the consequences of takeovers, healed partitions and members that leave the cluster.
+ */
+
+import {
+  checkerOf,
+  fallbackIdAttribute,
+  homeMemberOf,
+  hostMemberAttribute,
+  hostMemberOf,
+  type Instance,
+  keyOf,
+  originOf,
+  registrationOf,
+} from "@quorate/registry";
+import type { CatalogParts, ServiceCatalog } from "./catalog.ts";
+import { consulIdOf, withoutAddress } from "./description.ts";
+import { nodeMaintenancePrefix, nodeNamespace } from "./nodes.ts";
+import { serviceNamespace } from "./service-definition.ts";
+
+/** Follows the instances of Consul's API until it is stopped. */
+export class Reconciler {
+  private readonly catalog: ServiceCatalog;
+  private readonly parts: CatalogParts;
+  /** Keys of instances that changed: directory listeners must not write. */
+  private readonly pending = new Set<string>();
+  private readonly unsubscribes: readonly (() => void)[];
+
+  constructor(catalog: ServiceCatalog, parts: CatalogParts) {
+    this.catalog = catalog;
+    this.parts = parts;
+    const { directory } = catalog;
+    const examineAll = (): void => {
+      for (const namespace of [serviceNamespace, nodeNamespace])
+        for (const service of directory.services(namespace))
+          for (const instance of directory.instances(namespace, service)) this.examine(instance);
+    };
+    const memberIds = (): readonly number[] => parts.cluster.members().map(({ id }) => id);
+    let known = memberIds();
+    this.unsubscribes = [
+      directory.subscribe((_former, present) => {
+        if (present?.namespace === serviceNamespace || present?.namespace === nodeNamespace)
+          this.examine(present);
+      }),
+      parts.cluster.watchMembers(() => {
+        const present = memberIds();
+        if (known.some((id) => !present.includes(id))) examineAll();
+        known = present;
+      }),
+    ];
+    examineAll();
+  }
+
+  stop(): void {
+    for (const unsubscribe of this.unsubscribes) unsubscribe();
+    this.pending.clear();
+  }
+
+  /** Examines an instance in the next event-loop iteration. */
+  private examine(instance: Instance): void {
+    if (this.pending.size === 0) this.parts.clock.defer(() => this.run());
+    this.pending.add(keyOf(instance));
+  }
+
+  private run(): void {
+    const keys = [...this.pending];
+    this.pending.clear();
+    if (keys.length === 0 || !this.catalog.nodes.isMember) return;
+    const { registry, cluster } = this.parts;
+    for (const key of keys) {
+      const shown = registry.directory.instance(key);
+      // Instances of a CP namespace have no record here; their leases remove them.
+      const instance = shown === null ? null : registry.instance(shown.namespace, shown.id);
+      if (instance === null) continue;
+      const host = hostMemberOf(instance);
+      if (host !== null && cluster.isRemoved(host)) this.releaseFromRemovedMember(instance);
+      else if (instance.namespace !== nodeNamespace) {
+        this.liftNodeMaintenance(instance);
+        this.redirectAliases(instance);
+        this.removeDuplicates(instance);
+      }
+    }
+  }
+
+  /** An adopted instance still sends heartbeats, so it becomes floating. Nobody could check any other again. */
+  private releaseFromRemovedMember(instance: Instance): void {
+    const { registry } = this.parts;
+    const { namespace, id, isAdopted, owner } = instance;
+    if (isAdopted !== true || namespace === nodeNamespace) {
+      registry.deregister(namespace, id, "client", "its member left the cluster");
+    } else if (owner === this.catalog.nodes.selfId) {
+      const { [hostMemberAttribute]: _member, ...attributes } = instance.attributes;
+      registry.register({ ...registrationOf(instance), attributes });
+    }
+  }
+
+  /** A node's maintenance does not follow a floating instance to another member. */
+  private liftNodeMaintenance(instance: Instance): void {
+    const { nodes } = this.catalog;
+    if (instance.maintenance?.startsWith(nodeMaintenancePrefix) !== true || instance.node !== "") return;
+    if ((hostMemberOf(instance) ?? instance.owner) !== nodes.selfId) return;
+    const isAtHome = (homeMemberOf(instance) ?? nodes.selfId) === nodes.selfId;
+    if (isAtHome && nodes.record(nodes.self.Node)?.maintenance !== null) return;
+    this.parts.registry.setMaintenance(instance.namespace, instance.id, null).catch(() => undefined);
+  }
+
+  /** An alias check follows the service of its own host, whichever of the two was registered first. */
+  private redirectAliases(changed: Instance): void {
+    const { catalog } = this;
+    const origin = originOf(changed);
+    const aliasing = catalog.named(`alias ${withoutAddress(consulIdOf(changed))} from ${origin}`);
+    for (const instance of new Set([changed, ...aliasing])) {
+      if (checkerOf(instance) !== catalog.nodes.selfId || instance.isDraining) continue;
+      const checks = instance.checks.map((check) => {
+        if (check.probe.kind !== "alias") return check;
+        const named = check.probe.instance;
+        const target = this.parts.registry.instance(serviceNamespace, named);
+        // Somebody named this very instance by its registry ID.
+        if (target !== null && consulIdOf(target) !== named) return check;
+        const [own] = [named, withoutAddress(named)].flatMap((id) =>
+          catalog.named(`id ${id} from ${origin}`),
+        );
+        if (own === undefined || own.id === named) return check;
+        return { ...check, probe: { kind: "alias" as const, instance: own.id } };
+      });
+      if (checks.some((check, at) => check !== instance.checks[at]))
+        this.parts.registry.register({ ...registrationOf(instance), checks });
+    }
+  }
+
+  /** Both sides of a partition may have given one instance different registry IDs: the later registration stays. */
+  private removeDuplicates({ attributes }: Instance): void {
+    const fallbackId = attributes[fallbackIdAttribute];
+    if (fallbackId === undefined) return;
+    const [, ...older] = this.catalog
+      .named(`id ${fallbackId}`)
+      .filter((each) => each.attributes[fallbackIdAttribute] === fallbackId)
+      .toSorted((one, other) => other.registeredMs - one.registeredMs);
+    for (const instance of older)
+      if (checkerOf(instance) === this.catalog.nodes.selfId)
+        this.parts.registry.deregister(instance.namespace, instance.id, "client", "it was registered twice");
+  }
+}

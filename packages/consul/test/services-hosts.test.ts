@@ -1,0 +1,379 @@
+/**
+ * Host-bound and floating services: what stays with a member, what fails with it, and whose instance an ID means.
+ */
+
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { hostMemberOf } from "@quorate/registry";
+import { alive, bare, dead } from "@quorate/registry/test/registry-cluster";
+import { Answerer } from "../src/dns/answer.ts";
+import { answerSettingsDefault } from "../src/dns/dns-server.ts";
+import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
+import type { AgentService, CatalogNode, HealthCheck } from "../src/services/description.ts";
+import { CatalogHealth } from "../src/services/session-health.ts";
+import { ApiKit, clockOf } from "./api-kit.ts";
+import { callerFrom, ServiceCluster, type ServiceMember } from "./services-kit.ts";
+
+type Entry = { readonly Node: CatalogNode; readonly Service: AgentService; readonly Checks: HealthCheck[] };
+
+const local = "127.0.0.1";
+const [hostA, hostB] = ["10.0.0.1", "10.0.0.2"];
+const ttl = { TTL: "1h", Status: "passing" };
+const probe = { TCP: "localhost:80", Interval: "1s" };
+
+/** Three members, and clients that call them from an address. */
+class Hosts {
+  readonly cluster = new ServiceCluster(3);
+  readonly registry = this.cluster.registry;
+
+  static async started(): Promise<Hosts> {
+    const hosts = new Hosts();
+    await hosts.wait(1000);
+    return hosts;
+  }
+
+  member(id: number): ServiceMember {
+    return this.cluster.member(id);
+  }
+
+  wait(ms: number): Promise<void> {
+    return this.registry.clock.advance(ms);
+  }
+
+  /** The status of a `PUT /v1/agent/…`, once the other members have heard of it. */
+  async put(at: number, from: string, path: string, body?: object): Promise<number> {
+    const { status } = await this.member(at).send(`PUT /v1/agent/${path}`, body, { peer: `${from}:1` });
+    await this.wait(200);
+    return status;
+  }
+
+  async register(at: number, from: string, fields: object = {}): Promise<void> {
+    const service = { Name: "web", ID: "w", Port: 80, ...fields };
+    assert.equal(await this.put(at, from, "service/register", service), 200);
+  }
+
+  entries(at: number, query = "web"): Promise<readonly Entry[]> {
+    return this.member(at).value(`GET /v1/health/service/${query}`);
+  }
+
+  /** The endpoints that a member offers. */
+  async offered(at: number, service = "web"): Promise<string> {
+    const entries = await this.entries(at, `${service}?passing`);
+    return entries
+      .map(({ Node, Service }) => `${Service.Address || Node.Address}:${Service.Port}`)
+      .sort()
+      .join(" ");
+  }
+
+  async listed(at: number, what: "services" | "checks"): Promise<string> {
+    return Object.keys(await this.member(at).value(`GET /v1/agent/${what}`)).join(" ");
+  }
+
+  async heal(): Promise<void> {
+    this.registry.heal();
+    await this.wait(12_000);
+  }
+}
+
+describe("a service that is registered from its member's host", () => {
+  it("fails with the member within 5 s on every route, and returns with it", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, local);
+    await hosts.register(1, hostA, { ID: "floating", Address: hostA });
+    const { catalog } = hosts.member(2).services;
+    const { clock } = hosts.registry;
+    const { index } = await hosts.member(2).send("GET /v1/health/service/web?passing");
+    hosts.cluster.kill(1);
+    await hosts.wait(2000);
+    const early = await hosts.member(2).send(`GET /v1/health/service/web?passing&index=${index}`);
+    const woken = hosts.member(2).send(`GET /v1/health/service/web?passing&index=${early.index}`);
+    const beganAtMs = clock.nowMs;
+    assert.doesNotMatch((await woken).text, /"ID":"w"/);
+    assert.ok(clock.nowMs - beganAtMs <= 3000);
+    const desk = { demandService: () => undefined };
+    const scraped = new ApiKit(
+      prometheusRoutes({ catalog, desk, callerOf: async () => callerFrom("") }),
+      clock,
+    );
+    const dns = new Answerer(
+      {
+        catalog,
+        directory: catalog.directory,
+        clock: clockOf(clock),
+        wallNow: () => 0,
+        random: new SeededRandom(1),
+      },
+      answerSettingsDefault,
+    );
+    for (const waitMs of [0, 5000]) {
+      await hosts.wait(waitMs);
+      assert.equal(await hosts.offered(2), "10.0.0.1:80");
+      const { answers } = dns.answer({ name: "web.service.consul", type: "A" });
+      assert.deepEqual(
+        [...answers].map(({ record }) => record.data),
+        [hostA],
+      );
+      assert.doesNotMatch(
+        (await scraped.send("GET /prometheus/targets?health=passing")).text,
+        /10\.0\.1\.1:80/,
+      );
+      assert.match((await scraped.send("GET /eureka/apps")).text, /10\.0\.1\.1<\/ipAddr><status>DOWN/);
+    }
+    const lost = (await hosts.entries(2)).find(({ Service }) => Service.ID === "w");
+    assert.deepEqual(
+      [lost?.Node.Node, lost?.Checks[0]?.CheckID, lost?.Checks[0]?.Status],
+      ["n1", "serfHealth", "critical"],
+    );
+    assert.match(
+      (await hosts.member(2).send("GET /v1/health/state/critical")).text,
+      /"n1","CheckID":"serfHealth"/,
+    );
+    hosts.cluster.restart(1);
+    await hosts.wait(2000);
+    assert.equal(await hosts.offered(2), "10.0.0.1:80 10.0.1.1:80");
+  });
+
+  it("is probed and listed only by its member, as are the node's checks, whoever changes it", async () => {
+    const hosts = await Hosts.started();
+    const probers = new Set<number>();
+    hosts.registry.looks = ({ id }) => (probers.add(id).has(1) && id === 1 ? alive : dead);
+    await hosts.register(1, local, { Check: probe });
+    await hosts.put(1, local, "check/register", { Name: "disk", ...probe });
+    await hosts.put(2, local, "check/register", { Name: "more", ServiceID: "w", ...ttl });
+    await hosts.put(3, hostA, "check/register", { Name: "other", ServiceID: "w", ...ttl });
+    await hosts.put(3, hostA, "check/deregister/more");
+    for (const isOn of [true, false]) await hosts.put(2, hostB, `service/maintenance/w?enable=${isOn}`);
+    hosts.cluster.kill(1);
+    await hosts.wait(10_000);
+    hosts.cluster.restart(1);
+    await hosts.wait(5000);
+    assert.deepEqual([...probers], [1]);
+    assert.equal(await hosts.offered(2), "10.0.1.1:80");
+    assert.deepEqual(await Promise.all([1, 2, 3].map((at) => hosts.listed(at, "services"))), ["w", "", ""]);
+    assert.deepEqual(await Promise.all([1, 2].map((at) => hosts.listed(at, "checks"))), [
+      "other service:w disk",
+      "",
+    ]);
+    assert.equal(hosts.member(1).node.instance("consul-nodes", "n1")?.attributes["registeredFrom"], local);
+    const sessions = new CatalogHealth(hosts.member(1).services.catalog);
+    const session = { node: "n1", nodeChecks: ["serfHealth", "disk"], serviceChecks: ["other"] };
+    assert.equal(sessions.trouble(session), null);
+    await hosts.put(2, hostB, "check/fail/other");
+    assert.equal(sessions.trouble(session), "Check 'other' is in critical state");
+  });
+
+  it("stays offered while its heartbeats arrive at another member, also if its member is removed", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, "10.0.1.1", { Check: ttl });
+    await hosts.register(1, local, { ID: "plain", Port: 81 });
+    hosts.cluster.kill(1);
+    await hosts.wait(6000);
+    assert.equal(await hosts.put(2, "10.0.1.1", "check/pass/service:w"), 200);
+    assert.deepEqual([await hosts.offered(3), await hosts.listed(2, "services")], ["10.0.1.1:80", ""]);
+    hosts.cluster.remove(1);
+    await hosts.wait(1000);
+    assert.deepEqual(
+      [await hosts.member(3).ids("GET /v1/health/service/web"), await hosts.offered(3)],
+      ["w", "10.0.1.1:80"],
+    );
+    assert.equal(hosts.member(3).node.instance("consul-nodes", "n1"), null);
+  });
+
+  it("can be removed at any member while its host is dead", async () => {
+    const hosts = await Hosts.started();
+    for (const ID of ["unique", "w", "last"]) await hosts.register(1, local, { ID });
+    await hosts.register(2, local);
+    hosts.cluster.kill(1);
+    await hosts.wait(6000);
+    assert.equal(await hosts.put(3, local, "service/deregister/unique"), 200);
+    await hosts.member(3).value("PUT /v1/catalog/deregister", { Node: "n1", ServiceID: "w" });
+    assert.equal((await hosts.entries(3)).length, 2);
+    for (const Node of ["n1", "n2"]) await hosts.member(3).value("PUT /v1/catalog/deregister", { Node });
+    hosts.cluster.restart(1);
+    await hosts.wait(6000);
+    assert.equal(await hosts.offered(1), "10.0.1.2:80");
+  });
+
+  it("does not run the probes that a remote client left under its ID", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, hostA, { Address: hostA, Check: probe });
+    await hosts.register(1, local, { Address: hostA });
+    assert.equal(await hosts.listed(1, "checks"), "");
+    assert.equal(await hosts.put(1, hostA, "check/register", { Name: "c", ServiceID: "w", ...probe }), 400);
+    await hosts.put(1, local, "check/register", { Name: "disk", ...probe });
+    assert.equal(await hosts.put(1, hostA, "check/register", { Name: "c", ...probe }), 400);
+  });
+
+  it("is changed, not duplicated, by a catalog registration with its node and ID", async () => {
+    const hosts = await Hosts.started();
+    for (const at of [1, 2])
+      await hosts.register(at, local, { EnableTagOverride: true, Tags: ["old"], Check: ttl });
+    const Service = { ID: "w", Service: "web", Tags: ["new"] };
+    await hosts.member(3).value("PUT /v1/catalog/register", { Node: "n2", Address: "10.0.1.2", Service });
+    const seen = (await hosts.entries(3)).map(
+      ({ Node, Service: { Tags, Port }, Checks }) => `${Node.Node} ${Tags[0]} ${Port} ${Checks.length}`,
+    );
+    assert.deepEqual(seen, ["n1 old 80 2", "n2 new 80 2"]);
+    assert.deepEqual(hosts.member(3).node.directory.instances("default", "web").map(hostMemberOf), [1, 2]);
+  });
+});
+
+describe("node maintenance", () => {
+  it("hides the node's own services, and no floating one that moved from or to it", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, local);
+    await hosts.register(1, hostA, { ID: "floating", Address: hostA });
+    await hosts.put(1, local, "maintenance?enable=true");
+    assert.equal(await hosts.offered(2), "");
+    hosts.cluster.kill(1);
+    await hosts.wait(8000);
+    hosts.cluster.restart(1);
+    for (const at of [2, 3]) await hosts.put(at, local, "maintenance?enable=true");
+    await hosts.wait(6000);
+    assert.equal(await hosts.offered(2), "10.0.0.1:80");
+    await hosts.put(1, local, "maintenance?enable=false");
+    assert.equal(await hosts.offered(2), "10.0.0.1:80 10.0.1.1:80");
+  });
+});
+
+describe("one ID on two hosts", () => {
+  type Client = readonly [at: number, from: string, fields: object];
+  const pairs: Readonly<Record<string, readonly [Client, Client]>> = {
+    "host-bound": [
+      [1, local, {}],
+      [2, local, {}],
+    ],
+    "host-bound, on loopback": [
+      [1, local, { Address: local }],
+      [2, local, { Address: local }],
+    ],
+    floating: [
+      [1, hostA, { Address: hostA }],
+      [2, hostB, { Address: hostB }],
+    ],
+    "floating, without addresses, at one member": [
+      [1, hostA, {}],
+      [1, hostB, {}],
+    ],
+    "without an ID, on loopback": [
+      [1, local, { ID: "web", Address: local }],
+      [2, local, { ID: "web", Address: local }],
+    ],
+  };
+  const register = (hosts: Hosts, [at, from, fields]: Client, tag: string): Promise<void> =>
+    hosts.register(at, from, { ...fields, Tags: [tag], Check: { CheckID: "c", ...ttl } });
+  const deregister = (hosts: Hosts, [at, from, fields]: Client): Promise<number> =>
+    hosts.put(at, from, `service/deregister/${"ID" in fields ? "web" : "w"}`);
+  const tags = async (hosts: Hosts, query = "web"): Promise<string> =>
+    (await hosts.entries(3, query))
+      .flatMap(({ Service }) => Service.Tags)
+      .sort()
+      .join(" ");
+
+  for (const [name, [one, other]] of Object.entries(pairs)) {
+    for (const isPartitioned of one[0] === other[0] ? [false] : [false, true])
+      it(`is two instances, and each host reaches only its own: ${name}${isPartitioned ? ", across a partition" : ""}`, async () => {
+        const hosts = await Hosts.started();
+        if (isPartitioned) hosts.registry.isolate(1);
+        await register(hosts, one, "one");
+        await register(hosts, other, "other");
+        if (isPartitioned) await hosts.heal();
+        await register(hosts, other, "other");
+        assert.equal(await tags(hosts), "one other");
+        await hosts.put(other[0], other[1], "check/fail/c");
+        assert.equal(await tags(hosts, "web?passing"), "one");
+        assert.deepEqual([await deregister(hosts, one), await deregister(hosts, one)], [200, 404]);
+        assert.equal(await hosts.put(one[0], one[1], "check/pass/c"), 404);
+        assert.equal(await tags(hosts), "other");
+        // It is unique again for everybody else.
+        assert.equal(await deregister(hosts, [3, "10.0.0.9", other[2]]), 200);
+        assert.equal(await tags(hosts), "");
+      });
+  }
+
+  const [one, other] = pairs["floating"] as readonly [Client, Client];
+
+  it("does not revive an instance that was deregistered before another host took the ID", async () => {
+    const hosts = await Hosts.started();
+    await register(hosts, one, "one");
+    hosts.registry.isolate(1);
+    await deregister(hosts, [2, hostA, {}]);
+    await register(hosts, other, "other");
+    await hosts.heal();
+    assert.equal(await tags(hosts), "other");
+  });
+
+  it("gives the first instance its plain registry ID, and lists names that select each", async () => {
+    const hosts = await Hosts.started();
+    for (const client of [one, other]) await register(hosts, client, client[1]);
+    assert.equal(hosts.registry.seen(3), "w w@10.0.0.2:80");
+    assert.match(
+      await hosts.member(3).refusal("PUT /v1/agent/service/deregister/w"),
+      /^400 .* any of w@10\.0\.0\.1:80, w@10\.0\.0\.2:80/,
+    );
+    await hosts.put(3, local, "service/deregister/w@10.0.0.1:80");
+    assert.equal(await tags(hosts), hostB);
+  });
+
+  it("has alias checks that follow their own host's service, in any order of registration", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, local, { Name: "db", ID: "db-1", Check: ttl });
+    for (const at of [1, 2]) await hosts.register(at, local, { Check: { AliasService: "db-1" } });
+    await hosts.register(2, local, { Name: "db", ID: "db-1", Check: { TTL: "1h" } });
+    await hosts.wait(4000);
+    assert.equal(await hosts.offered(3), "10.0.1.1:80");
+  });
+
+  it("does not let an agent's client reach a service of an external node", async () => {
+    const hosts = await Hosts.started();
+    const Service = { ID: "w", Service: "web", Port: 80 };
+    for (const body of [{ Address: "10.9.0.1", Service }, { Address: "10.9.0.2" }])
+      await hosts.member(1).value("PUT /v1/catalog/register", { Node: "h1", ...body });
+    assert.equal(await hosts.put(1, "10.0.0.9", "service/deregister/w"), 404);
+    assert.equal(await hosts.offered(1), "10.9.0.2:80");
+  });
+});
+
+describe("one instance", () => {
+  it("stays one wherever its endpoint is registered, and when its client changes the endpoint", async () => {
+    const hosts = await Hosts.started();
+    for (const [at, from] of [
+      [1, local],
+      [2, local],
+      [3, hostB],
+      [1, hostA],
+    ] as const)
+      await hosts.register(at, from, { Address: hostA });
+    await hosts.register(2, hostA, { Address: "10.0.0.7", Port: 81 });
+    assert.deepEqual([hosts.registry.seen(3), await hosts.offered(3)], ["w", "10.0.0.7:81"]);
+  });
+
+  it("stays one when the sides of a partition give it different registry IDs", async () => {
+    const hosts = await Hosts.started();
+    hosts.registry.isolate(1);
+    await hosts.register(1, hostB, { Address: hostB });
+    for (const at of [1, 2]) await hosts.register(at, hostA, { Address: hostA });
+    await hosts.heal();
+    assert.equal(await hosts.offered(3), "10.0.0.1:80 10.0.0.2:80");
+  });
+
+  it("from an earlier release's journal is bound when it is registered again, even after a takeover", async () => {
+    const hosts = await Hosts.started();
+    const stored = { registeredFrom: local };
+    for (const instance of [
+      { ...bare("w"), address: "10.0.1.1", attributes: { ...stored, addressOf: "node" } },
+      {
+        ...bare("web@10.0.1.1:80"),
+        address: "10.0.1.1",
+        attributes: { ...stored, addressOf: "node", consulId: "web" },
+      },
+      { ...bare("on-loopback"), address: local, attributes: stored },
+    ])
+      hosts.member(2).node.register(instance);
+    await hosts.wait(200);
+    for (const fields of [{ Port: 81 }, { ID: "web" }, { ID: "on-loopback", Address: local }])
+      await hosts.register(1, local, fields);
+    assert.deepEqual(hosts.member(3).node.directory.instances("default", "web").map(hostMemberOf), [1, 1, 1]);
+  });
+});
