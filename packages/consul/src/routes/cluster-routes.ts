@@ -2,11 +2,13 @@
  * The cluster as Consul's clients see it: every member is a node, and the one that is asked is the agent.
  */
 
+import { availableParallelism } from "node:os";
 import type { PeerStatus } from "@quorate/member";
 import { type Agent, consulVersion, placeOf } from "../agent.ts";
 import { jsonAnswer } from "../http/answer.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import type { Route } from "../http/routes.ts";
+import { demandLeader } from "../store/kv-store.ts";
 
 /** States of serf, by which Consul's agents find each other. */
 const serfStatus: Readonly<Record<PeerStatus["health"], number>> = {
@@ -16,26 +18,102 @@ const serfStatus: Readonly<Record<PeerStatus["health"], number>> = {
   failed: 4,
 };
 
-/** `status`, `agent/self`, `agent/members` and `catalog/datacenters`. */
+/** The version of Consul's Raft protocol in which servers have UUIDs and may be non-voters, as members do. */
+const raftVersion = "3";
+
+/** `status`, `agent/self`, `agent/members`, `catalog/datacenters` and `operator/raft/configuration`. */
 export function clusterRoutes(agent: Agent): readonly Route[] {
-  const { member } = agent.storeMember;
   const get = (path: string, value: (request: ConsulRequest) => unknown): Route => ({
     method: "GET",
     path,
     handle: (request) => jsonAnswer(value(request), request.isPretty),
   });
   return [
-    get("/v1/status/leader", () => {
-      const leader = agent.peers.find(({ id }) => id === member.lead);
-      return leader === undefined ? "" : placeOf(leader).text;
-    }),
+    get("/v1/status/leader", () => leaderAddress(agent)),
     get("/v1/status/peers", () =>
       agent.peers.filter(({ role }) => role === "voter").map((peer) => placeOf(peer).text),
     ),
     get("/v1/agent/self", () => describeSelf(agent)),
     get("/v1/agent/members", () => agent.peers.map((peer) => serfMember(agent, peer))),
     get("/v1/catalog/datacenters", () => [agent.datacenter]),
+    {
+      method: "GET",
+      path: "/v1/operator/raft/configuration",
+      handle: async ({ consistency, isPretty }) => {
+        if (consistency !== "stale") {
+          demandLeader(agent.storeMember);
+          await agent.storeMember.confirm();
+        }
+        return jsonAnswer(describeRaft(agent), isPretty);
+      },
+    },
   ];
+}
+
+/** Empty if this member knows of no leader. */
+function leaderAddress({ peers, storeMember }: Agent): string {
+  const leader = peers.find(({ id }) => id === storeMember.member.lead);
+  return leader === undefined ? "" : placeOf(leader).text;
+}
+
+/** What `consul operator raft list-peers` shows. `Index` is the log index as of which this is the configuration. */
+function describeRaft(agent: Agent): object {
+  const { peers, lead, applied, lastIndex } = agent.storeMember.member.status();
+  const servers = peers.map((peer) => {
+    // Only the leader knows how far the logs of others reach.
+    const last = peer.health === "self" ? lastIndex : peer.match;
+    return {
+      ID: agent.idOf(peer),
+      Node: agent.nameOf(peer),
+      Address: placeOf(peer).text,
+      Leader: peer.id === lead,
+      ProtocolVersion: raftVersion,
+      Voter: peer.role !== "learner",
+      ...(last === null ? {} : { LastIndex: last }),
+    };
+  });
+  return { Servers: servers, Index: applied };
+}
+
+/** What `consul info` shows, all as strings. Statistics that have no counterpart in a member are left out. */
+function describeStats(agent: Agent): object {
+  const { member, auth } = agent.storeMember;
+  const { id, role, lead, term, commit, applied, lastIndex, peers } = member.status();
+  const isLeader = lead === id;
+  const { lastContactMs } = agent;
+  const sections = {
+    build: { version: consulVersion },
+    consul: {
+      acl: auth.view.enabled ? "enabled" : "disabled",
+      known_datacenters: 1,
+      leader: isLeader,
+      leader_addr: leaderAddress(agent),
+      server: true,
+    },
+    raft: {
+      applied_index: applied,
+      commit_index: commit,
+      fsm_pending: commit - applied,
+      ...(lead === 0 ? {} : { last_contact: isLeader ? 0 : `${Math.round(lastContactMs)}ms` }),
+      last_log_index: lastIndex,
+      num_peers: peers.filter((peer) => peer.id !== id && peer.role !== "learner").length,
+      state: isLeader ? "Leader" : role === "follower" ? "Follower" : "Candidate",
+      term,
+    },
+    runtime: {
+      arch: process.arch,
+      cpu_count: availableParallelism(),
+      os: process.platform,
+      version: `node ${process.version}`,
+    },
+    serf_lan: { failed: peers.filter(({ health }) => health === "failed").length, members: peers.length },
+  };
+  return Object.fromEntries(
+    Object.entries(sections).map(([name, values]) => [
+      name,
+      Object.fromEntries(Object.entries(values).map(([key, value]) => [key, String(value)])),
+    ]),
+  );
 }
 
 function describeSelf(agent: Agent): object {
@@ -54,7 +132,7 @@ function describeSelf(agent: Agent): object {
     DebugConfig: {},
     Coord: {},
     Member: serfMember(agent, self),
-    Stats: {},
+    Stats: describeStats(agent),
     Meta: agent.meta,
     xDS: {},
   };
@@ -75,7 +153,7 @@ function serfMember(agent: Agent, peer: PeerStatus): object {
       vsn: "2",
       vsn_min: "2",
       vsn_max: "3",
-      raft_vsn: "3",
+      raft_vsn: raftVersion,
     },
     Status: serfStatus[peer.health],
     ProtocolMin: 1,
