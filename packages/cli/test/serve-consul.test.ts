@@ -56,6 +56,7 @@ test("what DNS cannot do is refused, whether it is answered or not", () => {
     ["--listen-dns http://a:8600", /must be HOST:PORT/],
     ["--listen-dns a:70000", /must be HOST:PORT/],
     ["--dns-domain a..b", /^--dns-domain a\.\.b: it must be a domain/],
+    [`--dns-domain ${"abc.".repeat(54)}d`, /at most 215 characters/],
     ["--dns-domain=", /must be a domain/],
     ["--dns-ttl web", /"web" must be SERVICE=TIME in whole seconds/],
     ["--dns-ttl web=1500ms", /"web=1500ms" must be SERVICE=TIME/],

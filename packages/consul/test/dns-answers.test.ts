@@ -266,6 +266,7 @@ describe("the domain", () => {
 
   test("has no wrong word about what is above its names", () => {
     const kit = new DnsKit();
+    kit.addHost("db.Example.com", "10.0.0.8");
     for (const name of [
       "service",
       "node",
@@ -275,6 +276,15 @@ describe("the domain", () => {
       "_tcp",
       "_tcp.service",
       "staging.ns",
+      "_v1.service.dc1",
+      "dc",
+      "dc1.dc",
+      "ns.dc1.dc",
+      "service.node.ns.dc1.dc",
+      "ap",
+      "default.ap",
+      "com.node",
+      "example.com.node.dc1",
     ])
       assert.deepEqual([name, ...kit.ask(`${name}.consul`)], [name, ...nothingOfThisType]);
   });

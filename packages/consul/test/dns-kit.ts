@@ -72,16 +72,17 @@ export class DnsKit implements DnsSource {
     const answerer = new Answerer(this, { ...answerSettingsDefault, ...settings });
     const { code, answers, domain, authority } = answerer.answer({ name, type });
     const all = [...answers];
-    const places = new Map(
-      all.flatMap(({ place }) => (place === undefined ? [] : [[place.name, place.record]])),
-    );
+    const targets = new Map(all.flatMap(({ target }) => (target ? [[target.name, target.addresses]] : [])));
+    let owner = name;
     return [
       code,
-      ...all.map(({ record }) => lineOf(name, record)),
+      ...all.map(({ record }) => {
+        const line = lineOf(owner, record);
+        if (record.type === "CNAME") owner = record.data;
+        return line;
+      }),
       ...(authority === null || all.length > 0 ? [] : [lineOf(domain, authority)]),
-      ...[...places].flatMap(([target, record]) =>
-        record.type === "CNAME" ? [] : `(${lineOf(target, record)})`,
-      ),
+      ...[...targets].flatMap(([target, records]) => records.map((record) => `(${lineOf(target, record)})`)),
     ];
   }
 }

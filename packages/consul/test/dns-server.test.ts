@@ -3,13 +3,16 @@
  */
 
 import assert from "node:assert/strict";
+import { execFile, spawnSync } from "node:child_process";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { describe, type TestContext, test } from "node:test";
-import { decode, encode, streamDecode } from "dns-packet";
+import { promisify } from "node:util";
+import { decode, encode, type OptAnswer, streamDecode } from "dns-packet";
 import { DnsServer, type DnsSettings } from "../src/dns/dns-server.ts";
 import { DnsKit } from "./dns-kit.ts";
+import { replyAddressesProgram } from "./dns-reply-addresses.ts";
 
 const host = "127.0.0.1";
 
@@ -84,6 +87,43 @@ describe("over UDP", () => {
     const noise = [Buffer.alloc(0), Buffer.from("hello?"), question().subarray(0, 20)];
     const answer = decode(await askUdp(port, ...noise, question("web.service.consul", 9)));
     assert.deepEqual([answer.id, answer.answers?.length], [9, 1]);
+  });
+
+  test("a response fills the size that the client states, up to 8192 bytes", async (context) => {
+    const { kit, port } = await serving(context);
+    const query = async (udpPayloadSize: number) => {
+      const edns = { type: "OPT", name: ".", udpPayloadSize } as OptAnswer;
+      const questions = [{ name: "_big._tcp.service.consul", type: "SRV" } as const];
+      const bytes = await askUdp(port, encode({ type: "query", questions, additionals: [edns] }));
+      const { answers = [], additionals = [], flag_tc } = decode(bytes);
+      return { size: bytes.length, counts: [answers.length, additionals.length - 1, flag_tc] };
+    };
+    const grow = (count: number): void => {
+      for (let at = 0; at < count; at++)
+        kit.register(`big-${at}`, { service: "big", address: `10.0.1.${at}` });
+    };
+    grow(130);
+    assert.deepEqual((await query(8192)).counts, [130, 130, false]);
+    grow(200);
+    for (const [stated, limit] of [
+      [1232, 1232],
+      [4096, 4096],
+      [65_535, 8192],
+    ] as const) {
+      const { size, counts } = await query(stated);
+      assert.ok(size <= limit && size > limit - 44 && counts[2] === true, `${size} of ${stated}`);
+    }
+  });
+
+  const hasNamespaces = spawnSync("unshare", ["-rn", "ip", "link", "set", "lo", "up"]).status === 0;
+  const skip = hasNamespaces ? false : "it takes unshare and ip to give a host more addresses";
+  test("a wildcard listener responds from the address that was queried", {
+    skip,
+    timeout: 60_000,
+  }, async () => {
+    await promisify(execFile)("unshare", ["-rn", process.execPath, replyAddressesProgram], {
+      timeout: 50_000,
+    });
   });
 
   test("a server without a registry says that it cannot answer", async (context) => {
@@ -170,6 +210,11 @@ describe("a server", () => {
     await Promise.all([left, server.stop()]);
     const again = await DnsServer.listen({ addresses: [{ host, port }] });
     await again.stop();
+  });
+
+  test("rejects a domain in which no name would fit", async () => {
+    for (const domain of ["x".repeat(64), "a..b", `${"x".repeat(59)}.`.repeat(4)])
+      await assert.rejects(DnsServer.listen({ addresses: [], domains: [domain] }), /at most 215 characters/);
   });
 
   test("warns once of services that DNS has no name for", async (context) => {

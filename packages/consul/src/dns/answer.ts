@@ -3,18 +3,11 @@
  */
 
 import type { RegistrySeams } from "@quorate/registry";
-import type { CatalogNode } from "../services/description.ts";
 import { serviceNamespace } from "../services/service-definition.ts";
+import { Aliases } from "./aliases.ts";
+import { Hosts, type Place } from "./hosts.ts";
 import { type Asked, hexOf, isHostName, readName, type Zone } from "./names.ts";
-import {
-  type Answer,
-  addressRecord,
-  type DnsRecord,
-  type Place,
-  placeOf,
-  recordsFor,
-  textsOf,
-} from "./records.ts";
+import { type Answer, addressRecord, type DnsRecord, recordsFor, textsOf, withTarget } from "./records.ts";
 import { ServiceBook, type ServiceSettings, type ServiceSource } from "./service-book.ts";
 
 /** A question of class IN. `name` is without the dot at its end, in the letters in which it was asked. */
@@ -57,122 +50,132 @@ const ownersMs = 1000;
 export class Answerer {
   private readonly source: DnsSource;
   private readonly settings: AnswerSettings;
+  private readonly hosts: Hosts;
   private readonly services: ServiceBook;
   /** Names by address, in hexadecimal digits. */
   private owners: ReadonlyMap<string, ReadonlySet<string>> = new Map();
   private ownersAtMs = Number.NEGATIVE_INFINITY;
-  /** Hosts by their names in small letters, and the index at which it was so. */
-  private hosts: ReadonlyMap<string, CatalogNode> = new Map();
-  private hostsIndex = -1;
 
   constructor(source: DnsSource, settings: AnswerSettings) {
     this.source = source;
     this.settings = settings;
-    this.services = new ServiceBook(source, settings);
+    this.hosts = new Hosts(source.catalog, settings);
+    this.services = new ServiceBook(source, settings, this.hosts);
   }
 
-  answer(question: Question): Reply {
-    const { domain, asked } = readName(question.name, this.settings);
-    const found = this.find(question.type, domain, asked);
-    // Of an address that nobody here has, another server may know whose it is.
+  answer({ name, type }: Question): Reply {
+    const { domain, asked } = readName(name, this.settings);
+    const aliases = new Aliases(this.addressesOf, name);
+    const found = this.find(type, domain, asked, aliases);
+    // Another server may know the owner of an address that is unknown here.
     const missing = asked.kind === "foreign" || asked.kind === "owner" ? "REFUSED" : "NXDOMAIN";
-    const code = found === null ? missing : "NOERROR";
-    return { code, answers: found ?? [], domain, authority: domain === "" ? null : this.authority(domain) };
+    const answers = aliases.complete(type, found ?? []);
+    return {
+      code: found === null ? missing : "NOERROR",
+      answers: asked.kind === "service" ? first(answers, this.settings.answersMax) : answers,
+      domain,
+      authority: domain === "" ? null : this.authority(domain),
+    };
   }
 
-  private find(type: string, domain: string, asked: Asked): Found {
-    const { nodeTtl, answersMax } = this.settings;
+  private readonly addressesOf = (name: string): Iterable<Answer> | null => {
+    const { domain, asked } = readName(name, this.settings);
+    if (domain === "") return null;
+    return this.findAddresses("ANY", domain, asked) ?? [];
+  };
+
+  private find(type: string, domain: string, asked: Asked, aliases: Aliases): Found {
+    if (asked.kind === "domain") return this.findDomain(type, domain);
+    if (asked.kind === "owner") return this.findOwner(type, asked.address, aliases);
+    const found = this.findAddresses(type, domain, asked);
+    const node = asked.kind === "node" ? this.hosts.find(asked.node) : null;
+    if (!node || (type !== "TXT" && type !== "ANY")) return found;
+    return [...(found ?? []), ...textsOf(node, this.settings.nodeTtl).map((record) => ({ record }))];
+  }
+
+  /** The address and SRV records of a name. */
+  private findAddresses(type: string, domain: string, asked: Asked): Found {
+    const { nodeTtl } = this.settings;
     switch (asked.kind) {
       case "foreign":
       case "nothing":
+      case "owner":
         return null;
       case "branch":
-        return [];
       case "domain":
-        return this.findDomain(type, domain);
+        return [];
       case "servers":
-        return recordsFor(
-          type,
-          this.servers(domain).map(({ record }) => record),
-        );
+        // Members on one host share an address.
+        return recordsFor(type, [
+          ...new Map(this.servers(domain).map(({ record }) => [record.data, record])).values(),
+        ]);
       case "service": {
         const namespaces = this.source.directory.namespaces();
         // Names of namespaces are known by their letters.
         const namespace =
           namespaces.find((name) => name.toLowerCase() === asked.namespace) ?? asked.namespace;
-        const found = this.services.find(type, namespace, asked.service, asked.tag, domain);
-        return found === null || answersMax === Number.POSITIVE_INFINITY ? found : first(found, answersMax);
+        return this.services.find(type, namespace, asked.service, asked.tag, domain);
       }
       case "node": {
-        const node = this.host(asked.node);
+        const node = this.hosts.find(asked.node);
         if (node === undefined) return null;
-        const place = placeOf(node.Address, node, "", nodeTtl);
-        const texts = type === "TXT" || type === "ANY" ? textsOf(node, nodeTtl) : [];
-        const addresses = recordsFor(type, place === null ? [] : [place.record]);
-        return [...addresses, ...texts.map((record) => ({ record }))];
+        const place = node === null ? null : this.hosts.placeOf(node.Address, node.Node, domain, nodeTtl);
+        return recordsFor(type, place === null ? [] : [place.record]);
       }
       case "address":
         return recordsFor(type, [addressRecord(asked.address, nodeTtl)]);
-      case "owner":
-        return this.findOwner(type, asked.address);
     }
-  }
-
-  private host(name: string): CatalogNode | undefined {
-    const { nodes, hostsIndex } = this.source.catalog;
-    if (hostsIndex !== this.hostsIndex) {
-      this.hosts = new Map(nodes.all().map((node) => [node.Node.toLowerCase(), node]));
-      this.hostsIndex = hostsIndex;
-    }
-    return this.hosts.get(name);
   }
 
   private servers(domain: string): readonly Place[] {
-    const { datacenter, nodeTtl } = this.settings;
+    const { nodeTtl } = this.settings;
     const members = this.source.catalog.nodes.ofCluster.filter(({ health }) => health !== "failed");
-    return members
-      .slice(0, serversMax)
-      .flatMap(({ node }) => placeOf(node.Address, node, `${datacenter}.${domain}`, nodeTtl) ?? []);
+    const places = members.flatMap(
+      ({ node }) => this.hosts.placeOf(node.Address, node.Node, domain, nodeTtl) ?? [],
+    );
+    return places.slice(0, serversMax);
   }
 
   private findDomain(type: string, domain: string): Found {
     const authority = { record: this.authority(domain) };
     if (type !== "NS" && type !== "ANY") return type === "SOA" ? [authority] : [];
     const ttl = this.settings.nodeTtl;
-    const servers = this.servers(domain).map(
-      (place): Answer => ({ record: { ttl, type: "NS", data: place.name }, place }),
+    const servers = this.servers(domain).map(({ name, record }) =>
+      withTarget({ ttl, type: "NS", data: name }, name, record),
     );
     return type === "NS" ? servers : [authority, ...servers];
   }
 
-  private findOwner(type: string, address: string): Found {
+  private findOwner(type: string, address: string, aliases: Aliases): Found {
     const nowMs = this.source.clock.now();
     if (nowMs - this.ownersAtMs >= ownersMs) {
       this.owners = this.lookForOwners();
       this.ownersAtMs = nowMs;
     }
-    const names = this.owners.get(address);
-    if (names === undefined) return null;
+    // A service without a healthy instance has no name.
+    const names = [...(this.owners.get(address) ?? [])].filter((name) => aliases.resolves(name));
+    if (names.length === 0) return null;
     if (type !== "PTR" && type !== "ANY") return [];
-    return [...names].map((data) => ({ record: { ttl: this.settings.nodeTtl, type: "PTR", data } }));
+    return names.map((data) => ({ record: { ttl: this.settings.nodeTtl, type: "PTR", data } }));
   }
 
   /** Names of hosts, and of services at addresses that are no host's. */
   private lookForOwners(): ReadonlyMap<string, ReadonlySet<string>> {
     const { directory, catalog } = this.source;
-    const { domains, datacenter } = this.settings;
-    const [domain = ""] = domains;
+    const [domain = ""] = this.settings.domains;
     const owners = new Map<string, Set<string>>();
-    const note = (hex: string | null, owner: string): void => {
-      if (hex === null || !isHostName(owner)) return;
+    const note = (hex: string | null, owner: string | null): void => {
+      if (hex === null || owner === null || !isHostName(owner)) return;
       const known = owners.get(hex);
       if (known === undefined) owners.set(hex, new Set([owner]));
       else known.add(owner);
     };
     for (const { Node, Address } of catalog.nodes.all())
-      note(hexOf(Address), `${Node}.node.${datacenter}.${domain}`);
+      note(hexOf(Address), this.hosts.nameOf(Node, Address, domain));
     const ofHosts = new Set(owners.keys());
     for (const service of directory.services(serviceNamespace)) {
+      // What precedes a dot would be read as a tag.
+      if (service.includes(".")) continue;
       for (const { address } of directory.instances(serviceNamespace, service)) {
         const hex = hexOf(address);
         if (hex !== null && !ofHosts.has(hex)) note(hex, `${service}.service.${domain}`);
@@ -196,10 +199,11 @@ export class Answerer {
   }
 }
 
+/** The first answers; CNAMEs do not count. */
 function* first(answers: Iterable<Answer>, count: number): Iterable<Answer> {
   let left = count;
   for (const answer of answers) {
-    if (left-- <= 0) return;
+    if (answer.record.type !== "CNAME" && left-- <= 0) return;
     yield answer;
   }
 }

@@ -5,7 +5,6 @@
  * says that it cannot answer, and resolvers ask another server.
  */
 
-import { createSocket, type Socket as UdpSocket } from "node:dgram";
 import { once } from "node:events";
 import { type AddressInfo, createServer, isIPv6, type Socket, type Server as TcpServer } from "node:net";
 import { pipeline } from "node:stream/promises";
@@ -15,6 +14,8 @@ import { failureReporter, type ReportFailure, safeLog } from "../failures.ts";
 import { Answerer, type AnswerSettings, type DnsSource } from "./answer.ts";
 import { respond, type UdpLimits } from "./message.ts";
 import { watchNames } from "./name-watch.ts";
+import { isHostName } from "./names.ts";
+import { UdpListener } from "./udp-listener.ts";
 
 /** A host's name or address, and a port. */
 export type HostPort = { readonly host: string; readonly port: number };
@@ -24,8 +25,8 @@ export type DnsSettings = Partial<AnswerSettings> & {
   /** Each is listened on over UDP and TCP. Port 0: any that is free for both. */
   readonly addresses: readonly HostPort[];
   /**
-   * Answers over UDP: at most 1232 bytes, which no usual network takes apart, and three records for those who do not say
-   * what they can take. What is cut says so, and is whole over TCP.
+   * Limits of responses over UDP. Default: the client's EDNS size up to 8192 bytes, and three records for clients without
+   * EDNS. A truncated response has the TC flag, and is complete over TCP.
    */
   readonly udp?: Partial<UdpLimits>;
   /** Connections over TCP; beyond them the one goes that has been silent for longest. Default 256. */
@@ -48,8 +49,6 @@ export const answerSettingsDefault: AnswerSettings = {
   answersMax: Number.POSITIVE_INFINITY,
 };
 
-/** Answers that a socket may have still to send. More questions are let go, as a network would. */
-const unsentMax = 1000;
 /** No question is longer, whatever comes with it. */
 const questionBytesMax = 4096;
 /** Questions of one connection that are answered before others have their turn. */
@@ -57,7 +56,7 @@ const questionsPerTurn = 16;
 /** How often a port is looked for that is free for both. */
 const portTriesMax = 20;
 
-type Listener = { readonly udp: UdpSocket; readonly tcp: TcpServer };
+type Listener = { readonly udp: UdpListener; readonly tcp: TcpServer };
 
 /** The DNS server of one member. */
 export class DnsServer {
@@ -75,11 +74,20 @@ export class DnsServer {
     this.settings = settings;
     this.log = safeLog(settings.log);
     this.report = failureReporter(settings.log);
-    this.udpLimits = { bytesMax: 1232, answersMax: 3, ...settings.udp };
+    this.udpLimits = { bytesMax: 8192, answersMax: 3, ...settings.udp };
   }
 
-  /** Begins to listen, on all addresses or on none. @throws Error of the system, with its code */
+  /**
+   * Begins to listen, on all addresses or on none.
+   * @throws Error of the system, with its code; RangeError for a domain that is not a valid name, or leaves no room for names in it
+   */
   static async listen(settings: DnsSettings): Promise<DnsServer> {
+    for (const domain of settings.domains ?? []) {
+      if (!isHostName(`${"0".repeat(32)}.addr.${bareDomain(domain)}`))
+        throw new RangeError(
+          `the DNS domain ${JSON.stringify(domain)} must be a host name of at most 215 characters, with labels of at most 63`,
+        );
+    }
     const server = new DnsServer(settings);
     try {
       for (const address of settings.addresses) server.listeners.push(await server.listenAt(address));
@@ -101,7 +109,7 @@ export class DnsServer {
     this.answerer = new Answerer(source, {
       ...answerSettingsDefault,
       ...this.settings,
-      domains: domains.map((domain) => domain.toLowerCase().replace(/^\.|\.$/g, "")),
+      domains: domains.map(bareDomain),
       ttls: new Map([...ttls].map(([name, ttl]) => [name.toLowerCase(), ttl])),
     });
     this.endWatch();
@@ -113,8 +121,7 @@ export class DnsServer {
     this.answerer = null;
     this.endWatch();
     const closing = this.listeners.splice(0).flatMap(({ udp, tcp }) => {
-      const closed = [once(udp, "close"), once(tcp, "close")];
-      udp.close();
+      const closed = [udp.close(), once(tcp, "close")];
       tcp.close();
       return closed;
     });
@@ -127,25 +134,17 @@ export class DnsServer {
     tcp.listen({ host, port });
     await once(tcp, "listening");
     const { address, port: realPort } = tcp.address() as AddressInfo;
-    const udp = createSocket({ type: isIPv6(address) ? "udp6" : "udp4" });
+    let udp: UdpListener;
     try {
-      udp.bind({ address, port: realPort, exclusive: true });
-      await once(udp, "listening");
+      const respond = (message: Buffer): Buffer | null => this.respond(message, "udp");
+      udp = await UdpListener.listen({ address, port: realPort, respond, onError: this.report });
     } catch (error) {
       tcp.close();
-      udp.close();
       if (port !== 0 || tries === portTriesMax) throw error;
       return this.listenAt({ host, port }, tries + 1);
     }
-    udp.on("message", (message, { address: peer, port: peerPort }) => {
-      if (peerPort === 0 || udp.getSendQueueCount() >= unsentMax) return;
-      const answer = this.respond(message, "udp");
-      // Nobody is there any more to be told that an answer could not be sent.
-      if (answer !== null) udp.send(answer, peerPort, peer, () => undefined);
-    });
-    for (const each of [udp, tcp])
-      each.on("error", (error: Error) => this.report("DNS: cannot receive", error));
-    this.log.write("info", `answers DNS questions at ${textOf(udp.address())}`);
+    tcp.on("error", (error: Error) => this.report("DNS: cannot receive", error));
+    this.log.write("info", `answers DNS questions at ${textOf({ address, port: realPort })}`);
     return { udp, tcp };
   }
 
@@ -213,6 +212,10 @@ export class DnsServer {
       timer?.refresh() ?? setTimeout(() => socket.destroy(), this.settings.idleMs ?? 120_000),
     );
   }
+}
+
+function bareDomain(domain: string): string {
+  return domain.toLowerCase().replace(/^\.|\.$/g, "");
 }
 
 function textOf({ address, port }: Pick<AddressInfo, "address" | "port">): string {

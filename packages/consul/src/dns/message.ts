@@ -113,24 +113,33 @@ class ReplyWriter {
 
   write({ code, answers, domain, authority }: Reply): void {
     if (code !== "REFUSED") this.flags |= authoritativeFlag;
-    /** Hosts that answers name, and where the names stand. */
-    const named = new Map<string, { readonly at: number; readonly record: DnsRecord }>();
-    for (const { record, place } of answers) {
+    /** The targets of SRV and NS records, and the offsets of their names. */
+    const targets = new Map<string, { readonly at: number; readonly addresses: readonly DnsRecord[] }>();
+    let owner = { at: headerBytes, name: "" };
+    let left = this.answersMax;
+    for (const { record, target } of answers) {
       const dataAt = this.at + ownerBytes + dataOffset;
-      if (this.counts.answers === this.answersMax || !this.put(headerBytes, record)) {
+      if ((record.type !== "CNAME" && left-- === 0) || !this.put(owner.at, record, owner.name)) {
         this.flags |= truncatedFlag;
         break;
       }
       this.counts.answers += 1;
+      if (record.type === "CNAME") owner = { at: dataAt, name: record.data };
       const at = dataAt + (record.type === "SRV" ? srvHeadBytes : 0);
-      if (place !== undefined && place.record.type !== "CNAME")
-        named.set(place.name, { at, record: place.record });
+      if (target !== undefined && !targets.has(target.name))
+        targets.set(target.name, { at, addresses: target.addresses });
     }
     // The domain is what the question's name ends with: a length, its text, and the end.
     const domainAt = this.questionEnd - typeAndClassBytes - domain.length - 2;
     const isEmpty = this.counts.answers === 0 && (this.flags & truncatedFlag) === 0;
     if (isEmpty && authority !== null && this.put(domainAt, authority)) this.counts.authorities += 1;
-    for (const [name, { at, record }] of named) if (this.put(at, record, name)) this.counts.additionals += 1;
+    for (const [name, { at, addresses }] of targets) {
+      // All addresses of a name or none: a client takes what it finds here for complete (RFC 2181 §9).
+      const start = this.at;
+      if (addresses.every((record) => this.put(at, record, name)))
+        this.counts.additionals += addresses.length;
+      else this.at = start;
+    }
   }
 
   finish(code: number): Buffer {

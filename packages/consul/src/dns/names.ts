@@ -43,35 +43,53 @@ const foreign: Asked = { kind: "foreign" };
 const nothing: Asked = { kind: "nothing" };
 const branch: Asked = { kind: "branch" };
 
-/** Labels that say what stands before them. The last one in a name counts, so a service may be called like one. */
+/** Labels that give the kind of what precedes them. */
 const kinds: ReadonlySet<string> = new Set(["service", "node", "addr"]);
+/** Labels that follow a namespace, a data center and an admin partition. */
+const scopes: ReadonlySet<string> = new Set(["ns", "dc", "ap"]);
 
-/** Says what a name asks for. */
+/** Parses a name. Of two domains that it ends with, the longer one counts. */
 export function readName(name: string, zone: Zone): AskedName {
   const text = name.toLowerCase();
-  const domain = zone.domains.find((each) => text === each || text.endsWith(`.${each}`));
-  if (domain === undefined) return { domain: "", asked: readReverse(text) };
+  let domain = "";
+  for (const each of zone.domains)
+    if (each.length > domain.length && (text === each || text.endsWith(`.${each}`))) domain = each;
+  if (domain === "") return { domain, asked: readReverse(text) };
+  if (text === domain) return { domain, asked: { kind: "domain" } };
   const labels = text.slice(0, -domain.length - 1).split(".");
-  return { domain, asked: text === domain ? { kind: "domain" } : readLabels(labels, zone.datacenter) };
+  return { domain, asked: readLabels(labels, zone.datacenter.toLowerCase()) };
 }
 
-function readLabels(labels: readonly string[], datacenter: string): Asked {
-  if (labels.join(".") === "ns") return { kind: "servers" };
-  const at = labels.findLastIndex((label) => kinds.has(label));
-  if (at < 0) {
-    // RFC 2782 has no label for the kind: `_web._tcp`.
-    const end = labels.findLastIndex((label) => label.startsWith("_")) + 1;
-    const namespace = readPlace(labels.slice(end), datacenter);
-    if (namespace === null || end > 2) return nothing;
-    return end === 2 ? readService(labels.slice(0, end), namespace) : branch;
+/** Reads from the right: `DC` or pairs such as `NAMESPACE.ns.DC.dc`, both optional, and then the kind. */
+function readLabels(labels: string[], datacenter: string): Asked {
+  if (labels.length === 1 && labels[0] === "ns") return { kind: "servers" };
+  // A data center that is named like a keyword is taken for one only after a kind.
+  const isKeyword = kinds.has(datacenter) || scopes.has(datacenter);
+  if (labels.at(-1) === datacenter && (!isKeyword || (labels.length > 2 && kinds.has(labels.at(-2) ?? ""))))
+    return readKind(labels.slice(0, -1), "default");
+  let namespace = "default";
+  while (scopes.has(labels.at(-1) ?? "")) {
+    const [scope, value] = [labels.pop(), labels.pop()];
+    if (value === undefined) return branch;
+    if (scope === "ns") namespace = value;
+    else if (value !== (scope === "dc" ? datacenter : "default")) return nothing;
   }
-  const namespace = readPlace(labels.slice(at + 1), datacenter);
-  if (namespace === null) return nothing;
-  const before = labels.slice(0, at);
+  return readKind(labels, namespace);
+}
+
+function readKind(labels: readonly string[], namespace: string): Asked {
+  const kind = labels.at(-1);
+  if (kind === undefined) return branch;
+  if (!kinds.has(kind)) {
+    // RFC 2782 has no label for the kind: `_web._tcp`.
+    const isService = labels.length <= 2 && labels.every((label) => label.startsWith("_"));
+    return isService ? readService(labels, namespace) : nothing;
+  }
+  const before = labels.slice(0, -1);
   if (before.length === 0) return branch;
-  if (labels[at] === "service") return readService(before, namespace);
+  if (kind === "service") return readService(before, namespace);
   const text = before.join(".");
-  if (labels[at] === "node") return { kind: "node", node: text };
+  if (kind === "node") return { kind: "node", node: text };
   return /^(?:[0-9a-f]{8}|[0-9a-f]{32})$/.test(text) ? { kind: "address", address: text } : nothing;
 }
 
@@ -85,19 +103,6 @@ function readService(labels: readonly string[], namespace: string): Asked {
   // `_tcp.service` is above `_web._tcp.service`: who is told that it does not exist asks no further.
   if (labels.length === 1 && service.startsWith("_")) return branch;
   return { kind: "service", namespace, service, tag: labels.slice(0, -1).join(".") || null };
-}
-
-/** The namespace that the end of a name means: nothing, `DC`, or pairs such as `NAMESPACE.ns.DC.dc`. Null: it is elsewhere. */
-function readPlace(labels: readonly string[], datacenter: string): string | null {
-  if (labels.length === 1) return labels[0] === datacenter.toLowerCase() ? "default" : null;
-  let namespace = "default";
-  for (let at = 0; at < labels.length; at += 2) {
-    const [value = "", kind] = labels.slice(at, at + 2);
-    if (kind === "ns") namespace = value;
-    else if (kind === "dc" && value === datacenter.toLowerCase()) continue;
-    else if (kind !== "ap" || value !== "default") return null;
-  }
-  return namespace;
 }
 
 /** An address as names have it for `PTR`: its parts from right to left. */
@@ -133,7 +138,7 @@ export function addressOf(hex: string): string {
   return (hex.match(/.{4}/g) ?? []).join(":");
 }
 
-/** Whether a text can stand in an answer as the name of a host. */
+/** Whether a name without a final dot is valid in a response: 255 bytes on the wire, 63 in a label. */
 export function isHostName(text: string): boolean {
-  return text.length <= 253 && /^[\w-]{1,63}(?:\.[\w-]{1,63})*\.?$/.test(text);
+  return text.length <= 253 && /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(text);
 }

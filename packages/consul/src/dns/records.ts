@@ -3,7 +3,7 @@
  */
 
 import type { CatalogNode } from "../services/description.ts";
-import { addressOf, hexOf, isHostName } from "./names.ts";
+import { addressOf } from "./names.ts";
 
 /** A record that says an address or another name. `ttl` is in seconds. */
 export type AddressRecord = {
@@ -40,54 +40,29 @@ export type DnsRecord = { readonly ttl: number } & (
     }
 );
 
-/** Where something is. */
-export type Place = {
-  /** The name under which an answer can speak of it. */
-  readonly name: string;
-  /** Its address; another name, if that is what is known instead. */
-  readonly record: AddressRecord;
-};
-
-/**
- * A place from an IP address or a host's name; null: it is neither.
- *
- * @param node whose address it may be
- * @param place what names of hosts end with, such as `dc1.consul`
- */
-export function placeOf(
-  address: string,
-  node: Pick<CatalogNode, "Node" | "Address">,
-  place: string,
-  ttl: number,
-): Place | null {
-  const hex = hexOf(address);
-  if (hex === null)
-    return isHostName(address) ? { name: address, record: { ttl, type: "CNAME", data: address } } : null;
-  const isOfNode = node.Address === address && isHostName(node.Node);
-  const type = hex.length === 8 ? "A" : "AAAA";
-  return {
-    name: `${isOfNode ? `${node.Node}.node` : `${hex}.addr`}.${place}`,
-    record: { ttl, type, data: type === "A" ? address : addressOf(hex) },
-  };
-}
-
 /** The record of an address in hexadecimal digits. */
 export function addressRecord(hex: string, ttl: number): AddressRecord {
   return { ttl, type: hex.length === 8 ? "A" : "AAAA", data: addressOf(hex) };
 }
 
-/** A record, and where the host is that it names: its address goes along. */
-export type Answer = { readonly record: DnsRecord; readonly place?: Place };
+/** A record of the answer section. Those after a CNAME belong to its target. */
+export type Answer = {
+  readonly record: DnsRecord;
+  /** The host that an SRV or NS record names, with its addresses for the additional section. */
+  readonly target?: { readonly name: string; readonly addresses: readonly DnsRecord[] };
+};
 
-/**
- * Those of a name's records that a type of question is about. Another name stands for everything, so it is told only if
- * there is nothing else, and alone.
- */
+/** An SRV or NS record with its target. `address` is a CNAME if the target was registered as a host name. */
+export function withTarget(record: DnsRecord, name: string, address: AddressRecord): Answer {
+  return { record, target: { name, addresses: address.type === "CNAME" ? [] : [address] } };
+}
+
+/** The records of a name that match a query type. CNAMEs count only if there is nothing else, and one of them is chosen later. */
 export function recordsFor(type: string, records: readonly DnsRecord[]): readonly Answer[] {
   const own = records.filter((record) => record.type !== "CNAME");
   const wanted = type === "ANY" ? own : own.filter((record) => record.type === type);
   const isAlias = own.length === 0 && aliasTypes.has(type);
-  return (isAlias ? records.slice(0, 1) : wanted).map((record) => ({ record }));
+  return (isAlias ? records : wanted).map((record) => ({ record }));
 }
 
 /** Questions that another name answers. */

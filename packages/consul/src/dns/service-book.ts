@@ -16,8 +16,9 @@ import {
 } from "@quorate/registry";
 import { clusterService, type ServiceCatalog } from "../services/catalog.ts";
 import { serviceNamespace } from "../services/service-definition.ts";
+import type { Hosts, Place } from "./hosts.ts";
 import { type Preference, prioritize, shuffle, type Weighted } from "./preference.ts";
-import { type Answer, aliasTypes, type DnsRecord, type Place, placeOf } from "./records.ts";
+import { type Answer, aliasTypes, withTarget } from "./records.ts";
 
 /** What is known of services and hosts. */
 export type ServiceSource = {
@@ -47,7 +48,7 @@ type Offer = Preference & {
   readonly address: string;
   /** Made when it is asked for. */
   place?: Place | null;
-  record?: DnsRecord;
+  answer?: Answer;
 };
 
 /** What a service has, until something changes. */
@@ -67,9 +68,11 @@ const pagesMax = 1000;
 export class ServiceBook {
   private readonly source: ServiceSource;
   private readonly settings: ServiceSettings;
+  private readonly hosts: Hosts;
   private readonly pages = new Map<string, Page>();
 
-  constructor(source: ServiceSource, settings: ServiceSettings) {
+  constructor(source: ServiceSource, settings: ServiceSettings, hosts: Hosts) {
+    this.hosts = hosts;
     this.source = source;
     this.settings = settings;
   }
@@ -104,8 +107,7 @@ export class ServiceBook {
       offers = this.offer(tag === null ? page.live : page.live.filter((each) => tagsOf(each).includes(tag)));
       page.offers.set(tag, offers);
     }
-    const place = `${this.settings.datacenter}.${domain}`;
-    return type === "SRV" ? this.ports(offers, place, ttl) : this.hosts(type, offers, place, ttl);
+    return type === "SRV" ? this.ports(offers, domain, ttl) : this.addresses(type, offers, domain, ttl);
   }
 
   /** What services of these names have together. */
@@ -159,38 +161,39 @@ export class ServiceBook {
   }
 
   /** Ports with names of hosts, each once. */
-  private *ports(offers: readonly Offer[], end: string, ttl: number): Iterable<Answer> {
+  private *ports(offers: readonly Offer[], domain: string, ttl: number): Iterable<Answer> {
     const seen = new Set<string>();
     for (const offer of shuffle(offers, this.source.random)) {
-      const place = this.placeOf(offer, end, ttl);
+      const place = this.placeOf(offer, domain, ttl);
       const { instance, priority, weight } = offer;
       if (place === null || seen.size === seen.add(`${place.name} ${instance.port}`).size) continue;
       const data = { priority, weight, port: instance.port, target: place.name };
-      offer.record ??= { ttl, type: "SRV", data };
-      yield { record: offer.record, place };
+      offer.answer ??= withTarget({ ttl, type: "SRV", data }, place.name, place.record);
+      yield offer.answer;
     }
   }
 
-  /** Addresses, each once. Another name is told only if nobody has an address, and alone. */
-  private *hosts(type: string, offers: readonly Offer[], end: string, ttl: number): Iterable<Answer> {
+  /** Addresses, each once. If no instance has an IP address: candidates for a CNAME. */
+  private *addresses(type: string, offers: readonly Offer[], domain: string, ttl: number): Iterable<Answer> {
     if (!aliasTypes.has(type)) return;
-    const isAlias = (offer: Offer): boolean => this.placeOf(offer, end, ttl)?.record.type === "CNAME";
-    const hasAddresses = offers.some((offer) => this.placeOf(offer, end, ttl) !== null && !isAlias(offer));
+    const isAlias = (offer: Offer): boolean => this.placeOf(offer, domain, ttl)?.record.type === "CNAME";
+    const hasAddresses = offers.some((offer) => this.placeOf(offer, domain, ttl) !== null && !isAlias(offer));
     const seen = new Set<string>();
     for (const offer of shuffle(offers, this.source.random)) {
       // Half of all questions are for the other kind of address.
       if (hasAddresses && type !== "ANY" && offer.address.includes(":") !== (type === "AAAA")) continue;
-      const record = this.placeOf(offer, end, ttl)?.record;
+      const record = this.placeOf(offer, domain, ttl)?.record;
       if (record === undefined || (hasAddresses && record.type === "CNAME")) continue;
       if (seen.size === seen.add(record.data).size) continue;
       yield { record };
-      if (!hasAddresses) return;
     }
   }
 
-  private placeOf(offer: Offer, end: string, ttl: number): Place | null {
-    if (offer.place === undefined)
-      offer.place = placeOf(offer.address, this.source.catalog.nodes.of(offer.instance), end, ttl);
+  private placeOf(offer: Offer, domain: string, ttl: number): Place | null {
+    if (offer.place === undefined) {
+      const { Node } = this.source.catalog.nodes.of(offer.instance);
+      offer.place = this.hosts.placeOf(offer.address, Node, domain, ttl);
+    }
     return offer.place;
   }
 

@@ -12,6 +12,8 @@ import { readUrls } from "./urls.ts";
 
 /** The longest TTL that DNS knows, in seconds (RFC 2181 §8). */
 const ttlMax = 2 ** 31 - 1;
+/** Leaves room for the 38 characters that name an IPv6 address in it. */
+const domainCharsMax = 215;
 
 /** Null: nobody wants any of it. @throws CommandError */
 export function readConsul(values: FlagValues, tls: TlsSettings | null): ConsulSettings | null {
@@ -42,11 +44,12 @@ function readHostPort(values: FlagValues, name: FlagName, text: string): HostPor
 
 function readDomains(values: FlagValues): readonly string[] {
   const domains = values.list("dns-domain").map((text) => text.replace(/^\.|\.$/g, ""));
-  const isDomain = (text: string): boolean => text.split(".").every((part) => label.test(part));
+  const isDomain = (text: string): boolean =>
+    text.length <= domainCharsMax && text.split(".").every((part) => label.test(part));
   if (domains.length > 0 && domains.every(isDomain)) return domains;
   return values.refuse(
     "dns-domain",
-    "a domain, as in consul or services.example.com, or several with commas",
+    `a domain of at most ${domainCharsMax} characters, as in consul or services.example.com, or several with commas`,
   );
 }
 
