@@ -210,18 +210,27 @@ export class RegistryDesk {
     );
   }
 
-  /** Hides an instance, and waits until nobody sends calls to it, or the time is over. @throws RpcError, MemberError */
-  async drain(namespace: string, id: string, limitMs: number, caller: RegistryCaller): Promise<DrainReport> {
-    const known = this.demandKnown("write", namespace, id, caller);
-    if (this.modeOf(namespace) === "ap") return durably(this.node.drain(namespace, id, limitMs));
-    const isKnown = await this.parts.consistent.edit(
-      namespace,
-      id,
-      (instance) => ({ ...instance, isDraining: true }),
-      caller.ask,
-    );
-    if (!isKnown || known === null) return { isKnown, unconfirmed: [] };
-    return { isKnown, unconfirmed: await this.node.untold(keyOf(known), known.service, limitMs) };
+  /**
+   * Hides an instance, with a fence only that incarnation, and waits until nobody sends calls to it or the time is over.
+   * @throws RpcError, MemberError
+   */
+  async drain(
+    namespace: string,
+    id: string,
+    limitMs: number,
+    caller: RegistryCaller,
+    fence: number | null = null,
+  ): Promise<DrainReport> {
+    this.demandKnown("write", namespace, id, caller);
+    if (this.modeOf(namespace) === "ap") return durably(this.node.drain(namespace, id, limitMs, fence));
+    let service = "";
+    const hide = (instance: Instance): Instance => {
+      ({ service } = instance);
+      return { ...instance, isDraining: true };
+    };
+    const isKnown = await this.parts.consistent.edit(namespace, id, hide, caller.ask, fence);
+    const unconfirmed = isKnown ? await this.node.untold(keyOf({ namespace, id }), service, limitMs) : [];
+    return { isKnown, unconfirmed };
   }
 
   /** Chooses the mode of a namespace that has no instances. @throws RpcError, MemberError */

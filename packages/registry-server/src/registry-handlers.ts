@@ -94,7 +94,19 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
   router.unary(methods.register, async (request, call) => {
     const read = toRegistration(request.registration);
     const { newLife: isNewLife, automatic: isAutomatic, role, formerFence } = request;
-    const options = { isNewLife, isAutomatic, role, formerFence: formerFence === 0 ? null : formerFence };
+    // Older clients send their updates without the field.
+    const isOwnUpdate =
+      isAutomatic && !isNewLife && desk.directory.instance(keyOf(read))?.fence === formerFence;
+    if (request.update && (isNewLife || formerFence <= 0))
+      throw new RpcError(RpcCode.invalidArgument, "an update needs former_fence, and cannot have new_life");
+    const isUpdate = request.update || isOwnUpdate;
+    const options = {
+      isNewLife,
+      isAutomatic,
+      isUpdate,
+      role,
+      formerFence: formerFence === 0 ? null : formerFence,
+    };
     const instance = await desk.register(read, options, call);
     return {
       instance: fromInstance(instance, nameOf),
@@ -116,10 +128,18 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
     known: await desk.setMaintenance(named(namespace), id, on ? reason || "no reason was given" : null, call),
   }));
 
-  router.unary(methods.drain, async ({ namespace, id, limitMs }, call) => {
+  router.unary(methods.drain, async ({ namespace: given, id, limitMs, fence }, call) => {
+    const namespace = named(given);
     const waitMs = Math.min(limitMs || drainMsDefault, drainMsMax);
-    const { isKnown, unconfirmed } = await desk.drain(named(namespace), id, waitMs, call);
-    return { known: isKnown, unconfirmed: [...unconfirmed] };
+    const drained = fence || (desk.directory.instance(keyOf({ namespace, id }))?.fence ?? 0);
+    const { isKnown, unconfirmed } = await desk.drain(
+      namespace,
+      id,
+      waitMs,
+      call,
+      fence === 0 ? null : fence,
+    );
+    return { known: isKnown, unconfirmed: [...unconfirmed], fence: isKnown ? drained : 0 };
   });
 
   router.unary(methods.listServices, (request, call) => {
@@ -217,7 +237,11 @@ async function report(
   { requests, sink, signal: cancelled }: RegistryStream<ReportRequest, ReportResponse>,
   caller: RegistryCaller,
 ): Promise<void> {
-  const spokenFor = new Map<string, { readonly namespace: string; readonly id: string }>();
+  /** The incarnations that this stream has kept alive, by instance. */
+  const spokenFor = new Map<
+    string,
+    { readonly namespace: string; readonly id: string; readonly fence: number }
+  >();
   const failed = new AbortController();
   const signal = AbortSignal.any([cancelled, failed.signal]);
   // Many members look after what one client speaks for: one that is slow holds up nobody else's reports.
@@ -226,9 +250,11 @@ async function report(
   const answer = async (beat: NamedBeat): Promise<void> => {
     const { namespace, id } = beat;
     const [verdict = "unknown-instance"] = await desk.report([beat], caller);
-    if (verdict === "taken") spokenFor.set(keyOf({ namespace, id }), { namespace, id });
-    else spokenFor.delete(keyOf({ namespace, id }));
-    if (!sink.write({ namespace, id, verdict })) isFull = true;
+    const key = keyOf({ namespace, id });
+    const fence = beat.fence ?? desk.directory.instance(key)?.fence ?? 0;
+    if (verdict === "taken") spokenFor.set(key, { namespace, id, fence });
+    else if (beat.fence === null || spokenFor.get(key)?.fence === fence) spokenFor.delete(key);
+    if (!sink.write({ namespace, id, verdict, fence: beat.fence ?? 0 })) isFull = true;
   };
   let isEnded = false;
   try {
@@ -262,7 +288,9 @@ async function report(
     if (failed.signal.aborted) throw failed.signal.reason;
     isEnded = !cancelled.aborted;
   } finally {
-    if (!isEnded) for (const { namespace, id } of spokenFor.values()) desk.node.doubt(namespace, id);
+    // The death of a process says nothing about its successor.
+    for (const [key, { namespace, id, fence }] of isEnded ? [] : spokenFor)
+      if (desk.directory.instance(key)?.fence === fence) desk.node.doubt(namespace, id);
   }
 }
 

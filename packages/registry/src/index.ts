@@ -21,6 +21,7 @@ export {
   removalsPrefix,
   roleKey,
   rolesPrefix,
+  splitInstanceKey,
 } from "./key-layout.ts";
 export type { Beat, BeatVerdict } from "./peers/messages.ts";
 export { RegistryFormatError } from "./records/field-reader.ts";

@@ -35,6 +35,15 @@ export function instanceKey({
   return `${namespacePrefix(namespace)}${service}/${id}`;
 }
 
+/** The service and ID in the key of an instance; null if the key is not one. */
+export function splitInstanceKey(
+  namespace: string,
+  key: string,
+): { readonly service: string; readonly id: string } | null {
+  const [, service, id] = /^([^/]+)\/(.+)$/s.exec(key.slice(namespacePrefix(namespace).length)) ?? [];
+  return service === undefined || id === undefined ? null : { service, id };
+}
+
 /** The key of a role; there is only one of it. */
 export function roleKey(namespace: string, service: string, role: string): string {
   return `${rolesPrefix}${namespace}/${service}/${role}`;
@@ -66,8 +75,9 @@ export function readEndpoint(
   value: string,
   { createRevision, version }: KeyVersion,
 ): Instance | null {
-  const [, service, id] = /^([^/]+)\/(.+)$/s.exec(key.slice(namespacePrefix(namespace).length)) ?? [];
-  if (service === undefined || id === undefined) return null;
+  const names = splitInstanceKey(namespace, key);
+  if (names === null) return null;
+  const { service, id } = names;
   const order = { fence: createRevision, seq: version, owner: 0, changedUs: 0 };
   try {
     const fields = new FieldReader(JSON.parse(value), key);

@@ -287,7 +287,8 @@ export class Store {
   /** Reads keys. Every member may, at any revision from the compacted one to its own. */
   range(request: RangeRequest, options?: RangeOptions): Result<RangeResponse> {
     this.assertUsable();
-    const code = this.hasAlarm(AlarmType.corrupt) ? "corrupt" : checkRange(request);
+    const isBlocked = this.hasAlarm(AlarmType.corrupt) && options?.ignoresAlarm !== true;
+    const code = isBlocked ? "corrupt" : checkRange(request);
     return code === null ? this.reads.range(request, options) : refused(code);
   }
 

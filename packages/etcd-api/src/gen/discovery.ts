@@ -1130,10 +1130,18 @@ export type RegisterRequest = {
   readonly newLife: boolean;
   /** Nobody asked for it: the client found that it is gone. Refused shortly after a removal by hand. */
   readonly automatic: boolean;
-  /** For a consistent namespace: only one instance of the service has this role, such as primary. */
+  /**
+   * For a consistent namespace: only one instance of the service has this role, such as primary. Taking, changing or giving up
+   * a role starts a new incarnation, with a higher fence.
+   */
   readonly role: string;
   /** Only in place of this life or an older one: whoever took the id over since then keeps it. 0: in place of whichever. */
   readonly formerFence: number;
+  /**
+   * Changes only the live incarnation with former_fence, which keeps its role and a drain. If it has ended: ALREADY_EXISTS when
+   * another has the ID, otherwise NOT_FOUND.
+   */
+  readonly update: boolean;
 };
 
 /** Codec of {@link RegisterRequest}. */
@@ -1145,6 +1153,7 @@ export const RegisterRequest: MessageType<RegisterRequest> = {
     { name: "automatic", jsonName: "automatic", property: "automatic", number: 3, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "role", jsonName: "role", property: "role", number: 4, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "former_fence", jsonName: "formerFence", property: "formerFence", number: 5, kind: "int64", repeated: false, oneof: null, long: "exact", values: null, message: null },
+    { name: "update", jsonName: "update", property: "update", number: 6, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createRegisterRequest,
   size: sizeRegisterRequest,
@@ -1161,6 +1170,7 @@ export function createRegisterRequest(init?: Partial<RegisterRequest>): Register
       automatic: false,
       role: "",
       formerFence: 0,
+      update: false,
     };
   }
   return {
@@ -1169,6 +1179,7 @@ export function createRegisterRequest(init?: Partial<RegisterRequest>): Register
     automatic: init.automatic ?? false,
     role: init.role ?? "",
     formerFence: init.formerFence ?? 0,
+    update: init.update ?? false,
   };
 }
 
@@ -1179,11 +1190,16 @@ export function sizeRegisterRequest(message: RegisterRequest): number {
   if (message.automatic) size += 1 + 1;
   if (message.role !== "") size += 1 + stringSize(message.role);
   if (message.formerFence !== 0) size += 1 + int64NumberSize(message.formerFence);
+  if (message.update) size += 1 + 1;
   return size;
 }
 
 export function writeRegisterRequest(message: RegisterRequest, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.update) {
+    target[--at] = 1;
+    target[--at] = 48;
+  }
   if (message.formerFence !== 0) {
     at = writeNumber(target, at, message.formerFence);
     target[--at] = 40;
@@ -1234,6 +1250,10 @@ export function readRegisterRequest(reader: WireReader, message: RegisterRequest
       }
       case 40: {
         target.formerFence = reader.int64Exact();
+        break;
+      }
+      case 48: {
+        target.update = reader.bool();
         break;
       }
       default:
@@ -1611,6 +1631,8 @@ export type ReportResponse = {
   readonly id: string;
   /** taken, gone, unknown-instance or unknown-check. */
   readonly verdict: string;
+  /** The fence of the request. */
+  readonly fence: number;
 };
 
 /** Codec of {@link ReportResponse}. */
@@ -1620,6 +1642,7 @@ export const ReportResponse: MessageType<ReportResponse> = {
     { name: "namespace", jsonName: "namespace", property: "namespace", number: 1, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "id", jsonName: "id", property: "id", number: 2, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "verdict", jsonName: "verdict", property: "verdict", number: 3, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "fence", jsonName: "fence", property: "fence", number: 4, kind: "int64", repeated: false, oneof: null, long: "exact", values: null, message: null },
   ],
   create: createReportResponse,
   size: sizeReportResponse,
@@ -1634,12 +1657,14 @@ export function createReportResponse(init?: Partial<ReportResponse>): ReportResp
       namespace: "",
       id: "",
       verdict: "",
+      fence: 0,
     };
   }
   return {
     namespace: init.namespace ?? "",
     id: init.id ?? "",
     verdict: init.verdict ?? "",
+    fence: init.fence ?? 0,
   };
 }
 
@@ -1648,11 +1673,16 @@ export function sizeReportResponse(message: ReportResponse): number {
   if (message.namespace !== "") size += 1 + stringSize(message.namespace);
   if (message.id !== "") size += 1 + stringSize(message.id);
   if (message.verdict !== "") size += 1 + stringSize(message.verdict);
+  if (message.fence !== 0) size += 1 + int64NumberSize(message.fence);
   return size;
 }
 
 export function writeReportResponse(message: ReportResponse, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.fence !== 0) {
+    at = writeNumber(target, at, message.fence);
+    target[--at] = 32;
+  }
   if (message.verdict !== "") {
     at = writeString(target, at, message.verdict);
     target[--at] = 26;
@@ -1685,6 +1715,10 @@ export function readReportResponse(reader: WireReader, message: ReportResponse):
         target.verdict = reader.string();
         break;
       }
+      case 32: {
+        target.fence = reader.int64Exact();
+        break;
+      }
       default:
         reader.skip(tag);
     }
@@ -1695,6 +1729,8 @@ export type DrainRequest = {
   readonly namespace: string;
   readonly id: string;
   readonly limitMs: number;
+  /** Only this incarnation; 0: the current one. */
+  readonly fence: number;
 };
 
 /** Codec of {@link DrainRequest}. */
@@ -1704,6 +1740,7 @@ export const DrainRequest: MessageType<DrainRequest> = {
     { name: "namespace", jsonName: "namespace", property: "namespace", number: 1, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "id", jsonName: "id", property: "id", number: 2, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "limit_ms", jsonName: "limitMs", property: "limitMs", number: 3, kind: "int64", repeated: false, oneof: null, long: "exact", values: null, message: null },
+    { name: "fence", jsonName: "fence", property: "fence", number: 4, kind: "int64", repeated: false, oneof: null, long: "exact", values: null, message: null },
   ],
   create: createDrainRequest,
   size: sizeDrainRequest,
@@ -1718,12 +1755,14 @@ export function createDrainRequest(init?: Partial<DrainRequest>): DrainRequest {
       namespace: "",
       id: "",
       limitMs: 0,
+      fence: 0,
     };
   }
   return {
     namespace: init.namespace ?? "",
     id: init.id ?? "",
     limitMs: init.limitMs ?? 0,
+    fence: init.fence ?? 0,
   };
 }
 
@@ -1732,11 +1771,16 @@ export function sizeDrainRequest(message: DrainRequest): number {
   if (message.namespace !== "") size += 1 + stringSize(message.namespace);
   if (message.id !== "") size += 1 + stringSize(message.id);
   if (message.limitMs !== 0) size += 1 + int64NumberSize(message.limitMs);
+  if (message.fence !== 0) size += 1 + int64NumberSize(message.fence);
   return size;
 }
 
 export function writeDrainRequest(message: DrainRequest, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.fence !== 0) {
+    at = writeNumber(target, at, message.fence);
+    target[--at] = 32;
+  }
   if (message.limitMs !== 0) {
     at = writeNumber(target, at, message.limitMs);
     target[--at] = 24;
@@ -1769,6 +1813,10 @@ export function readDrainRequest(reader: WireReader, message: DrainRequest): voi
         target.limitMs = reader.int64Exact();
         break;
       }
+      case 32: {
+        target.fence = reader.int64Exact();
+        break;
+      }
       default:
         reader.skip(tag);
     }
@@ -1779,6 +1827,8 @@ export type DrainResponse = {
   readonly known: boolean;
   /** Who may still send calls there; empty: nobody. */
   readonly unconfirmed: readonly string[];
+  /** The incarnation that was drained; 0 if unknown. */
+  readonly fence: number;
 };
 
 /** Codec of {@link DrainResponse}. */
@@ -1787,6 +1837,7 @@ export const DrainResponse: MessageType<DrainResponse> = {
   fields: [
     { name: "known", jsonName: "known", property: "known", number: 1, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "unconfirmed", jsonName: "unconfirmed", property: "unconfirmed", number: 2, kind: "string", repeated: true, oneof: null, long: null, values: null, message: null },
+    { name: "fence", jsonName: "fence", property: "fence", number: 3, kind: "int64", repeated: false, oneof: null, long: "exact", values: null, message: null },
   ],
   create: createDrainResponse,
   size: sizeDrainResponse,
@@ -1800,11 +1851,13 @@ export function createDrainResponse(init?: Partial<DrainResponse>): DrainRespons
     return {
       known: false,
       unconfirmed: [],
+      fence: 0,
     };
   }
   return {
     known: init.known ?? false,
     unconfirmed: init.unconfirmed ?? [],
+    fence: init.fence ?? 0,
   };
 }
 
@@ -1812,11 +1865,16 @@ export function sizeDrainResponse(message: DrainResponse): number {
   let size = 0;
   if (message.known) size += 1 + 1;
   for (const item of message.unconfirmed) size += 1 + stringSize(item);
+  if (message.fence !== 0) size += 1 + int64NumberSize(message.fence);
   return size;
 }
 
 export function writeDrainResponse(message: DrainResponse, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.fence !== 0) {
+    at = writeNumber(target, at, message.fence);
+    target[--at] = 24;
+  }
   for (let index = message.unconfirmed.length - 1; index >= 0; index--) {
     at = writeString(target, at, message.unconfirmed[index] as string);
     target[--at] = 18;
@@ -1840,6 +1898,10 @@ export function readDrainResponse(reader: WireReader, message: DrainResponse): v
       case 18: {
         reader.element();
         target.unconfirmed.push(reader.string());
+        break;
+      }
+      case 24: {
+        target.fence = reader.int64Exact();
         break;
       }
       default:

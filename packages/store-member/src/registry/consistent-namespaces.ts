@@ -3,21 +3,24 @@
  *
  * Every member follows the keys in its own copy of the store and shows them in the directory, beside those of namespaces that are
  * always available.
+ *
+ * The fence of an instance is the create revision of its key. A role is a second key on the same lease, and it is granted only
+ * together with a newly created instance key, so each holder of a role has a higher fence than all before it.
  */
 
 import type { MemberClock } from "@quorate/member";
 import {
   type Beat,
   type BeatVerdict,
+  type Check,
   type Directory,
   encodeEndpoint,
   type Instance,
   instanceKey,
-  keyOf,
-  namespacePrefix,
   namespacesPrefix,
   type Registration,
   readEndpoint,
+  readRegistration,
   removalKey,
   roleKey,
 } from "@quorate/registry";
@@ -29,6 +32,7 @@ import {
   deleteRangeRequest,
   type KeyValue,
   type Operation,
+  prefixEnd,
   putRequest,
   type Result,
   rangeRequest,
@@ -39,9 +43,13 @@ import {
 import type { StoreCallOptions } from "../auth-calls.ts";
 import type { StoreMember } from "../store-member.ts";
 import { KeyMirror, textOf } from "./key-mirror.ts";
+import { type LeasedInstance, NamespaceMirror } from "./namespace-mirror.ts";
 
-/** Why a consistent namespace refuses something. `changed`: by somebody else at the same time, so that it may be tried again. */
-export type NamespaceRefusal = "invalid" | "taken" | "changed" | "removed";
+/**
+ * Why a consistent namespace rejects a request. `changed`: concurrently by somebody else, so a retry may succeed. `gone`: the
+ * incarnation to update has ended.
+ */
+export type NamespaceRefusal = "invalid" | "taken" | "changed" | "removed" | "gone";
 
 /** A refusal, in words for whoever asked. */
 export class NamespaceError extends Error {
@@ -66,7 +74,11 @@ export type NamespaceMode = "ap" | "cp";
 export type ConsistentRegistration = {
   readonly isNewLife?: boolean;
   readonly isAutomatic?: boolean;
-  /** Empty: none. */
+  /** Changes only the live incarnation with `formerFence`, which keeps its role and a drain. */
+  readonly isUpdate?: boolean;
+  /** Checks that are not named are removed. Default true. */
+  readonly replacesChecks?: boolean;
+  /** Empty: none. Default: the role that the incarnation has. */
   readonly role?: string;
   /** Whoever has the id with a higher fence keeps it; null: nobody does. */
   readonly formerFence?: number | null;
@@ -81,13 +93,26 @@ export type ConsistentParts = {
   readonly directory: Directory;
 };
 
+/** An instance and its key. */
+type Stored = { readonly instance: Instance; readonly kv: KeyValue };
+
+type Order = Pick<Instance, "fence" | "seq">;
+
+/** What a registration writes. */
+type Write = {
+  readonly draft: Parameters<typeof encodeEndpoint>[0];
+  readonly former: Stored | null;
+  /** The key of the role to hold, and its present value. */
+  readonly role: { readonly key: Uint8Array; readonly present: KeyValue | null } | null;
+};
+
 /** All consistent namespaces, as one member sees them. */
 export class ConsistentNamespaces {
   private readonly parts: ConsistentParts;
   private readonly settings: KeyMirror;
-  private readonly mirrors = new Map<string, KeyMirror>();
-  /** Leases by instance. */
-  private readonly leases = new Map<string, bigint>();
+  private readonly mirrors = new Map<string, NamespaceMirror>();
+  /** The latest report in flight, by instance. */
+  private readonly reports = new Map<string, Promise<unknown>>();
 
   constructor(parts: ConsistentParts) {
     this.parts = parts;
@@ -107,7 +132,7 @@ export class ConsistentNamespaces {
 
   stop(): void {
     this.settings.stop();
-    for (const mirror of this.mirrors.values()) mirror.stop();
+    for (const mirror of this.mirrors.values()) mirror.keys.stop();
     this.mirrors.clear();
   }
 
@@ -125,77 +150,32 @@ export class ConsistentNamespaces {
   }
 
   /**
-   * Registers an instance on a lease of its own. With a role it is the only one of its service that has it: the others are told
-   * who does.
+   * Registers an instance on a lease of its own. A new service or role starts a new incarnation. A registration that is rejected
+   * for its role leaves the instance as it was.
+   * @throws NamespaceError, RegistryFormatError, MemberError; what the caller is rejected with
    */
   async register(
     registration: Registration,
-    { role = "", isNewLife = false, isAutomatic = false, formerFence = null }: ConsistentRegistration,
+    options: ConsistentRegistration,
     caller: StoreCaller,
   ): Promise<Instance> {
-    const { namespace, service, id } = registration;
-    const key = instanceKey(registration);
-    const looked = registration.checks.find(({ probe }) => probe.kind !== "ttl");
-    if (looked !== undefined) {
+    const { namespace, id } = registration;
+    const probed = registration.checks.find(({ probe }) => probe.kind !== "ttl");
+    if (probed !== undefined) {
       throw invalid(
-        `the check "${looked.id}" is of the kind ${looked.probe.kind}: instances of the consistent namespace ${namespace} report by themselves; use a check of the kind ttl, or a namespace that is always available`,
+        `the check "${probed.id}" is of the kind ${probed.probe.kind}: instances of the consistent namespace ${namespace} report by themselves; use a check of the kind ttl, or a namespace that is always available`,
       );
     }
-    if (isAutomatic) await this.refuseRemoved(namespace, id);
-    const former = await this.find(key, caller);
-    if (former !== null && former.createRevision > (formerFence ?? former.createRevision))
-      throw new NamespaceError("taken", `${id} was registered anew by somebody else`);
-    const known = former === null ? null : readEndpoint(namespace, key, textOf(former.value), former);
-    const isUpdate = former !== null && known !== null && !isNewLife;
-    const nowMs = Math.round(this.parts.wallNow());
-    const draft = {
-      ...registration,
-      kind: "instance" as const,
-      checks: registration.checks.map((check) => ({ ...check, sinceMs: nowMs, isSilent: false })),
-      registeredMs: known?.registeredMs ?? nowMs,
-      maintenance: isUpdate ? known.maintenance : null,
-      isDraining: false,
-      protection: null,
-      flapping: null,
-    };
-    const lease = isUpdate ? former.lease : await this.grantLease(registration, caller);
-    const bytes = Buffer.from(key);
-    if (former !== null && !isUpdate) {
-      // A life that follows another has a revision of its own: that is its fence.
-      await this.change([unchanged(former)], [deleteRangeRequest({ key: bytes })], caller);
+    for (let tries = 0; tries < triesMax; tries++) {
+      const instance = await this.tryRegister(registration, options, caller);
+      if (instance !== null) return instance;
     }
-    const conditions: Compare[] = [
-      isUpdate ? unchanged(former) : compare({ key: bytes, target: CompareTarget.create, number: 0 }),
-    ];
-    const operations: Operation[] = [
-      putRequest({ key: bytes, value: Buffer.from(encodeEndpoint(draft)), lease }),
-    ];
-    const roleBytes = Buffer.from(roleKey(namespace, service, role));
-    if (role !== "") {
-      const holder = await this.find(roleBytes.toString(), caller);
-      const isOwn = holder !== null && textOf(holder.value) === id;
-      conditions.push(
-        isOwn ? unchanged(holder) : compare({ key: roleBytes, target: CompareTarget.create, number: 0 }),
-      );
-      operations.push(putRequest({ key: roleBytes, value: Buffer.from(id), lease }));
-    }
-    const changed = await this.change(conditions, operations, caller);
-    if (!changed.succeeded) {
-      if (!isUpdate) await this.revoke(lease, caller);
-      const holder = role === "" ? null : await this.find(roleBytes.toString(), caller);
-      if (holder !== null)
-        throw new NamespaceError("taken", `${textOf(holder.value)} is ${role} of ${service}`);
-      throw new NamespaceError("changed", `${id} was changed by somebody else at the same time; try again`);
-    }
-    const order = isUpdate
-      ? { fence: former.createRevision, seq: former.version + 1 }
-      : { fence: changed.revision, seq: 1 };
-    return { ...draft, ...order, owner: 0, changedUs: 0 };
+    throw new NamespaceError("changed", `${id} was changed by somebody else at the same time; try again`);
   }
 
   /**
-   * Removes an instance and its lease. False: there is none, or not of that life. `byHand` says who did it, if it was an
-   * operator: then it does not come back by itself for a while.
+   * Removes an instance with its role and its lease. False: there is none, or it has another fence. `byHand` names the operator, if
+   * one did it: then the instance cannot register automatically for a while.
    */
   async deregister(
     namespace: string,
@@ -204,53 +184,218 @@ export class ConsistentNamespaces {
     byHand: string | null,
     caller: StoreCaller,
   ): Promise<boolean> {
-    const kv = await this.locate(namespace, id, caller);
-    if (kv === null || (fence !== null && kv.createRevision !== fence)) return false;
+    const stored = await this.locate(namespace, id, fence, caller);
+    if (stored === null) return false;
+    const { instance, kv } = stored;
+    const roles = await this.rolesOf(instance);
     if (byHand !== null) await this.noteRemoval(namespace, id, byHand);
     const changed = await this.change([sameLife(kv)], [deleteRangeRequest({ key: kv.key })], caller);
-    if (changed.succeeded) await this.revoke(kv.lease, caller);
+    if (changed.succeeded) await this.release(stored, roles, caller);
     return changed.succeeded;
   }
 
-  /** Renews the lease of an instance, and writes its state down if that is another one. */
-  async report(beat: Beat, namespace: string, id: string, caller: StoreCaller): Promise<BeatVerdict> {
-    const { directory, storeMember } = this.parts;
-    // Who speaks for a life that another has followed must not be believed, wherever he says it.
-    await storeMember.confirm();
-    await this.caughtUp(namespace);
-    const shown = directory.instance(beat.key);
-    if (shown === null || (beat.fence !== null && beat.fence !== shown.fence))
-      return beat.fence === null ? "unknown-instance" : "gone";
-    const lease = this.leases.get(beat.key) ?? 0n;
-    if (lease !== 0n && (await storeMember.keepLeaseAlive(lease)).ttlSeconds === 0) return "gone";
-    const isOther =
-      directory.instance(beat.key)?.checks.some(({ status }) => status !== beat.status) ?? false;
-    if (isOther)
-      await this.edit(
-        namespace,
-        id,
-        (known) => withHealth(known, beat, Math.round(this.parts.wallNow())),
-        caller,
-      );
-    return "taken";
+  /** Renews the lease of an instance, and writes its status if that has changed. The reports of an instance take effect in order. */
+  report(beat: Beat, namespace: string, id: string, caller: StoreCaller): Promise<BeatVerdict> {
+    const previous = this.reports.get(beat.key);
+    const verdict = this.renew(beat, namespace, id).then(async (renewed) => {
+      await previous;
+      return typeof renewed === "string" ? renewed : this.writeStatus(beat, renewed, caller);
+    });
+    const settled = Promise.allSettled([previous, verdict]).then(() => {
+      if (this.reports.get(beat.key) === settled) this.reports.delete(beat.key);
+    });
+    this.reports.set(beat.key, settled);
+    return verdict;
   }
 
-  /** Changes what is said of an instance; false: there is none. */
+  /** Changes an instance, with a fence only that incarnation. False: there is none. */
   async edit(
     namespace: string,
     id: string,
     change: (instance: Instance) => Instance,
     caller: StoreCaller,
+    fence: number | null = null,
   ): Promise<boolean> {
     for (;;) {
-      const kv = await this.locate(namespace, id, caller);
-      if (kv === null) return false;
-      const known = readEndpoint(namespace, textOf(kv.key), textOf(kv.value), kv);
-      if (known === null) return false;
-      const value = Buffer.from(encodeEndpoint(change(known)));
+      const stored = await this.locate(namespace, id, fence, caller);
+      if (stored === null) return false;
+      const { instance, kv } = stored;
+      const value = Buffer.from(encodeEndpoint(change(instance)));
       const put = putRequest({ key: kv.key, value, lease: kv.lease });
       if ((await this.change([unchanged(kv)], [put], caller)).succeeded) return true;
     }
+  }
+
+  /** Null: a concurrent change came between reading and writing. */
+  private async tryRegister(
+    registration: Registration,
+    options: ConsistentRegistration,
+    caller: StoreCaller,
+  ): Promise<Instance | null> {
+    const { namespace, service, id } = registration;
+    const { isUpdate = false, formerFence = null } = options;
+    const key = instanceKey(registration);
+    const former = await this.locate(namespace, id, null, caller);
+    // A key that is not an instance may be in the way.
+    const occupant = former?.instance.service === service ? null : await this.find(key, caller);
+    if (options.isAutomatic === true && !isUpdate) await this.refuseRemoved(namespace, id);
+    if (former !== null && former.instance.fence > (formerFence ?? former.instance.fence))
+      throw new NamespaceError("taken", `${id} was registered anew by somebody else`);
+    if (isUpdate && former?.instance.fence !== formerFence)
+      throw new NamespaceError(
+        "gone",
+        `${id} is no longer registered with fence ${formerFence}; register it again`,
+      );
+    if (occupant !== null) {
+      if (
+        occupant.createRevision < (former?.kv.createRevision ?? 0) ||
+        toStored(namespace, occupant) === null
+      )
+        await this.change([unchanged(occupant)], [deleteRangeRequest({ key: occupant.key })], caller);
+      return null;
+    }
+
+    const kept = options.isNewLife === true && !isUpdate ? null : (former?.instance ?? null);
+    const isSameService = kept?.service === service;
+    const roles = former === null ? [] : await this.rolesOf(former.instance);
+    const held = roles.find(({ modRevision }) => isSameService && modRevision >= kept.fence);
+    const heldRole = held === undefined ? "" : textOf(held.key).slice(roleKey(namespace, service, "").length);
+    const role = isUpdate ? options.role || heldRole : (options.role ?? heldRole);
+    const write = {
+      draft: toDraft(registration, kept, options, Math.round(this.parts.wallNow())),
+      former,
+      role: role === "" ? null : await this.freeRole(registration, role, caller),
+    };
+    const order =
+      former !== null && isSameService && role === heldRole
+        ? await this.rewrite(write, former, caller)
+        : await this.create(write, roles, caller);
+    return order === null ? null : { ...write.draft, ...order, owner: 0, changedUs: 0 };
+  }
+
+  /** Changes an incarnation in place and restarts its TTL. Another TTL needs another lease. */
+  private async rewrite({ draft, role }: Write, former: Stored, caller: StoreCaller): Promise<Order | null> {
+    const { kv } = former;
+    const seconds = ttlSecondsOf(draft);
+    const keepsLease = seconds === ttlSecondsOf(former.instance) && (seconds === 0 || kv.lease !== 0n);
+    const isRenewed = keepsLease && (await this.keepAlive(kv.lease));
+    const lease = isRenewed ? kv.lease : await this.grantLease(seconds, caller);
+    const operations = [putRequest({ key: kv.key, value: Buffer.from(encodeEndpoint(draft)), lease })];
+    if (role !== null && !isRenewed) operations.push(putRole(role.key, draft.id, lease));
+    const { succeeded } = await this.change([unchanged(kv), ...roleCondition(role)], operations, caller);
+    if (!isRenewed) await (succeeded ? this.release(former, [], caller) : this.revoke(lease, caller));
+    return succeeded ? { fence: kv.createRevision, seq: kv.version + 1 } : null;
+  }
+
+  /** Starts an incarnation, and ends the former one, which holds `formerRoles`. */
+  private async create(
+    { draft, former, role }: Write,
+    formerRoles: readonly KeyValue[],
+    caller: StoreCaller,
+  ): Promise<Order | null> {
+    const key = Buffer.from(instanceKey(draft));
+    const lease = await this.grantLease(ttlSecondsOf(draft), caller);
+    let conditions = [...(former === null ? [] : [unchanged(former.kv)]), ...roleCondition(role)];
+    let removals: Operation[] = former === null ? [] : [deleteRangeRequest({ key: former.kv.key })];
+    let reservation = 0n;
+    let hasEnded = false;
+    let fence = 0;
+    try {
+      if (former?.instance.service === draft.service) {
+        // One transaction cannot delete and create the same key. The first of two reserves the role, so that losing a race for it
+        // costs the instance nothing. The grant also fails under NOSPACE, before anything is deleted.
+        if (lease === 0n) reservation = await this.grantLease(reservationSeconds, caller);
+        const reserve = role === null ? [] : [putRole(role.key, draft.id, lease || reservation)];
+        const { succeeded, revision } = await this.change(conditions, [...removals, ...reserve], caller);
+        if (!succeeded) return null;
+        hasEnded = true;
+        conditions = role === null ? [] : [unchanged({ key: role.key, modRevision: revision })];
+        removals = [];
+      }
+      const puts = [putRequest({ key, value: Buffer.from(encodeEndpoint(draft)), lease })];
+      if (role !== null) puts.push(putRole(role.key, draft.id, lease));
+      const changed = await this.change([absent(key), ...conditions], [...removals, ...puts], caller);
+      if (!changed.succeeded) return null;
+      hasEnded = true;
+      fence = changed.revision;
+      return { fence, seq: 1 };
+    } finally {
+      if (fence === 0) await this.revoke(lease, caller);
+      await this.revoke(reservation, caller);
+      if (hasEnded && former !== null) await this.release(former, formerRoles, caller);
+    }
+  }
+
+  /** The key of a role that this instance may take. @throws NamespaceError `taken` */
+  private async freeRole(
+    { namespace, service, id }: Registration,
+    role: string,
+    caller: StoreCaller,
+  ): Promise<Write["role"]> {
+    const key = roleKey(namespace, service, role);
+    const present = await this.find(key, caller);
+    const holder = present === null ? id : textOf(present.value);
+    if (present !== null && holder !== id) {
+      // Without a lease, the key outlives its holder if a member stops between the two deletions.
+      const holderKey = await this.find(instanceKey({ namespace, service, id: holder }), asServer);
+      if (present.lease !== 0n || (holderKey !== null && holderKey.createRevision <= present.modRevision))
+        throw new NamespaceError("taken", `${holder} is ${role} of ${service}`);
+    }
+    return { key: Buffer.from(key), present };
+  }
+
+  /** The role keys that name an instance. */
+  private async rolesOf({ namespace, service, id }: Instance): Promise<readonly KeyValue[]> {
+    const key = Buffer.from(roleKey(namespace, service, ""));
+    const request = rangeRequest({ key, rangeEnd: prefixEnd(key) ?? key });
+    const { kvs } = await asServer((options) =>
+      this.parts.storeMember.range(request, "serializable", options),
+    );
+    return kvs.filter(({ value }) => textOf(value) === id);
+  }
+
+  /** Frees the lease that an instance no longer uses, and those of its roles that nobody has written since. Never throws. */
+  private async release(
+    { instance, kv }: Stored,
+    roles: readonly KeyValue[],
+    caller: StoreCaller,
+  ): Promise<void> {
+    for (const role of roles) {
+      const removal = [deleteRangeRequest({ key: role.key })];
+      await this.change([unchanged(role)], removal, asServer).catch(() => undefined);
+    }
+    // The lease of a key that another program wrote may hold other keys.
+    if (instance.checks.length > 0) await this.revoke(kv.lease, caller);
+  }
+
+  /** Renews the lease of the incarnation that a report is for. Returns that incarnation, or why there is none. */
+  private async renew(beat: Beat, namespace: string, id: string): Promise<Instance | BeatVerdict> {
+    // A lease that has ended may have been replaced by an update of the TTL.
+    for (let ended = 0n; ; ) {
+      const leased = await this.current(namespace, id);
+      if (leased === null) return beat.fence === null ? "unknown-instance" : "gone";
+      const { instance, lease } = leased;
+      if ((beat.fence ?? instance.fence) !== instance.fence || (lease !== 0n && lease === ended))
+        return "gone";
+      if (beat.check !== null && !instance.checks.some((check) => check.id === beat.check))
+        return "unknown-check";
+      if (await this.keepAlive(lease)) return instance;
+      ended = lease;
+    }
+  }
+
+  private async writeStatus(beat: Beat, renewed: Instance, caller: StoreCaller): Promise<BeatVerdict> {
+    const { namespace, id, fence } = renewed;
+    await this.caughtUp(namespace);
+    const { checks } = this.mirrors.get(namespace)?.find(id)?.instance ?? renewed;
+    if (!checks.some((check) => isReported(check, beat) && check.status !== beat.status)) return "taken";
+    const change = (known: Instance): Instance => withHealth(known, beat, Math.round(this.parts.wallNow()));
+    return (await this.edit(namespace, id, change, caller, fence)) ? "taken" : "gone";
+  }
+
+  /** False: the lease has ended. */
+  private async keepAlive(lease: bigint): Promise<boolean> {
+    return lease === 0n || (await this.parts.storeMember.keepLeaseAlive(lease)).ttlSeconds > 0;
   }
 
   private noteMode(namespace: string, kv: KeyValue | null): void {
@@ -258,39 +403,42 @@ export class ConsistentNamespaces {
     const mirror = this.mirrors.get(namespace);
     if (kv === null) {
       this.mirrors.delete(namespace);
-      mirror?.stop();
+      mirror?.keys.stop();
     } else if (mirror === undefined) {
-      const follow = new KeyMirror(storeMember, clock, namespacePrefix(namespace), (key, present) => {
-        const id = key.slice(key.indexOf("/", namespacePrefix(namespace).length) + 1);
-        const instance =
-          present === null ? null : readEndpoint(namespace, key, textOf(present.value), present);
-        if (present === null) this.leases.delete(keyOf({ namespace, id }));
-        else this.leases.set(keyOf({ namespace, id }), present.lease);
-        directory.replace(keyOf({ namespace, id }), instance);
-      });
-      this.mirrors.set(namespace, follow);
+      this.mirrors.set(namespace, new NamespaceMirror(storeMember, clock, directory, namespace));
     }
   }
 
   /** Resolves when everything that is applied here is in the directory, too. */
   private async caughtUp(namespace: string): Promise<void> {
-    await this.mirrors.get(namespace)?.caughtUp();
+    await this.mirrors.get(namespace)?.keys.caughtUp();
   }
 
-  /** The key of an instance, by its id alone: its service is looked up in the directory. */
-  private async locate(namespace: string, id: string, caller: StoreCaller): Promise<KeyValue | null> {
-    const key = keyOf({ namespace, id });
-    if (this.parts.directory.instance(key) === null) {
-      await this.parts.storeMember.confirm();
-      await this.caughtUp(namespace);
-    }
-    const shown = this.parts.directory.instance(key);
-    return shown === null ? null : this.find(instanceKey(shown), caller);
+  /** A linearizable read of an instance: a member that lags must not accept an incarnation that another has replaced. */
+  private async current(namespace: string, id: string): Promise<LeasedInstance | null> {
+    const { storeMember } = this.parts;
+    await storeMember.confirm();
+    await this.caughtUp(namespace);
+    const shown = this.mirrors.get(namespace)?.find(id);
+    return shown ?? null;
   }
 
+  /** An instance and its key, by its ID alone; with a fence only that incarnation. */
+  private async locate(
+    namespace: string,
+    id: string,
+    fence: number | null,
+    caller: StoreCaller,
+  ): Promise<Stored | null> {
+    const shown = await this.current(namespace, id);
+    const kv = shown === null ? null : await this.find(instanceKey(shown.instance), caller);
+    return kv === null || (fence ?? kv.createRevision) !== kv.createRevision ? null : toStored(namespace, kv);
+  }
+
+  /** Reads this member's copy, so it must follow {@link current}. */
   private async find(key: string, caller: StoreCaller): Promise<KeyValue | null> {
     const request = rangeRequest({ key: Buffer.from(key) });
-    const { kvs } = await caller((options) => this.parts.storeMember.range(request, "linearizable", options));
+    const { kvs } = await caller((options) => this.parts.storeMember.range(request, "serializable", options));
     return kvs[0] ?? null;
   }
 
@@ -305,10 +453,8 @@ export class ConsistentNamespaces {
     return response;
   }
 
-  private async grantLease({ checks }: Registration, caller: StoreCaller): Promise<bigint> {
-    const times = checks.map(({ probe }) => (probe.kind === "ttl" ? probe.ttlMs : 0));
-    if (times.length === 0) return 0n;
-    const seconds = Math.ceil(Math.min(...times) / 1000);
+  private async grantLease(seconds: number, caller: StoreCaller): Promise<bigint> {
+    if (seconds === 0) return 0n;
     const granted = await caller((options) => this.parts.storeMember.grantLease(0n, seconds, options));
     if (granted.kind !== "lease-grant") throw new Error(`a lease was answered by ${granted.kind}`);
     return granted.id;
@@ -317,7 +463,10 @@ export class ConsistentNamespaces {
   /** Before the removal itself, for the client may be back at once. Who may remove an instance need not be allowed to write here. */
   private async noteRemoval(namespace: string, id: string, by: string): Promise<void> {
     const { storeMember } = this.parts;
-    const granted = await asServer((options) => storeMember.grantLease(0n, banSeconds, options));
+    const outcome = await storeMember.grantLease(0n, banSeconds, { principal: systemPrincipal });
+    // Under NOSPACE the removal must still work, and nothing can register anyway.
+    if (!outcome.ok) return;
+    const granted = outcome.response;
     if (granted.kind !== "lease-grant") throw new Error(`a lease was answered by ${granted.kind}`);
     const note = { key: Buffer.from(removalKey(namespace, id)), value: Buffer.from(by), lease: granted.id };
     await asServer((options) => storeMember.execute(putRequest(note), options));
@@ -343,6 +492,10 @@ export class ConsistentNamespaces {
 
 /** After a removal by hand, nobody comes back by itself for so long. */
 const banSeconds = 60;
+/** How long a role stays reserved for an instance without a lease, if its registration stops halfway. */
+const reservationSeconds = 10;
+/** Attempts of a registration that meets concurrent changes. */
+const triesMax = 5;
 
 /** The server itself, who may do everything. */
 export const asServer: StoreCaller = async (ask) => {
@@ -361,7 +514,60 @@ const noKey: KeyValue = {
   lease: 0n,
 };
 
-function unchanged({ key, modRevision }: KeyValue): Compare {
+function toStored(namespace: string, kv: KeyValue): Stored | null {
+  const instance = readEndpoint(namespace, textOf(kv.key), textOf(kv.value), kv);
+  return instance === null ? null : { instance, kv };
+}
+
+/** The record to write. The checks of `kept` keep their state, as they do in a namespace that is always available. */
+function toDraft(
+  registration: Registration,
+  kept: Instance | null,
+  { isUpdate = false, replacesChecks = true }: ConsistentRegistration,
+  nowMs: number,
+): Write["draft"] {
+  const checks = registration.checks.map((check): Check => {
+    const known = kept?.checks.find(({ id }) => id === check.id);
+    const { status, output, sinceMs } = known ?? { ...check, sinceMs: nowMs };
+    return { ...check, status, output, sinceMs, isSilent: false };
+  });
+  if (!replacesChecks && kept !== null) {
+    checks.push(...kept.checks.filter(({ id }) => !checks.some((check) => check.id === id)));
+    // Together they may exceed a limit.
+    readRegistration({ ...registration, checks });
+  }
+  return {
+    ...registration,
+    kind: "instance",
+    checks,
+    registeredMs: kept?.registeredMs ?? nowMs,
+    maintenance: kept?.maintenance ?? null,
+    isDraining: isUpdate && kept?.isDraining === true,
+    protection: null,
+    flapping: null,
+  };
+}
+
+/** The TTL of an instance's lease; 0: it needs none. */
+function ttlSecondsOf({ checks }: Pick<Registration, "checks">): number {
+  const times = checks.flatMap(({ probe }) => (probe.kind === "ttl" ? [probe.ttlMs] : []));
+  return times.length === 0 ? 0 : Math.ceil(Math.min(...times) / 1000);
+}
+
+function putRole(key: Uint8Array, id: string, lease: bigint): ReturnType<typeof putRequest> {
+  return putRequest({ key, value: Buffer.from(id), lease });
+}
+
+function roleCondition(role: Write["role"]): readonly Compare[] {
+  if (role === null) return [];
+  return [role.present === null ? absent(role.key) : unchanged(role.present)];
+}
+
+function absent(key: Uint8Array): Compare {
+  return compare({ key, target: CompareTarget.create, number: 0 });
+}
+
+function unchanged({ key, modRevision }: Pick<KeyValue, "key" | "modRevision">): Compare {
   return compare({ key, target: CompareTarget.mod, result: CompareResult.equal, number: modRevision });
 }
 
@@ -369,13 +575,17 @@ function sameLife({ key, createRevision }: KeyValue): Compare {
   return compare({ key, target: CompareTarget.create, result: CompareResult.equal, number: createRevision });
 }
 
-function withHealth(instance: Instance, { status, output }: Beat, sinceMs: number): Instance {
-  const checks = instance.checks.map((check) => ({
-    ...check,
-    status,
-    output: output ?? check.output,
-    sinceMs,
-  }));
+function isReported({ id }: Check, { check }: Beat): boolean {
+  return check === null || check === id;
+}
+
+function withHealth(instance: Instance, beat: Beat, sinceMs: number): Instance {
+  const { status, output } = beat;
+  const checks = instance.checks.map((check) =>
+    isReported(check, beat) && check.status !== status
+      ? { ...check, status, output: output ?? check.output, sinceMs }
+      : check,
+  );
   return { ...instance, checks };
 }
 

@@ -1,9 +1,12 @@
 /**
  * Follows all keys below a prefix in this member's own copy of the store: each as it is, and then every change.
+ *
+ * The mirror reads the store directly, whatever the state of the cluster. A member that could not read its namespaces, under an alarm
+ * or without a leader, would treat the consistent ones as always available.
  */
 
-import { type MemberClock, ownTurn } from "@quorate/member";
-import { EventType, type KeyValue, prefixEnd, rangeRequest, systemPrincipal } from "@quorate/store";
+import { definitely, type MemberClock, ownTurn } from "@quorate/member";
+import { EventType, type KeyValue, prefixEnd, rangeRequest, successorOf } from "@quorate/store";
 import type { StoreMember } from "../store-member.ts";
 import type { OpenWatch } from "../watch-pump.ts";
 
@@ -11,7 +14,11 @@ import type { OpenWatch } from "../watch-pump.ts";
 export type KeyListener = (key: string, kv: KeyValue | null) => void;
 
 const retryMs = 200;
-const triesMax = 100;
+/** How long a caller waits for a mirror that is behind. */
+const catchUpMs = 3_000;
+/** Keys and bytes that are read in one event-loop iteration. */
+const pageKeysMax = 1_000;
+const pageBytesMax = 1024 * 1024;
 
 /** The keys below one prefix. */
 export class KeyMirror {
@@ -21,9 +28,10 @@ export class KeyMirror {
   private readonly listener: KeyListener;
   private readonly known = new Set<string>();
   private watch: OpenWatch | null = null;
+  private loadedRevision = 0;
   private isStopped = false;
 
-  /** Begins at once; keys of text only. */
+  /** Reports the first page of keys before it returns. Keys must be text. */
   constructor(storeMember: StoreMember, clock: MemberClock, prefix: string, listener: KeyListener) {
     this.storeMember = storeMember;
     this.clock = clock;
@@ -40,35 +48,52 @@ export class KeyMirror {
     this.known.clear();
   }
 
-  /** Resolves when every change that the store has applied was told, or after a moment. */
+  /** Resolves when the listener has every change that the store has applied. @throws MemberError `timeout` */
   async caughtUp(): Promise<void> {
     const { revision } = this.storeMember.store;
-    for (let tries = 0; tries < triesMax && !this.isStopped; tries++) {
+    const endMs = this.clock.now() + catchUpMs;
+    while (!this.isStopped) {
       this.poll();
-      if (this.watch !== null && (this.watch.progress() ?? 0) >= revision) return;
-      await ownTurn(this.clock);
+      // A watch reports no progress before its first revision exists.
+      if (this.watch !== null && (this.watch.progress() ?? this.loadedRevision) >= revision) return;
+      if (this.clock.now() >= endMs)
+        throw definitely("timeout", `this member has not loaded the keys below ${textOf(this.prefix)} yet`);
+      await new Promise<void>((resolve) => this.clock.setTimer(resolve, 5));
     }
   }
 
-  /** Takes all keys as they are, then what changes from there on. */
+  /** Loads all keys and watches them from there on. Repeats until that succeeds. */
   private async load(): Promise<void> {
+    // A compaction or a snapshot can overtake the pages, and a value may lack its encryption key.
+    const isLoaded = await this.tryLoad().catch(() => false);
+    if (!isLoaded && !this.isStopped) this.clock.setTimer(() => void this.load(), retryMs);
+  }
+
+  private async tryLoad(): Promise<boolean> {
+    const { store } = this.storeMember;
+    const { revision } = store;
     const range = { key: this.prefix, rangeEnd: prefixEnd(this.prefix) ?? Uint8Array.of(0) };
-    try {
-      const found = await this.storeMember.range(rangeRequest(range), "serializable", {
-        principal: systemPrincipal,
-      });
-      if (this.isStopped || !found.ok) return;
-      const { kvs, revision } = found.response;
-      const present = new Set(kvs.map(({ key }) => textOf(key)));
-      for (const key of this.known) if (!present.has(key)) this.take(key, null);
-      for (const kv of kvs) this.take(textOf(kv.key), kv);
-      const request = { ...range, startRevision: revision + 1, prevKv: false, noPut: false, noDelete: false };
-      this.watch = this.storeMember.watch(request, () => this.poll(), "server");
-      this.poll();
-    } catch {
-      // The member is starting, or lags: what it has is read as soon as that is possible.
-      if (!this.isStopped) this.clock.setTimer(() => void this.load(), retryMs);
+    const missing = new Set(this.known);
+    for (let key = range.key; ; await ownTurn(this.clock)) {
+      if (this.isStopped) return false;
+      const request = rangeRequest({ ...range, key, revision, limit: pageKeysMax });
+      const page = store.range(request, { bytesMax: pageBytesMax, ignoresAlarm: true });
+      if (!page.ok) return false;
+      const { kvs, more } = page.response;
+      for (const kv of kvs) {
+        missing.delete(textOf(kv.key));
+        this.take(textOf(kv.key), kv);
+      }
+      const last = kvs.at(-1);
+      if (!more || last === undefined) break;
+      key = successorOf(last.key);
     }
+    for (const key of missing) this.take(key, null);
+    const request = { ...range, startRevision: revision + 1, prevKv: false, noPut: false, noDelete: false };
+    this.loadedRevision = revision;
+    this.watch = this.storeMember.watch(request, () => this.poll(), "server");
+    this.poll();
+    return true;
   }
 
   private poll(): void {

@@ -26,6 +26,8 @@ export type RangeOptions = {
    * counted then. Only for ranges in the order of their keys, without bounds on revisions. Default: no end.
    */
   readonly bytesMax?: number;
+  /** Reads even while the CORRUPT alarm is raised. Only for the server's own views of the store. Default false. */
+  readonly ignoresAlarm?: boolean;
 };
 
 const noOptions: RangeOptions = {};

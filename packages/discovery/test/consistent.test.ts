@@ -1,0 +1,126 @@
+/**
+ * Consistent namespaces at real members: races for a role, alarms, and a member that catches up from a snapshot.
+ */
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { type Client, connect, op } from "@quorate/client";
+import {
+  AlarmAction,
+  AlarmRequest,
+  AlarmType,
+  DeregisterRequest,
+  maintenanceService,
+  RegisterRequest,
+  Registration,
+  registryService,
+} from "@quorate/etcd-api";
+import { until } from "@quorate/member/test/until";
+import { roleKey } from "@quorate/registry";
+import { makeConsistent, startMembers, urlsOf } from "./registry-fixture.ts";
+
+const { methods } = registryService;
+
+/** Registers an instance of `web` in `core`, without checks; returns its fence. */
+async function register(client: Client, id: string, more: Partial<RegisterRequest> = {}): Promise<number> {
+  const registration = Registration.create({ namespace: "core", service: "web", id, address: "127.0.0.1" });
+  return (
+    (await client.rpc(methods.register, RegisterRequest.create({ registration, ...more }))).instance?.fence ??
+    0
+  );
+}
+
+async function deregister(client: Client, id: string): Promise<boolean> {
+  const request = DeregisterRequest.create({ namespace: "core", id, byOperator: true });
+  return (await client.rpc(methods.deregister, request)).known;
+}
+
+async function raise(client: Client, alarm: AlarmType): Promise<void> {
+  await client.rpc(
+    maintenanceService.methods.alarm,
+    AlarmRequest.create({ action: AlarmAction.ACTIVATE, alarm }),
+  );
+}
+
+describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () => {
+  test("promotes one of several standbys, with a higher fence, and keeps the others", async () => {
+    const members = await startMembers(1);
+    await makeConsistent(members, "core");
+    await using client = await connect({ endpoints: urlsOf(members) });
+    const ids = ["a", "b", "c", "d"];
+    for (const id of ids) await register(client, id);
+    const former = await register(client, "first", { role: "primary" });
+    // A member that stops halfway through a deregistration leaves the role behind.
+    await client.delete("core/web/first");
+    const results = await Promise.allSettled(ids.map((id) => register(client, id, { role: "primary" })));
+    const winners = results.flatMap((result, at) =>
+      result.status === "fulfilled" ? [[ids[at], result.value] as const] : [],
+    );
+    const [[winner, fence] = ["", 0], ...others] = winners;
+    assert.deepEqual(others, []);
+    assert.ok(fence > former);
+    assert.equal((await client.get(roleKey("core", "web", "primary")))?.text(), winner);
+    await until(() => members[0]?.lists("web", "core") === "a b c d");
+  });
+
+  for (const [name, code] of [
+    ["CORRUPT", "corrupt"],
+    ["NOSPACE", "no-space"],
+  ] as const) {
+    test(`is consistent at a member that starts under the ${name} alarm`, async () => {
+      const members = await startMembers(1);
+      const [member = assert.fail()] = members;
+      await makeConsistent(members, "core");
+      await using client = await connect({ endpoints: urlsOf(members) });
+      await register(client, "one", { role: "primary" });
+      await register(client, "two");
+      await raise(client, AlarmType[name]);
+      await assert.rejects(register(client, "one", { newLife: true }), { code });
+      await member.stop();
+      await member.start();
+      assert.equal(member.server.registry.modeOf("core"), "cp");
+      assert.equal(member.lists("web", "core"), "one two");
+      await client.maintenance.alarms();
+      await assert.rejects(register(client, "three"), { code });
+      // Removing makes room, so NOSPACE allows it.
+      if (name === "CORRUPT") await client.maintenance.disarm();
+      assert.ok(await deregister(client, "two"));
+      await client.maintenance.disarm();
+      await assert.rejects(register(client, "three", { role: "primary" }), /one is primary of web/);
+      await register(client, "three");
+      await until(() => member.lists("web", "core") === "one three");
+    });
+  }
+
+  test("is complete at a member that gets a compacted snapshot under an alarm", async () => {
+    const members = await startMembers(3, { snapshotEntries: 10, catchUpEntries: 2 });
+    const [late = assert.fail(), ...others] = members;
+    await makeConsistent(members, "core");
+    await using client = await connect({ endpoints: urlsOf(others) });
+    await register(client, "gone");
+    await until(() => late.lists("web", "core") === "gone");
+    await late.stop();
+    await until(() => others.some(({ server }) => server.storeMember.member.isLeader));
+    await makeConsistent(others, "later");
+    await deregister(client, "gone");
+    // More than the mirror reads at once.
+    const ids = Array.from({ length: 1200 }, (_, at) => `i${1000 + at}`);
+    let revision = 0;
+    for (let at = 0; at < ids.length; at += 40) {
+      const puts = ids
+        .slice(at, at + 40)
+        .map((id) => op.put(`core/web/${id}`, '{"Op":0,"Addr":"127.0.0.1:1"}'));
+      ({ revision } = await client
+        .txn()
+        .do(...puts)
+        .commit());
+    }
+    await client.compact(revision);
+    await raise(client, AlarmType.CORRUPT);
+    for (let entries = 0; entries < 12; entries++) await raise(client, AlarmType.CORRUPT);
+    await late.start();
+    await until(
+      () => late.lists("web", "core") === ids.join(" ") && late.server.registry.modeOf("later") === "cp",
+    );
+  });
+});
