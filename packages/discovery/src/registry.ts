@@ -2,7 +2,7 @@
  * The registry as a process uses it: what it registers, and what it looks for.
  */
 
-import type { Client } from "@quorate/client";
+import { type Client, ClientError } from "@quorate/client";
 import type { Backend } from "./backends/backend.ts";
 import { openBackend } from "./backends/open-backend.ts";
 import { ListFile } from "./discovering/list-file.ts";
@@ -44,6 +44,7 @@ export class Registry implements AsyncDisposable {
    * or no member takes it for a while; see `inBackground`.
    */
   async register(options: RegisterOptions): Promise<Registration> {
+    if (this.closing.signal.aborted) throw new ClientError("closed", "the registry is closed");
     const registration = new Registration(
       this.context,
       () => this.backend(),
@@ -69,6 +70,7 @@ export class Registry implements AsyncDisposable {
     const cluster = [...client.endpoints].sort().join(" ");
     const file = cacheDir === null ? null : new ListFile(cacheDir, cluster, namespace, name);
     const list = new ServiceList(this.context, () => this.backend(), name, file);
+    if (this.closing.signal.aborted) list.close();
     const service = new Service(this.context, list, options, this.closing.signal);
     this.services.set(key, { service, list });
     return service;

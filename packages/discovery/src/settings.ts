@@ -12,6 +12,7 @@ import {
   clientOptionNames,
   createClient,
   type Random,
+  systemClock,
 } from "@quorate/client";
 import { warnOfUnknownOptions } from "@quorate/options";
 
@@ -73,16 +74,6 @@ export type Context = {
   readonly hear: (listener: (event: DiscoveryEvent) => void) => () => void;
 };
 
-/** Timers that keep no process alive that has nothing else to do. */
-export const idleClock: Clock = {
-  nowMs: () => performance.now(),
-  after(delayMs, callback) {
-    const timer = setTimeout(callback, Math.min(Math.max(0, Math.ceil(delayMs)), timerMsMax));
-    timer.unref();
-    return () => clearTimeout(timer);
-  },
-};
-
 /** Node's timers take no more, and fire at once beyond it. */
 export const timerMsMax = 2 ** 31 - 1;
 
@@ -101,7 +92,7 @@ export function makeContext(options: RegistryOptions): Context {
   const ownNames = { namespace: true, mode: true, zone: true, name: true, cacheDir: true } as const;
   warnOfUnknownOptions<RegistryOptions>("openRegistry", options, { ...clientOptionNames, ...ownNames });
   const { namespace = "default", mode = null, zone = "", name = `${hostname()}/${process.pid}` } = options;
-  const { cacheDir = cacheDirDefault(), clock = idleClock, random = Math.random, onEvent } = options;
+  const { cacheDir = cacheDirDefault(), clock = systemClock, random = Math.random, onEvent } = options;
   const listeners = new Set<(event: DiscoveryEvent) => void>();
   const emit = (event: DiscoveryEvent): void => {
     for (const listener of listeners) listener(event);

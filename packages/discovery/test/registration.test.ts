@@ -96,6 +96,22 @@ describe("an instance", () => {
     assert.ok(former.fence > present.fence);
   });
 
+  test("that was replaced neither drains, changes nor removes its successor", async (context) => {
+    const members = await startMembers(1);
+    const [member = assert.fail()] = members;
+    const { registry } = open(context, urlsOf(members));
+    const { registry: other } = open(context, urlsOf(members));
+    const former = await registry.register({ ...web, id: "one", ttlMs: 3_600_000 });
+    await other.register({ ...web, id: "one", port: otherPort, initialReport: { health: "warning" } });
+    await assert.rejects(former.update({ tags: ["old"] }));
+    await registry.leave();
+    const [found] = member.server.registry.directory.instances("default", "web");
+    assert.deepEqual(
+      [found?.port, found?.isDraining, found?.tags, found?.checks.map(({ status }) => status)],
+      [otherPort, false, [], ["passing", "warning"]],
+    );
+  });
+
   test("of a consistent namespace comes back after a time without a quorum", async (context) => {
     const members = await startMembers(3);
     await makeConsistent(members, "core");

@@ -2,27 +2,37 @@
  * What keeps the instances: the registry's service of Quorate, or the keys of an etcd.
  */
 
-import type { Registration } from "@quorate/etcd-api";
+import type { RegisteredInstance, Registration } from "@quorate/etcd-api";
 import type { Health } from "@quorate/registry";
 import type { ServiceInstance } from "../instance.ts";
 import type { NamespaceMode } from "../settings.ts";
 
 /** What a registration asks for. */
 export type Application = {
-  /** Without the check for reports, which `ttlMs` stands for. */
   readonly registration: Registration;
+  /** Whether the TTL checks of `registration` take the heartbeats. Otherwise the backend adds a check for `ttlMs`. */
+  readonly usesOwnTtlChecks: boolean;
   readonly ttlMs: number;
+  /** The incarnation counts as lost this long before it can expire. */
+  readonly stopMs: number;
+  /** The status to start with. */
+  readonly health: Health;
+  readonly output: string;
   /** Only one instance of the service has it; empty: none. */
   readonly role: string;
   /** The fence that it had, if it is registered again by itself: whoever took the id over keeps it. 0: it never had one. */
   readonly formerFence: number;
 };
 
-/** One life of an instance, which lasts as long as it reports. */
+/** One incarnation of an instance, which lasts as long as its heartbeats are answered. */
 export type Life = {
   readonly fence: number;
-  /** Aborted when the life may be over. Its reason is a ClientError. */
+  /** The server's response to the registration; null on etcd. */
+  readonly record: RegisteredInstance | null;
+  /** Aborted when the incarnation has ended, or `stopMs` before it can expire. Its reason is a ClientError. */
   readonly signal: AbortSignal;
+  /** The earliest time at which it can expire, on the registry's clock. */
+  readonly expiresAtMs: number;
   /** What is reported from now on, and at once. */
   report(status: Health, output: string): void;
   /** No more reports. It is not removed by that. */
@@ -59,11 +69,11 @@ export type ListListener = {
 export type Backend = {
   /** Begins a life. The server may have done so even if this fails. */
   register(application: Application): Promise<Life>;
-  /** Changes what is said of an instance that lives. */
+  /** Changes a live incarnation, and keeps its health and a drain. Throws if it has ended. */
   update(application: Application, fence: number): Promise<void>;
   /** Removes an instance if it is still of that life. */
   deregister(service: string, id: string, fence: number): Promise<void>;
-  /** Hides an instance, and gives who may still send calls to it after so long. */
+  /** Hides one incarnation, and returns who may still send calls to it after `limitMs`. */
   drain(service: string, id: string, fence: number, limitMs: number): Promise<readonly string[]>;
   /** Tells of a service until what it returns is called. */
   follow(service: string, listener: ListListener): () => void;

@@ -3,20 +3,27 @@
  *
  * A life counts from the moment at which its last report was sent that was answered, by this process's own monotonic clock: the
  * member cannot have heard it earlier. Reports are due every third of the time to live. One that is not answered is repeated;
- * after three the member is left for the next, and there is time for two more members before the life may be over.
+ * after three the member is left for the next, and there is time for two more members before the life may be over. An instance
+ * that needs time to stop gives up earlier, and sends twice as many heartbeats so that it still outlasts an election.
  */
 
 import {
   ClientError,
   type Clock,
+  pause,
   type Random,
   type SessionStream,
   type StreamSession,
 } from "@quorate/client";
-import { ReportRequest, type ReportResponse, registryService } from "@quorate/etcd-api";
+import {
+  type RegisteredInstance,
+  ReportRequest,
+  type ReportResponse,
+  registryService,
+} from "@quorate/etcd-api";
 import type { Health } from "@quorate/registry";
 import type { Context } from "../settings.ts";
-import type { Life } from "./backend.ts";
+import type { Application, Life } from "./backend.ts";
 
 /** The member that hears this process. */
 export type Place = SessionStream<ReportRequest>;
@@ -46,6 +53,7 @@ export class Heartbeats {
   private place = Promise.withResolvers<Place>();
   private isPlaced = false;
   private trouble: ClientError | null = null;
+  private readonly closing = new AbortController();
 
   /** `hasStateCheck`: instances have {@link stateCheck} besides {@link lifeCheck}. */
   constructor(context: Context, hasStateCheck: boolean) {
@@ -56,27 +64,29 @@ export class Heartbeats {
   /** The member that hears this process. Throws ClientError `unavailable` if there is none for so long. */
   async found(timeoutMs: number): Promise<Place> {
     this.session ??= this.open();
-    const late = Promise.withResolvers<never>();
-    const cancel = this.context.clock.after(timeoutMs, () =>
-      late.reject(
-        this.trouble ??
-          new ClientError("unavailable", "no member of the registry answers", { isTransient: true }),
-      ),
+    const over = new AbortController();
+    const late = pause(this.context.clock, timeoutMs, AbortSignal.any([over.signal, this.closing.signal]));
+    const place = await Promise.race([this.place.promise, late]);
+    over.abort();
+    if (place !== undefined) return place;
+    if (this.closing.signal.aborted) throw new ClientError("closed", "the registry is closed");
+    throw (
+      this.trouble ??
+      new ClientError("unavailable", "no member of the registry answers", { isTransient: true })
     );
-    try {
-      return await Promise.race([this.place.promise, late.promise]);
-    } finally {
-      cancel();
-    }
   }
 
   /**
    * Begins to report; resolves when the member has heard it, which from then on looks at the instance when this process is gone.
    * `sentMs`: when the registration was sent.
    */
-  async begin(id: string, fence: number, ttlMs: number, sentMs: number): Promise<Life> {
+  async begin(application: Application, record: RegisteredInstance | null, sentMs: number): Promise<Life> {
+    if (this.closing.signal.aborted)
+      throw new ClientError("closed", "the registry is closed", { outcome: "unknown" });
     const { clock, random } = this.context;
-    const life = new ReportedLife({ id, fence, ttlMs, sentMs, clock, random }, this);
+    const { id } = application.registration;
+    const life = new ReportedLife({ application, record, sentMs, clock, random }, this);
+    this.lives.get(id)?.lose(`${id} was registered again by this process`);
     this.lives.set(id, life);
     life.beat();
     await life.heard;
@@ -84,11 +94,11 @@ export class Heartbeats {
   }
 
   /** Sends a report, if there is a stream; gives how many answers will come. By lives only. */
-  send(id: string, fence: number, status: Health, output: string): number {
+  send({ id, fence, usesOwnTtlChecks }: ReportedLife, status: Health, output: string): number {
     const { stream, context } = this;
     if (stream === null) return 0;
     const report = { namespace: context.namespace, id, fence };
-    if (status === "passing" || !this.hasStateCheck) {
+    if (status === "passing" || !this.hasStateCheck || usesOwnTtlChecks) {
       stream.send(ReportRequest.create({ ...report, status, output }));
       return 1;
     }
@@ -109,6 +119,7 @@ export class Heartbeats {
   }
 
   close(): void {
+    this.closing.abort();
     for (const life of this.lives.values()) life.end();
     this.session?.close();
     this.stream = null;
@@ -124,7 +135,7 @@ export class Heartbeats {
           stream.send(ReportRequest.create({ namespace: this.context.namespace }));
           for (const life of this.lives.values()) life.beat();
         },
-        onMessage: ({ id, verdict }) => this.receive(id, verdict),
+        onMessage: (response) => this.receive(response),
         onInterrupted: (error) => this.interrupt(error),
       },
       { prefersLeader: true },
@@ -139,20 +150,21 @@ export class Heartbeats {
     for (const life of this.lives.values()) life.interrupted();
   }
 
-  private receive(id: string, verdict: string): void {
+  private receive({ id, fence, verdict }: ReportResponse): void {
     if (this.stream !== null && !this.isPlaced) {
       this.isPlaced = true;
       this.place.resolve(this.stream);
     }
-    this.lives.get(id)?.answered(verdict);
+    const life = this.lives.get(id);
+    // A late response may be about the previous incarnation. Older servers return no fence.
+    if (fence === 0 || fence === life?.fence) life?.answered(verdict);
   }
 }
 
 /** What a life is made of. */
 type LifeParts = {
-  readonly id: string;
-  readonly fence: number;
-  readonly ttlMs: number;
+  readonly application: Application;
+  readonly record: RegisteredInstance | null;
   readonly sentMs: number;
   readonly clock: Clock;
   readonly random: Random;
@@ -162,16 +174,21 @@ type LifeParts = {
 class ReportedLife implements Life {
   readonly id: string;
   readonly fence: number;
+  readonly record: RegisteredInstance | null;
+  readonly usesOwnTtlChecks: boolean;
   readonly signal: AbortSignal;
   /** Resolves when the first report was taken, or the life is over. */
   readonly heard: Promise<void>;
   private readonly noteHeard: () => void;
   private readonly ttlMs: number;
+  /** How long it goes on without a response. */
+  private readonly holdMs: number;
+  private readonly intervalMs: number;
   private readonly clock: Clock;
   private readonly heartbeats: Heartbeats;
   private readonly controller = new AbortController();
-  private status: Health = "passing";
-  private output = "";
+  private status: Health;
+  private output: string;
   /** When the report was sent that was answered last. */
   private heldSinceMs: number;
   private dueMs = Number.POSITIVE_INFINITY;
@@ -185,16 +202,27 @@ class ReportedLife implements Life {
   private strangers = 0;
   private cancelTimer: () => void = () => undefined;
 
-  constructor({ id, fence, ttlMs, sentMs, clock, random }: LifeParts, heartbeats: Heartbeats) {
-    this.id = id;
-    this.fence = fence;
+  constructor({ application, record, sentMs, clock, random }: LifeParts, heartbeats: Heartbeats) {
+    const { ttlMs, stopMs } = application;
+    this.id = application.registration.id;
+    this.fence = record?.fence ?? 0;
+    this.record = record;
+    this.usesOwnTtlChecks = application.usesOwnTtlChecks;
+    this.status = application.health;
+    this.output = application.output;
     this.ttlMs = ttlMs;
+    this.holdMs = ttlMs - stopMs;
+    this.intervalMs = this.holdMs / (stopMs > 0 ? 6 : 3);
     this.clock = clock;
     this.heartbeats = heartbeats;
     this.signal = this.controller.signal;
     ({ promise: this.heard, resolve: this.noteHeard } = Promise.withResolvers<void>());
     this.heldSinceMs = sentMs;
-    this.nextMs = (ttlMs / 3) * random();
+    this.nextMs = this.intervalMs * random();
+  }
+
+  get expiresAtMs(): number {
+    return this.heldSinceMs + this.ttlMs;
   }
 
   report(status: Health, output: string): void {
@@ -214,7 +242,7 @@ class ReportedLife implements Life {
   beat(): void {
     if (this.isOver()) return;
     const nowMs = this.clock.nowMs();
-    const answers = this.heartbeats.send(this.id, this.fence, this.status, this.output);
+    const answers = this.heartbeats.send(this, this.status, this.output);
     if (answers > 0) this.misses += 1;
     for (let at = 0; at < answers; at++) this.sentMs.push(nowMs);
     this.arm();
@@ -239,7 +267,7 @@ class ReportedLife implements Life {
       this.heldSinceMs = sentMs;
       this.strangers = 0;
       this.dueMs = sentMs + this.nextMs;
-      this.nextMs = this.ttlMs / 3;
+      this.nextMs = this.intervalMs;
     } else if (verdict === "unknown-instance" && this.strangers + 1 < missesMax) {
       // News of a registration may still be on their way to this member.
       this.strangers += 1;
@@ -254,12 +282,14 @@ class ReportedLife implements Life {
   /** Whether the life may be over; looks at the clock, since timers do not run while a process is paused. */
   private isOver(): boolean {
     if (this.signal.aborted) return true;
-    if (this.clock.nowMs() < this.heldSinceMs + this.ttlMs) return false;
-    this.lose(`${this.id} may be gone from the registry: no report was answered for ${this.ttlMs} ms`);
+    if (this.clock.nowMs() < this.heldSinceMs + this.holdMs) return false;
+    this.lose(
+      `${this.id} may be gone from the registry: no report was answered for ${Math.round(this.holdMs)} ms`,
+    );
     return true;
   }
 
-  private lose(why: string): void {
+  lose(why: string): void {
     this.cancelTimer();
     this.heartbeats.forget(this);
     this.noteHeard();
@@ -274,7 +304,7 @@ class ReportedLife implements Life {
     this.cancelTimer();
     const lastSentMs = this.sentMs.at(-1);
     const nextMs = lastSentMs === undefined ? this.dueMs : lastSentMs + this.patienceMs;
-    const waitMs = Math.min(nextMs, this.heldSinceMs + this.ttlMs) - this.clock.nowMs();
+    const waitMs = Math.min(nextMs, this.heldSinceMs + this.holdMs) - this.clock.nowMs();
     this.cancelTimer = this.clock.after(Math.max(0, waitMs), () => this.tick());
   }
 

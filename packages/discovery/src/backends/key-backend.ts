@@ -3,8 +3,7 @@
  * registered here, and what others wrote for it is found here.
  */
 
-import { ClientError, compare, type KeyValue, type Lease, op, pause, type WatchBatch } from "@quorate/client";
-import type { Registration } from "@quorate/etcd-api";
+import { ClientError, compare, type KeyValue, op, pause, type WatchBatch } from "@quorate/client";
 import {
   encodeEndpoint,
   type Health,
@@ -16,10 +15,13 @@ import {
   readRegistration,
   removalKey,
   roleKey,
+  rolesPrefix,
+  splitInstanceKey,
 } from "@quorate/registry";
 import { fromRecord, type ServiceInstance } from "../instance.ts";
 import type { Context } from "../settings.ts";
 import type { Application, Backend, Life, ListListener, Standing } from "./backend.ts";
+import { LeasedLife } from "./leased-life.ts";
 
 /** Nobody tells who watches keys: those who do have heard of a change after so long, or will not soon. */
 const spreadMs = 1_000;
@@ -28,10 +30,10 @@ const retryMs = 500;
 /** Keeps instances as keys with leases. */
 export class KeyBackend implements Backend {
   private readonly context: Context;
-  /** By instance. */
-  private readonly lives = new Map<string, KeptLife>();
-  /** Leases that were granted for instances of this process, and may still hold their keys. */
-  private readonly leases = new Set<bigint>();
+  /** By fence. */
+  private readonly lives = new Map<number, LeasedLife>();
+  /** Leases of registrations whose outcome is unknown: their keys are this process's own. */
+  private readonly uncertain = new Set<bigint>();
 
   constructor(context: Context) {
     this.context = context;
@@ -39,9 +41,9 @@ export class KeyBackend implements Backend {
 
   async register(application: Application): Promise<Life> {
     const { client, namespace } = this.context;
-    const { registration, ttlMs, role, formerFence } = application;
+    const { registration, ttlMs, stopMs, formerFence } = application;
     const { service, id, checks } = registration;
-    const record = toRecord(namespace, registration, ttlMs);
+    const record = toRecord(namespace, application);
     const [looked] = checks;
     if (looked !== undefined) {
       const text = `nobody at ${client.endpoint} carries out the check ${looked.id || looked.kind}`;
@@ -49,73 +51,54 @@ export class KeyBackend implements Backend {
     }
     if (formerFence !== 0) await this.refuseRemoved(id);
     const key = instanceKey({ namespace, service, id });
-    const former = await client.get(key);
-    if (
-      former !== null &&
-      formerFence !== 0 &&
-      former.createRevision > formerFence &&
-      !this.leases.has(former.lease)
-    )
+    const formers = await this.findFormers(key, id);
+    // A role is written together with the key of its holder.
+    const isTaken = (kv: KeyValue): boolean =>
+      (kv.keyText().startsWith(rolesPrefix) ? kv.modRevision : kv.createRevision) > formerFence &&
+      !this.uncertain.has(kv.lease);
+    if (formerFence !== 0 && formers.some(isTaken))
       throw new ClientError("already-exists", `${id} was registered anew by somebody else`);
     const lease = await client.lease({ ttlSeconds: Math.ceil(ttlMs / 1000) });
-    this.leases.add(lease.id);
     try {
-      // A life that follows another has a revision of its own: that is its fence.
-      if (former !== null) {
-        const isSame = compare.modRevision(key).equals(former.modRevision);
-        await client.txn().if(isSame).do(op.delete(key)).commit({ repeatable: true });
-      }
-      const put = op.put(key, encodeEndpoint(record), { lease: lease.id });
-      const claim = client.txn().if(compare.missing(key));
-      const roleName = roleKey(namespace, service, role);
-      const result =
-        role === ""
-          ? await claim.do(put).commit()
-          : await claim
-              .if(compare.missing(roleName))
-              .do(put, op.put(roleName, id, { lease: lease.id }))
-              .commit();
-      if (!result.succeeded) {
-        const holder = role === "" ? null : await client.get(roleName);
-        const text =
-          holder === null
-            ? `${id} was registered by somebody else at the same time`
-            : `${holder.text()} is ${role} of ${service}`;
-        throw new ClientError("already-exists", text);
-      }
-      const life = new KeptLife(result.revision, lease, (status, output) =>
-        this.rewrite(key, result.revision, (known) => withHealth(known, status, output)),
-      );
-      this.lives.set(id, life);
+      const fence = await this.replace(application, formers, encodeEndpoint(record), lease.id);
+      const write = (status: Health, output: string): Promise<boolean> =>
+        this.rewrite(key, fence, (known) => withHealth(known, status, output));
+      const life = new LeasedLife({ context: this.context, id, key, fence, lease, stopMs, write });
+      for (const { lease: former } of formers) this.uncertain.delete(former);
+      this.lives.set(fence, life);
+      life.signal.addEventListener("abort", () => this.lives.delete(fence));
       return life;
     } catch (error) {
+      if (error instanceof ClientError && error.outcome === "unknown") this.uncertain.add(lease.id);
       await lease[Symbol.asyncDispose]();
       throw error;
     }
   }
 
-  async update({ registration, ttlMs }: Application, fence: number): Promise<void> {
+  async update(application: Application, fence: number): Promise<void> {
     const { namespace } = this.context;
-    const { service, id } = registration;
-    const record = toRecord(namespace, registration, ttlMs);
-    await this.rewrite(instanceKey({ namespace, service, id }), fence, ({ checks, registeredMs }) => ({
-      ...record,
-      checks,
-      registeredMs,
-    }));
+    const { service, id } = application.registration;
+    const record = toRecord(namespace, application);
+    const isUpdated = await this.rewrite(
+      instanceKey({ namespace, service, id }),
+      fence,
+      ({ checks, registeredMs, maintenance }) => ({ ...record, checks, registeredMs, maintenance }),
+    );
+    // A drained instance has no key.
+    if (!isUpdated && this.lives.get(fence)?.isDrained !== true)
+      throw new ClientError("not-found", `${id} is no longer registered with fence ${fence}`);
   }
 
   async deregister(service: string, id: string, fence: number): Promise<void> {
-    await this.remove(service, id, fence);
-    const lease = this.lives.get(id)?.lease;
-    this.lives.delete(id);
-    if (lease === undefined) return;
-    await lease.revoke();
-    this.leases.delete(lease.id);
+    const life = this.lives.get(fence);
+    // The lease holds the key and the role. Revoking stops its renewals even if the call fails.
+    await (life === undefined ? this.remove(service, id, fence) : life.revoke());
   }
 
   /** Removes the key, since resolvers know of nothing else, and leaves the role where it is. */
   async drain(service: string, id: string, fence: number, limitMs: number): Promise<readonly string[]> {
+    const life = this.lives.get(fence);
+    if (life !== undefined) life.isDrained = true;
     await this.remove(service, id, fence);
     await pause(this.context.clock, Math.min(spreadMs, limitMs), new AbortController().signal);
     return [`whoever watches keys at ${this.context.client.endpoint}, which does not tell who does`];
@@ -128,7 +111,89 @@ export class KeyBackend implements Backend {
   }
 
   close(): void {
-    this.lives.clear();
+    for (const life of this.lives.values()) life.end();
+  }
+
+  /** The keys of earlier incarnations of an ID, in any service: instances and roles. */
+  private async findFormers(key: string, id: string): Promise<readonly KeyValue[]> {
+    const { client, namespace } = this.context;
+    // A user who may read only one service has registered in no other.
+    const scan = (prefix: string, keysOnly: boolean): Promise<readonly KeyValue[]> =>
+      client.getAll(prefix, { keysOnly }).catch((error: unknown) => {
+        if (error instanceof ClientError && error.code === "permission-denied") return [];
+        throw error;
+      });
+    const [keys, roles] = await Promise.all([
+      scan(namespacePrefix(namespace), true),
+      scan(`${rolesPrefix}${namespacePrefix(namespace)}`, false),
+    ]);
+    const names = keys
+      .map((kv) => kv.keyText())
+      .filter((name) => splitInstanceKey(namespace, name)?.id === id);
+    const found = await Promise.all([...new Set([key, ...names])].map((name) => client.get(name)));
+    // Other programs use the address as ID, so the same ID in another of their services is another instance.
+    const instances = found.flatMap((kv) =>
+      kv !== null && (kv.keyText() === key || this.isOurs(kv)) ? [kv] : [],
+    );
+    return [...instances, ...roles.filter((kv) => kv.text() === id)];
+  }
+
+  /** Whether a key was written by this library, and so has a lease of its own. */
+  private isOurs(kv: KeyValue): boolean {
+    const key = kv.keyText();
+    if (key.startsWith(rolesPrefix)) return true;
+    return (readEndpoint(this.context.namespace, key, kv.text(), kv)?.checks.length ?? 0) > 0;
+  }
+
+  /** Writes a new incarnation in place of the former ones, and returns its fence. If the role is taken, nothing changes. */
+  private async replace(
+    { registration: { service, id }, role }: Application,
+    formers: readonly KeyValue[],
+    value: string,
+    lease: bigint,
+  ): Promise<number> {
+    const { client, namespace } = this.context;
+    const key = instanceKey({ namespace, service, id });
+    const roleName = roleKey(namespace, service, role);
+    const holder = role === "" ? null : await client.get(roleName);
+    if (holder !== null && holder.text() !== id)
+      throw new ClientError("already-exists", `${holder.text()} is ${role} of ${service}`);
+    const takeRole = role === "" ? [] : [op.put(roleName, id, { lease })];
+    const roleIsAt = (revision: number) =>
+      role === "" ? [] : [compare.modRevision(roleName).equals(revision)];
+    const conflict = (): ClientError => {
+      const text = `${id}${role === "" ? "" : ` or the role ${role}`} was registered by somebody else at the same time`;
+      return new ClientError("already-exists", text, { isTransient: true });
+    };
+    let roleRevision = holder?.modRevision ?? 0;
+    const removed = formers.filter((kv) => kv.keyText() !== roleName);
+    if (removed.length > 0) {
+      // The fence is the create revision, and one transaction cannot delete and create the same key.
+      const result = await client
+        .txn()
+        .if(
+          ...roleIsAt(roleRevision),
+          ...removed.map((kv) => compare.createRevision(kv.key).lessThan(kv.createRevision + 1)),
+        )
+        .do(...removed.map((kv) => op.delete(kv.key)), ...takeRole)
+        .commit();
+      if (!result.succeeded) throw conflict();
+      roleRevision = result.revision;
+    }
+    const result = await client
+      .txn()
+      .if(compare.missing(key), ...roleIsAt(roleRevision))
+      .do(op.put(key, value, { lease }), ...takeRole)
+      .commit();
+    if (!result.succeeded) throw conflict();
+    // This tells an incarnation that is drained, and so has no key to watch, that it has been replaced.
+    const leases = new Set(
+      [...formers, ...(holder === null ? [] : [holder])]
+        .filter((kv) => this.isOurs(kv))
+        .map((kv) => kv.lease),
+    );
+    for (const former of leases) if (former !== 0n) await client.revokeLease(former).catch(() => undefined);
+    return result.revision;
   }
 
   private async refuseRemoved(id: string): Promise<void> {
@@ -147,16 +212,16 @@ export class KeyBackend implements Backend {
     await client.txn().if(isSameLife).do(op.delete(key)).commit({ repeatable: true });
   }
 
-  /** Changes what is said of an instance, if it is still of that life. */
-  private async rewrite(key: string, fence: number, change: (known: Instance) => Draft): Promise<void> {
+  /** Changes one incarnation. False: it has no key any more. */
+  private async rewrite(key: string, fence: number, change: (known: Instance) => Draft): Promise<boolean> {
     const { client, namespace } = this.context;
     for (;;) {
       const present = await client.get(key);
       const known = present === null ? null : readEndpoint(namespace, key, present.text(), present);
-      if (present === null || known === null || present.createRevision !== fence) return;
+      if (present === null || known === null || present.createRevision !== fence) return false;
       const isSame = compare.modRevision(key).equals(present.modRevision);
       const put = op.put(key, encodeEndpoint(change(known)), { lease: present.lease });
-      if ((await client.txn().if(isSame).do(put).commit({ repeatable: true })).succeeded) return;
+      if ((await client.txn().if(isSame).do(put).commit({ repeatable: true })).succeeded) return true;
     }
   }
 
@@ -215,7 +280,7 @@ export class KeyBackend implements Backend {
 type Draft = Parameters<typeof encodeEndpoint>[0];
 
 /** Checked as a member of Quorate would. Throws ClientError `invalid`. */
-function toRecord(namespace: string, registration: Registration, ttlMs: number): Draft {
+function toRecord(namespace: string, { registration, ttlMs, health, output }: Application): Draft {
   const { weight, warningWeight, taggedAddresses, meta } = registration;
   const registeredMs = Date.now();
   try {
@@ -225,7 +290,7 @@ function toRecord(namespace: string, registration: Registration, ttlMs: number):
       meta: Object.fromEntries(meta.map(({ key, value }) => [key, value])),
       taggedAddresses: Object.fromEntries(taggedAddresses.map(({ name, ...place }) => [name, place])),
       weights: { passing: weight || 1, warning: warningWeight || 1 },
-      checks: [{ ...reports, probe: { kind: "ttl", ttlMs } }],
+      checks: [{ ...reports, status: health, output, probe: { kind: "ttl", ttlMs } }],
       attributes: {},
     });
     instanceKey(read);
@@ -256,33 +321,9 @@ const reports = {
   failuresBeforeWarning: 0,
   failuresBeforeCritical: 0,
   removeAfterMs: 0,
-  status: "passing",
-  output: "",
 };
 
 function withHealth(known: Instance, status: Health, output: string): Draft {
   const sinceMs = Date.now();
   return { ...known, checks: known.checks.map((check) => ({ ...check, status, output, sinceMs })) };
-}
-
-/** A life on a lease: the client renews it. */
-class KeptLife implements Life {
-  readonly fence: number;
-  readonly signal: AbortSignal;
-  readonly lease: Lease;
-  private readonly write: (status: Health, output: string) => Promise<void>;
-
-  constructor(fence: number, lease: Lease, write: (status: Health, output: string) => Promise<void>) {
-    this.fence = fence;
-    this.lease = lease;
-    this.signal = lease.signal;
-    this.write = write;
-  }
-
-  report(status: Health, output: string): void {
-    // What cannot be written now is written with the next change; the lease says whether it lives.
-    void this.write(status, output).catch(() => undefined);
-  }
-
-  end(): void {}
 }

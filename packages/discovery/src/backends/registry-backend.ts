@@ -55,7 +55,7 @@ export class RegistryBackend implements Backend {
       response = await this.send({ ...application, formerFence: own }, { newLife: true }, place.endpoint);
     }
     this.uncertain.delete(id);
-    return this.heartbeats.begin(id, response.instance?.fence ?? 0, application.ttlMs, sentMs);
+    return this.heartbeats.begin(application, response.instance, sentMs);
   }
 
   async update(application: Application, fence: number): Promise<void> {
@@ -68,9 +68,9 @@ export class RegistryBackend implements Backend {
     await client.rpc(methods.deregister, request, { repeatable: true });
   }
 
-  async drain(_service: string, id: string, _fence: number, limitMs: number): Promise<readonly string[]> {
+  async drain(_service: string, id: string, fence: number, limitMs: number): Promise<readonly string[]> {
     const { client, namespace } = this.context;
-    const request = DrainRequest.create({ namespace, id, limitMs });
+    const request = DrainRequest.create({ namespace, id, limitMs, fence });
     const options = { repeatable: true, timeoutMs: limitMs + placeMs };
     return (await client.rpc(methods.drain, request, options)).unconfirmed;
   }
@@ -107,23 +107,44 @@ export class RegistryBackend implements Backend {
   }
 
   private send(
-    { registration, ttlMs, role, formerFence }: Application,
+    application: Application,
     { newLife }: { readonly newLife: boolean },
     endpoint?: string,
   ): Promise<RegisterResponse> {
-    const reports = [
-      RegistryCheck.create({ id: lifeCheck, name: "reports", kind: "ttl", ttlMs, removes: true }),
-      RegistryCheck.create({ id: stateCheck, name: "reported state", kind: "ttl", ttlMs }),
-    ].slice(0, this.mode === "ap" ? 2 : 1);
+    const { registration, role, formerFence } = application;
     const request = RegisterRequest.create({
-      registration: { ...registration, checks: [...reports, ...registration.checks] },
+      registration: { ...registration, checks: this.checksOf(application) },
       newLife,
+      update: !newLife,
       automatic: formerFence !== 0,
       role,
       formerFence,
     });
     const options = { endpoint, once: endpoint !== undefined, requiresLeader: this.mode === "cp" };
     return this.context.client.rpc(methods.register, request, options);
+  }
+
+  /** The checks to register. Those that carry the reported status start with it. */
+  private checksOf({
+    registration: { checks },
+    usesOwnTtlChecks,
+    ttlMs,
+    health,
+    output,
+  }: Application): RegistryCheck[] {
+    const state = { status: health, output };
+    if (usesOwnTtlChecks)
+      return checks.map((check) => (check.kind === "ttl" ? { ...check, ...state } : check));
+    const life = RegistryCheck.create({ id: lifeCheck, name: "reports", kind: "ttl", ttlMs, removes: true });
+    if (this.mode === "cp") return [{ ...life, ...state }, ...checks];
+    const status = RegistryCheck.create({
+      id: stateCheck,
+      name: "reported state",
+      kind: "ttl",
+      ttlMs,
+      ...state,
+    });
+    return [life, status, ...checks];
   }
 
   /**

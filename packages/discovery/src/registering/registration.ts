@@ -6,7 +6,11 @@
  */
 
 import { backOffMs, ClientError, pause } from "@quorate/client";
-import { Registration as RegistrationMessage, RegistryCheck } from "@quorate/etcd-api";
+import {
+  type RegisteredInstance,
+  Registration as RegistrationMessage,
+  RegistryCheck,
+} from "@quorate/etcd-api";
 import type { Health } from "@quorate/registry";
 import type { Application, Backend, Life } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";
@@ -39,6 +43,18 @@ export type RegisterOptions = InstanceDescription & {
   readonly checks?: readonly Partial<RegistryCheck>[];
   /** It is gone when it has not reported for so long; default 15,000. */
   readonly ttlMs?: number;
+  /**
+   * The time that the process needs to stop its work: `signal` is aborted and `onLost` runs this long before the registration can
+   * expire, so that the work has stopped when another instance gets the role. At most half of the TTL; default 0.
+   */
+  readonly stopMs?: number;
+  /**
+   * Heartbeats go to the TTL checks in `checks`, and the library adds none of its own. The shortest of them replaces `ttlMs`, and they
+   * say when a silent instance is removed. Not on etcd. Default false.
+   */
+  readonly usesOwnTtlChecks?: boolean;
+  /** The status to register with, until `report` is called; default `passing`. */
+  readonly initialReport?: { readonly health: Health; readonly output?: string };
   /** In a consistent namespace: only one instance of the service has this role, such as `primary`. */
   readonly role?: string;
   /**
@@ -82,11 +98,14 @@ export class Registration implements AsyncDisposable {
   private description: InstanceDescription;
   private life: Life | null = null;
   private lastFence = 0;
-  private health: Health = "passing";
-  private output = "";
+  private health: Health;
+  private output: string;
+  private readonly ttlMs: number;
   private isLeaving = false;
   /** The call that registers, while there is one: whoever ends waits for it. */
   private claiming: Promise<unknown> = Promise.resolve();
+  /** The latest update. Updates are sent one at a time, so that the last one wins. */
+  private updating: Promise<unknown> = Promise.resolve();
   private refusal = "";
 
   /** By the registry only. */
@@ -104,6 +123,9 @@ export class Registration implements AsyncDisposable {
     this.options = options;
     this.description = options;
     this.onEnd = onEnd;
+    this.health = options.initialReport?.health ?? "passing";
+    this.output = options.initialReport?.output ?? "";
+    this.ttlMs = readTtlMs(options);
   }
 
   /** Whether it is registered, as far as this process can tell. */
@@ -122,6 +144,16 @@ export class Registration implements AsyncDisposable {
   /** Aborted when the present life may be over; the next life has another. Aborted while there is none. */
   get signal(): AbortSignal {
     return this.life?.signal ?? notRegistered;
+  }
+
+  /** Milliseconds until the present or last incarnation can expire, unless a heartbeat renews it. It can be removed earlier. */
+  get expiresInMs(): number {
+    return this.life === null ? 0 : Math.max(0, this.life.expiresAtMs - this.context.clock.nowMs());
+  }
+
+  /** The instance as the registry returned it at the latest registration; null before the first, and on etcd. */
+  get record(): RegisteredInstance | null {
+    return this.life?.record ?? null;
   }
 
   /** By the registry only: begins. Throws ClientError, unless in the background. */
@@ -153,10 +185,19 @@ export class Registration implements AsyncDisposable {
     this.life?.report(health, output);
   }
 
-  /** Changes what is said of it. Throws ClientError; it is said with the next registration then. */
+  /**
+   * Changes the description, and keeps the fence, the health and a drain. It never recreates a removed instance or changes a
+   * successor. Throws ClientError, `not-found` or `already-exists` if the incarnation has just ended. The next registration has the
+   * change in any case.
+   */
   async update(description: InstanceDescription): Promise<void> {
     this.description = { ...this.description, ...description };
-    if (this.isRegistered) await (await this.backend()).update(this.application(), this.lastFence);
+    const updated = this.updating.then(async () => {
+      await this.claiming;
+      if (this.isRegistered) await (await this.backend()).update(this.application(), this.lastFence);
+    });
+    this.updating = updated.catch(() => undefined);
+    await updated;
   }
 
   /**
@@ -165,6 +206,8 @@ export class Registration implements AsyncDisposable {
    */
   async drain({ limitMs = drainMsDefault }: DrainOptions = {}): Promise<readonly string[]> {
     this.isLeaving = true;
+    // A registration in flight would otherwise be offered after the drain.
+    await this.claiming;
     if (!this.isRegistered) return [];
     const unconfirmed = await (await this.backend()).drain(this.service, this.id, this.lastFence, limitMs);
     this.context.emit({ type: "drained", id: this.id, unconfirmed });
@@ -235,23 +278,23 @@ export class Registration implements AsyncDisposable {
   }
 
   private async claim(): Promise<Life> {
-    const claiming = this.backend().then((backend) => backend.register(this.application()));
+    let sent: Application | undefined;
+    const claiming = this.backend().then((backend) => {
+      sent = this.application();
+      return backend.register(sent);
+    });
     this.claiming = claiming.catch(() => undefined);
     const life = await claiming;
     this.life = life;
     this.lastFence = life.fence;
     this.refusal = "";
-    if (this.health !== "passing") life.report(this.health, this.output);
+    if (this.health !== sent?.health || this.output !== sent.output) life.report(this.health, this.output);
     this.context.emit({ type: "registered", id: this.id, fence: life.fence });
     return life;
   }
 
-  private get ttlMs(): number {
-    return this.options.ttlMs ?? ttlMsDefault;
-  }
-
   private application(): Application {
-    const { address, port, checks = [], role = "" } = this.options;
+    const { address, port, checks = [], role = "", stopMs = 0, usesOwnTtlChecks = false } = this.options;
     const { tags = [], meta = {}, weight = 1, warningWeight = weight, addresses = {} } = this.description;
     const registration = RegistrationMessage.create({
       namespace: this.context.namespace,
@@ -267,7 +310,8 @@ export class Registration implements AsyncDisposable {
       zone: this.description.zone ?? this.context.zone,
       checks: checks.map((check) => RegistryCheck.create(check)),
     });
-    return { registration, ttlMs: this.ttlMs, role, formerFence: this.lastFence };
+    const { ttlMs, health, output, lastFence: formerFence } = this;
+    return { registration, usesOwnTtlChecks, ttlMs, stopMs, health, output, role, formerFence };
   }
 
   private async tell(callback: string, run: () => void | Promise<void> | undefined): Promise<void> {
@@ -278,6 +322,25 @@ export class Registration implements AsyncDisposable {
       this.context.emit({ type: "callback-failed", callback, error });
     }
   }
+}
+
+/** The TTL that the options ask for. Throws ClientError `invalid`. */
+function readTtlMs({
+  ttlMs = ttlMsDefault,
+  stopMs = 0,
+  usesOwnTtlChecks,
+  checks = [],
+}: RegisterOptions): number {
+  const own = checks.flatMap((check) => (check.kind === "ttl" ? [check.ttlMs ?? 0] : []));
+  if (usesOwnTtlChecks === true && own.length === 0)
+    throw new ClientError("invalid", "usesOwnTtlChecks is set, but checks has no check of the kind ttl");
+  const chosenMs = usesOwnTtlChecks === true ? Math.min(...own) : ttlMs;
+  if (stopMs !== 0 && !(stopMs > 0 && stopMs <= chosenMs / 2))
+    throw new ClientError(
+      "invalid",
+      `stopMs is ${stopMs}; give a time from 0 to half of the TTL of ${chosenMs} ms`,
+    );
+  return chosenMs;
 }
 
 const notRegistered = AbortSignal.abort(new ClientError("lease-lost", "the instance is not registered"));
