@@ -25,6 +25,8 @@ export type Connection = {
   readonly endpoints: readonly string[];
   /** For locks and elections. */
   readonly client: Client;
+  /** The options of {@link client}, for a library that makes a client of its own. */
+  clientOptions(): ClientOptions;
   /** One answer. Throws ClientError. */
   readonly call: <Request extends object, Response extends object>(
     method: Method<Request, Response>,
@@ -59,6 +61,7 @@ export function openConnection(options: ConnectionOptions): Connection {
   return {
     endpoints: options.endpoints,
     client,
+    clientOptions: () => clientOptions(options),
     call(method, request, limits = {}) {
       log?.(`${method.path} to ${client.endpoint}`);
       return client.rpc(method, request, limits);

@@ -185,3 +185,8 @@ function checkJson(check: RegistryCheck): GoJson {
 function mapOf(pairs: readonly Pair[]): { readonly [name: string]: string } {
   return Object.fromEntries(pairs.map(({ key, value }) => [key, value]));
 }
+
+/** The line that confirms a registration. */
+export function registeredText({ registration }: ShownInstance): string {
+  return `${plain(registration.id)} is registered: ${plain(registration.service)} at ${addressOf(registration)}`;
+}

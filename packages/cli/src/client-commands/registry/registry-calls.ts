@@ -86,10 +86,11 @@ export class RegistryCalls {
     return (await this.ask(methods.deregister, request)).known;
   }
 
-  drain(id: string, limitMs: number, signal: AbortSignal): Promise<DrainResponse> {
+  /** With a fence above 0, drains only that incarnation. */
+  drain(id: string, limitMs: number, signal: AbortSignal, fence = 0): Promise<DrainResponse> {
     // The member answers when the time is over; that needs a moment more.
     const options = { timeoutMs: limitMs + answerMs, signal, repeatable: true };
-    return this.ask(methods.drain, { namespace: this.namespace, id, limitMs }, options);
+    return this.ask(methods.drain, { namespace: this.namespace, id, limitMs, fence }, options);
   }
 
   /** How many instances were let go, and why that may not be all of them; null if every member responded. */

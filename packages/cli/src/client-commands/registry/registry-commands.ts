@@ -110,9 +110,11 @@ async function drain(
   let waitsFor: readonly string[] = [];
   const over = new AbortController();
   const draw = async (): Promise<void> => {
-    while (!over.signal.aborted) {
-      // Who is left at this moment; the drain itself goes on beside it.
-      ({ unconfirmed: waitsFor } = await registry.drain(id, 1, over.signal));
+    for (let fence = 0; !over.signal.aborted; ) {
+      // Who is left at this moment. The fence keeps these polls from draining a successor.
+      const poll = await registry.drain(id, 1, over.signal, fence);
+      if (!poll.known) return;
+      ({ unconfirmed: waitsFor, fence } = poll);
       const tookMs = performance.now() - beganMs;
       progress.show(() => drainText(id, tookMs, limitMs, waitsFor));
       await wait(lookMs, undefined, { signal: over.signal });

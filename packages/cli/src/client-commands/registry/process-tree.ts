@@ -1,0 +1,116 @@
+/**
+ * A command and the processes that it has started: its process group, and its descendants in other groups. A daemon that has left
+ * both the session and its parent before the first signal is not found.
+ */
+
+import { execFileSync } from "node:child_process";
+import { readdirSync, readFileSync } from "node:fs";
+
+/** A running process. `session` is its process group where the system does not report sessions. */
+type ProcessRow = {
+  readonly pid: number;
+  readonly parent: number;
+  readonly session: number;
+  /** Tells it from a later process with the same ID. */
+  readonly started: string;
+};
+
+/** The processes of a command that was started in a session of its own. */
+export class ProcessTree {
+  private readonly root: number;
+  /** Start times by process ID. They are remembered because a process loses its parent when that exits. */
+  private members = new Map<number, string>();
+
+  constructor(root: number) {
+    this.root = root;
+  }
+
+  /** Finds the processes again, and returns whether any of them runs. */
+  refresh(): boolean {
+    const rows = listProcesses();
+    if (rows === null) return send(process.platform === "win32" ? this.root : -this.root, 0);
+    const children = Map.groupBy(rows, ({ parent }) => parent);
+    const found = new Set(
+      rows.filter(({ pid, session, started }) => session === this.root || this.members.get(pid) === started),
+    );
+    for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
+    this.members = new Map([...found].map(({ pid, started }) => [pid, started]));
+    return found.size > 0;
+  }
+
+  /** Sends a signal to each of them, once. Windows has no signals: there they are killed. */
+  signal(name: "SIGTERM" | "SIGKILL"): void {
+    if (!this.refresh()) return;
+    if (process.platform === "win32") {
+      output("taskkill", ["/pid", String(this.root), "/t", "/f"]);
+      return;
+    }
+    // The group also has the processes that were forked since the list was read.
+    if (name === "SIGKILL" || this.members.size === 0) send(-this.root, name);
+    for (const pid of this.members.keys()) send(pid, name);
+  }
+}
+
+/** False: there is no such process, or it belongs to another user. */
+function send(pid: number, signal: NodeJS.Signals | 0): boolean {
+  try {
+    return process.kill(pid, signal);
+  } catch {
+    return false;
+  }
+}
+
+/** All processes but zombies; null if the system does not list them. */
+function listProcesses(): readonly ProcessRow[] | null {
+  if (process.platform === "win32") return null;
+  if (process.platform === "linux") {
+    try {
+      return readdirSync("/proc").flatMap((name) => (/^\d+$/.test(name) ? readStat(name) : []));
+    } catch {
+      return null;
+    }
+  }
+  const lines = output("ps", ["-A", "-o", "pid=,ppid=,pgid=,stat=,lstart="])?.trim().split("\n");
+  const rows = lines?.flatMap((line) => {
+    const [pid, parent, group, state = "", ...started] = line.trim().split(/\s+/);
+    const row = {
+      pid: Number(pid),
+      parent: Number(parent),
+      session: Number(group),
+      started: started.join(" "),
+    };
+    return state.startsWith("Z") ? [] : [row];
+  });
+  return rows ?? null;
+}
+
+function readStat(pid: string): readonly ProcessRow[] {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
+    // The fields after the name, which may contain anything: see proc_pid_stat(5).
+    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    const [state, parent, , session] = fields;
+    const row = {
+      pid: Number(pid),
+      parent: Number(parent),
+      session: Number(session),
+      started: fields[19] ?? "",
+    };
+    return state === "Z" ? [] : [row];
+  } catch {
+    // It has just exited.
+    return [];
+  }
+}
+
+function output(program: string, args: readonly string[]): string | null {
+  try {
+    return execFileSync(program, args, {
+      encoding: "utf8",
+      stdio: ["ignore", "pipe", "ignore"],
+      timeout: 5000,
+    });
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,89 @@
+/**
+ * `quorate registry register --role … -- COMMAND`: no process of the command outlives the role.
+ */
+
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { before, describe, test } from "node:test";
+import { Proxy } from "@quorate/client/test/proxy";
+import { until } from "@quorate/member/test/until";
+import { singleSettings, startTestServer } from "@quorate/server/test/front-server-fixture";
+import { runCommand, startCommand } from "./run-client-command.ts";
+
+/** Ignores SIGTERM, as do its child and its child in another process group. Prints the three process IDs. */
+const stubborn = ["bash", "-c", 'trap "" TERM; sleep 300 & a=$!; set -m; sleep 300 & echo $$ $a $!; wait'];
+
+/** Those of the processes in a line of IDs that run. */
+function running(line: string): readonly string[] {
+  const { stdout } = spawnSync("ps", ["-o", "stat=,pid=", "-p", line.trim().replaceAll(" ", ",")], {
+    encoding: "utf8",
+  });
+  return stdout.split("\n").filter((row) => /^\s*[^Z\s]/.test(row));
+}
+
+const lacksTools = spawnSync("bash", ["-c", "ps -p $$"]).status === 0 ? false : "no bash or ps in the path";
+
+describe("a command with a role", { concurrency: true, skip: lacksTools, timeout: 60_000 }, () => {
+  let endpoint = "";
+  before(async () => {
+    [endpoint = ""] = (await startTestServer(await singleSettings())).urls;
+    await runCommand(["registry", "namespace", "core", "--mode", "cp", "--endpoints", endpoint]);
+  });
+  const primary = (service: string, id: string, at = endpoint, ttl = "2s"): string[] =>
+    `registry register ${service} -n core --id ${service}-${id} --address 127.0.0.1 --role primary --checks ttl=${ttl} --endpoints ${at}`.split(
+      " ",
+    );
+  const takeRole = (service: string): Promise<boolean> =>
+    until(async () => (await runCommand(primary(service, "next"))).code === 0);
+
+  test("is stopped before another instance gets the role, when its connection goes silent", async (context) => {
+    const proxy = new Proxy(endpoint);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    const first = startCommand([...primary("silent", "first", proxy.url), "--", ...stubborn]);
+    let pids = "";
+    await first.printed((text) => (pids = text).endsWith("\n"));
+    assert.equal(running(pids).length, 3);
+    proxy.isSilent = true;
+    await takeRole("silent");
+    assert.deepEqual(running(pids), []);
+    proxy.isSilent = false;
+    await proxy.stop();
+    await proxy.start();
+    const { code, stderr } = await first.result;
+    assert.equal(code, 1);
+    assert.match(stderr, /Error: silent-first was lost, and somebody else may be primary now\n$/);
+  });
+
+  test("leaves no process behind when it exits", async () => {
+    const script = "sleep 300 & echo $!; exit 7";
+    const { stdout, code } = await runCommand([
+      ...primary("exits", "first", endpoint, "1m"),
+      "--",
+      "sh",
+      "-c",
+      script,
+    ]);
+    assert.deepEqual([code, running(stdout)], [7, []]);
+    assert.equal((await runCommand(primary("exits", "next"))).code, 0);
+  });
+
+  for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
+    test(`is stopped when quorate itself gets ${signal}`, async (context) => {
+      const main = join(import.meta.dirname, "../src/main.ts");
+      const service = signal.toLowerCase();
+      const child = spawn(process.execPath, [main, ...primary(service, "first"), "--", ...stubborn], {
+        stdio: ["ignore", "pipe", "ignore"],
+      });
+      context.after(() => child.kill("SIGKILL"));
+      const [pids] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+      child.kill(signal);
+      await takeRole(service);
+      // The watchdog may still be starting on a busy machine.
+      await until(() => running(pids).length === 0);
+    });
+  }
+});
