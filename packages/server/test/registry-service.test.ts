@@ -98,7 +98,8 @@ describe("a namespace that is always available", () => {
       confirmedIndex: second.index,
       withStanding: false,
     });
-    assert.deepEqual(answered(await drained), { known: true, unconfirmed: [] });
+    const { fence } = first.instances[0];
+    assert.deepEqual(answered(await drained), { known: true, unconfirmed: [], fence });
     follow.cancel();
     follow.on("error", () => undefined);
   });
