@@ -19,6 +19,8 @@ export type RegistrySize = {
 /** What was measured of the core; times in milliseconds. */
 export type CoreFigures = {
   readonly registerMs: number;
+  /** CPU time of all members together. */
+  readonly registerCpuMs: number;
   readonly heapMb: number;
   readonly firstListMs: number;
   readonly hereMs: readonly number[];
@@ -80,12 +82,15 @@ export async function measureCore(size: RegistrySize): Promise<CoreFigures> {
 
   const registrations = Array.from({ length: instances }, (_, at) => registrationOf(at, perService));
   const beganMs = performance.now();
+  const idleCpu = process.cpuUsage();
   for (const [at, registration] of registrations.entries()) {
     members.node(ownerOf(at)).register(registration);
     if (at % 500 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   for (const id of memberIds) await members.until(id, (node) => node.counts.instances === instances);
   const registerMs = performance.now() - beganMs;
+  const { user, system } = process.cpuUsage(idleCpu);
+  const registerCpuMs = (user + system) / 1000;
   const heap = (heapMb() - emptyMb) / memberIds.length;
 
   const listedAtMs = performance.now();
@@ -113,7 +118,7 @@ export async function measureCore(size: RegistrySize): Promise<CoreFigures> {
   const joinMs = (await members.until(3, (node) => node.counts.instances === instances)) - joinedAtMs;
   stopReports();
   for (const node of members.nodes.values()) await node.stop();
-  return { registerMs, heapMb: heap, firstListMs, hereMs, elsewhereMs, restShare, joinMs };
+  return { registerMs, registerCpuMs, heapMb: heap, firstListMs, hereMs, elsewhereMs, restShare, joinMs };
 }
 
 function ownerOf(at: number): number {

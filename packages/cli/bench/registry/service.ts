@@ -10,7 +10,8 @@ import {
   encode,
   FollowRequest,
   ListInstancesRequest,
-  ListInstancesResponse,
+  ListServicesRequest,
+  ListServicesResponse,
   type Method,
   RegisterRequest,
   Registration,
@@ -24,6 +25,8 @@ import type { RegistrySize } from "./core.ts";
 /** What was measured; times in milliseconds. */
 export type ServiceFigures = {
   readonly registerMs: number;
+  /** CPU time of all members together, until each lists every instance. */
+  readonly registerCpuMs: number;
   /** Resident memory that a member has more than before, with garbage that is not collected yet. */
   readonly residentMb: number;
   readonly firstListMs: number;
@@ -52,9 +55,11 @@ export async function measureService(size: RegistrySize): Promise<ServiceFigures
   try {
     const emptyMb = residentMb(cluster.members);
     const beganMs = performance.now();
+    const idleCpu = cpuSeconds(cluster.members);
     await registerAll(size, clientOf);
-    for (const client of clients) while ((await listAll(client)) < instances) await sleep(20);
+    for (const client of clients) while ((await countAll(client)) < instances) await sleep(20);
     const registerMs = performance.now() - beganMs;
+    const registerCpuMs = (cpuSeconds(cluster.members) - idleCpu) * 1000;
 
     const listedAtMs = performance.now();
     const service = ListInstancesRequest.create({ service: "service-0" });
@@ -72,7 +77,7 @@ export async function measureService(size: RegistrySize): Promise<ServiceFigures
     const changeMs = await change(perService, watchers, seconds, clientOf);
     stopReports();
     const heldMb = residentMb(cluster.members) - emptyMb;
-    return { registerMs, residentMb: heldMb, firstListMs, allListMs, changeMs, restShare };
+    return { registerMs, registerCpuMs, residentMb: heldMb, firstListMs, allListMs, changeMs, restShare };
   } finally {
     for (const client of clients) client.close();
     await cluster.stop();
@@ -100,9 +105,9 @@ function call<Request extends object>(
   });
 }
 
-async function listAll(client: BenchClient): Promise<number> {
-  const bytes = await call(client, methods.listInstances, ListInstancesRequest.create());
-  return decode(ListInstancesResponse, bytes).instances.length;
+async function countAll(client: BenchClient): Promise<number> {
+  const bytes = await call(client, methods.listServices, ListServicesRequest.create());
+  return decode(ListServicesResponse, bytes).services.reduce((sum, { instances }) => sum + instances, 0);
 }
 
 async function registerAll(
@@ -215,7 +220,7 @@ function residentMb(members: readonly ServerProcess[]): number {
   return sizes.reduce((sum, size) => sum + size, 0) / members.length;
 }
 
-/** Processor time that the members have taken, in seconds. */
+/** CPU time that the members have taken, in seconds. */
 function cpuSeconds(members: readonly ServerProcess[]): number {
   let ticks = 0;
   for (const { child } of members) {
