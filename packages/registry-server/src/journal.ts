@@ -222,6 +222,7 @@ class JournalWriter implements RegistryJournal {
   /** Appends the time and the records as they are now, and syncs. */
   private async write(file: DiskFile, head: string, records: Iterable<RegistryRecord>): Promise<void> {
     const present = [...records];
+    const startBytes = this.bytes;
     this.pending.clear();
     let text = head + lineOf({ kind: "time", ms: Math.round(this.settings.wallNow()) });
     for (const record of present) {
@@ -233,8 +234,18 @@ class JournalWriter implements RegistryJournal {
       this.count(keyOf(record), Buffer.byteLength(line));
       text += line;
     }
-    await this.put(file, text);
-    await this.mustSync(file.datasync());
+    if (this.bytes === startBytes && file.writeDurably !== undefined) {
+      // One call to the system instead of two. Only a full disk says that it was the write that failed.
+      const bytes = Buffer.from(text);
+      await file.writeDurably(bytes, this.bytes).catch((error: unknown) => {
+        if (!(error instanceof DiskError && error.code === "full")) this.fail(error);
+        throw error;
+      });
+      this.bytes += bytes.length;
+    } else {
+      await this.put(file, text);
+      await this.mustSync(file.datasync());
+    }
   }
 
   private async put(file: DiskFile, text: string): Promise<void> {
@@ -252,10 +263,14 @@ class JournalWriter implements RegistryJournal {
     try {
       await syncing;
     } catch (error) {
-      this.hasFailed = true;
-      this.settings.onFailure(asError(error));
+      this.fail(error);
       throw error;
     }
+  }
+
+  private fail(error: unknown): void {
+    this.hasFailed = true;
+    this.settings.onFailure(asError(error));
   }
 
   private async closeFile(): Promise<void> {

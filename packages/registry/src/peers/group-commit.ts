@@ -27,11 +27,15 @@ export type GroupCommitDeps = {
 
 type Round = { readonly keys: Set<string>; readonly done: PromiseWithResolvers<void> };
 
+/** The pause after a round under concurrent load. A round costs about as much CPU time as several registrations. */
+const lingerMs = 3;
+
 /** Makes one member's operations durable and known, in rounds. */
 export class GroupCommit {
   private readonly deps: GroupCommitDeps;
   private next: Round | null = null;
   private isRunning = false;
+  private busyUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: GroupCommitDeps) {
     this.deps = deps;
@@ -47,16 +51,27 @@ export class GroupCommit {
   }
 
   private async run(): Promise<void> {
-    const { clock } = this.deps;
     this.isRunning = true;
     while (this.next !== null) {
-      // Requests that the event loop has ready join this round.
-      await new Promise<void>((resolve) => (clock.defer === undefined ? resolve() : clock.defer(resolve)));
+      await this.collect();
       const { keys, done } = this.next;
       this.next = null;
       await this.commitAll([...keys]).then(done.resolve, done.reject);
+      // A single caller that waits for each response never has an operation ready at this point.
+      if (keys.size > 1 || this.next !== null) this.busyUntilMs = this.deps.clock.now() + lingerMs;
     }
     this.isRunning = false;
+  }
+
+  /** Lets operations join the next round: those that the event loop has ready, and under concurrent load those of a moment more. */
+  private collect(): Promise<void> {
+    const { clock } = this.deps;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const waitMs = this.busyUntilMs - clock.now();
+    if (waitMs > 0) clock.setTimer(resolve, waitMs);
+    else if (clock.defer === undefined) resolve();
+    else clock.defer(resolve);
+    return promise;
   }
 
   private async commitAll(keys: readonly string[]): Promise<void> {
