@@ -207,11 +207,12 @@ describe("health", () => {
       output: "",
       isSilent: false,
     });
+    await member.value(register, { Name: "web", ID: "w2" });
     await member.value(register, { Name: "web", ID: "w1", Check: { TCP: "10.0.0.9:80", Interval: "1s" } });
     await cluster.registry.clock.advance(20_000);
     cluster.registry.looks = () => ({ status: "passing", output: "", isSilent: false });
     await cluster.registry.clock.advance(3000);
-    assert.equal(await member.ids("GET /v1/health/service/web?passing"), "");
+    assert.equal(await member.ids("GET /v1/health/service/web?passing"), "w2");
     const checks = await member.value<readonly HealthCheck[]>("GET /v1/health/checks/web");
     assert.match(
       checks.find(({ CheckID }) => CheckID === "_service_flapping:w1")?.Output ?? "",

@@ -46,7 +46,8 @@ export function fromWire(message: RegisteredInstance): ServiceInstance {
     meta: Object.fromEntries(meta.map(({ key, value }) => [key, value])),
     zone,
     health: health as Health,
-    weight: health === "passing" ? weight : warningWeight,
+    // A critical instance is offered only while protection fails open; it keeps its share then.
+    weight: health === "passing" || (health === "critical" && offered) ? weight : warningWeight,
     isOffered: offered,
     isDraining: draining,
     protection,

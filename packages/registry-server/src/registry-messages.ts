@@ -18,7 +18,6 @@ import {
   type Check,
   type CheckDefinition,
   type Health,
-  healthOf,
   type Instance,
   isOffered,
   type Probe,
@@ -27,6 +26,8 @@ import {
   type RegistryRecord,
   readRegistration,
   registrationLimits,
+  reportedHealthOf,
+  reportedStatusOf,
 } from "@quorate/registry";
 import { type AnswerStanding, defaultNamespace } from "./registry-desk.ts";
 
@@ -141,7 +142,7 @@ export function fromInstance(instance: Instance, nameOf: (member: number) => str
     fence: instance.fence,
     seq: instance.seq,
     owner: instance.owner === 0 ? "" : nameOf(instance.owner),
-    health: healthOf(instance),
+    health: reportedHealthOf(instance),
     offered: isOffered(instance),
     registeredMs: instance.registeredMs,
     maintenance: instance.maintenance ?? "",
@@ -154,7 +155,7 @@ export function fromInstance(instance: Instance, nameOf: (member: number) => str
 }
 
 function fromCheck(check: Check): RegistryCheck {
-  const { id, name, notes, intervalMs, timeoutMs, status, output, probe, removeAfterMs } = check;
+  const { id, name, notes, intervalMs, timeoutMs, output, probe, removeAfterMs } = check;
   const tls = "tls" in probe ? probe.tls : null;
   const common = RegistryCheck.create({
     id,
@@ -162,7 +163,7 @@ function fromCheck(check: Check): RegistryCheck {
     notes,
     intervalMs,
     timeoutMs,
-    status,
+    status: reportedStatusOf(check),
     output,
     successBeforePassing: check.successBeforePassing,
     failuresBeforeWarning: check.failuresBeforeWarning,
@@ -255,7 +256,7 @@ export function fromRecord(
 ): RecordVersion | null {
   if (record === null) return null;
   const { fence, seq, owner, changedUs } = record;
-  const state = record.kind === "instance" ? healthOf(record) : `removed (${record.reason})`;
+  const state = record.kind === "instance" ? reportedHealthOf(record) : `removed (${record.reason})`;
   return RecordVersion.create({
     fence,
     seq,

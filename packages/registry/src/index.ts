@@ -51,6 +51,8 @@ export {
   type RegistryRecord,
   type Removal,
   type RemovalReason,
+  reportedHealthOf,
+  reportedStatusOf,
   type Stamps,
   type Version,
   worstOf,

@@ -234,6 +234,7 @@ export class RegistryNode {
       probesMax,
       emit,
       isSilentElsewhere: (instance) => this.isSilentElsewhere(instance),
+      isInMinority: () => 2 * this.liveness.missing().length > links.peers().length,
       describeLosses: (excess) => this.describeLosses(excess),
     });
     this.spread = new Spread({

@@ -604,14 +604,15 @@ describe("an instance that is looked at", () => {
     let looks = 0;
     cluster.looks = () => (++looks % 2 === 0 ? dead : alive);
     cluster.node(1).register(lookedAt("a"));
+    cluster.node(1).register(reporting("b", 3_600_000));
     await cluster.clock.advance(20_000);
     const { flapping } = cluster.node(1).instance("default", "a") ?? {};
     assert.ok((flapping?.changes ?? 0) > 4);
     cluster.looks = () => alive;
     await cluster.clock.advance(10_000);
-    assert.equal(cluster.seen(1, "web", isOffered), "");
+    assert.equal(cluster.seen(1, "web", isOffered), "b");
     await cluster.clock.advance(200_000);
-    assert.equal(cluster.seen(1, "web", isOffered), "a");
+    assert.equal(cluster.seen(1, "web", isOffered), "a b");
   });
 });
 

@@ -42,9 +42,9 @@ export type PrometheusRoutesParts = Pick<CatalogRoutesParts, "catalog" | "caller
 /** `GET /prometheus/targets` and `GET /eureka/apps`. */
 export function prometheusRoutes({ catalog, desk, callerOf }: PrometheusRoutesParts): readonly Route[] {
   const { nodes } = catalog;
-  const describe = (instance: Instance): Target => {
+  const describe = (instance: Instance, failsOpen: boolean): Target => {
     const node = nodes.of(instance);
-    const checks = [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node)];
+    const checks = [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node, failsOpen)];
     return { instance, node, service: describeService(instance, node), health: aggregatedStatus(checks) };
   };
   /** Instances with the services, tags, hosts and health that are asked for; everything but the members without that. */
@@ -56,11 +56,13 @@ export function prometheusRoutes({ catalog, desk, callerOf }: PrometheusRoutesPa
     const caller = await callerOf(request);
     for (const name of asked.length === 0 ? [null] : asked)
       desk.demandService(serviceNamespace, name, caller);
+    // Like `?passing`: a query for healthy instances only includes those that protection keeps offered.
+    const failsOpen = wantedHealths.includes("passing") && !wantedHealths.includes("critical");
     const all = catalog.serviceNames().flatMap(([name]) => (name === clusterService ? [] : [name]));
     return [...new Set(asked.length === 0 ? all : asked)]
       .flatMap((name) => catalog.instances(name))
       .filter((instance) => hasTags(request, instance))
-      .map(describe)
+      .map((instance) => describe(instance, failsOpen))
       .filter(({ node }) => hasNodeMeta(request, node))
       .filter(({ health }) => wantedHealths.length === 0 || wantedHealths.includes(health));
   };

@@ -219,7 +219,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
           const all = wanted(request).map(([instance, node]) => ({
             Node: node,
             Service: describeService(instance, node),
-            Checks: [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node)],
+            Checks: [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node, isPassing)],
           }));
           const well = ({ Checks }: { readonly Checks: readonly HealthCheck[] }): boolean =>
             Checks.every(({ Status }) => Status === "passing");

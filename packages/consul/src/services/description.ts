@@ -3,7 +3,14 @@
  */
 
 import { formatDuration } from "@quorate/bytes";
-import type { Check, Endpoint, Health, Instance, Probe } from "@quorate/registry";
+import {
+  type Check,
+  type Endpoint,
+  type Health,
+  type Instance,
+  type Probe,
+  reportedStatusOf,
+} from "@quorate/registry";
 import type { Shape } from "../filter/filter.ts";
 import { attributeNames } from "./service-definition.ts";
 
@@ -130,11 +137,19 @@ export function describeCatalogService(instance: Instance, node: CatalogNode): o
   };
 }
 
-/** Checks of a service. What else takes it out of service is a check, too, so that everybody sees why. */
-export function describeServiceChecks(instance: Instance, node: string): readonly HealthCheck[] {
+/**
+ * The checks of a service. Maintenance and flap damping appear as checks too.
+ *
+ * @param failsOpen for queries that select instances to call: a silent check that protection keeps offered has its last good status
+ */
+export function describeServiceChecks(
+  instance: Instance,
+  node: string,
+  failsOpen = false,
+): readonly HealthCheck[] {
   const id = consulIdOf(instance);
   const of = { Node: node, ServiceID: id, ServiceName: instance.service, ServiceTags: instance.tags };
-  const checks = instance.checks.map((check) => ({ ...describeCheck(check, instance), ...of }));
+  const checks = instance.checks.map((check) => ({ ...describeCheck(check, instance, failsOpen), ...of }));
   const held: HealthCheck[] = [];
   if (instance.maintenance !== null)
     held.push({
@@ -196,7 +211,7 @@ export function aggregatedStatus(checks: readonly HealthCheck[]): Health | "main
 
 type Indexes = Pick<Instance, "fence" | "changedUs">;
 
-function describeCheck(check: Check, instance: Instance): HealthCheck {
+function describeCheck(check: Check, instance: Instance, failsOpen = false): HealthCheck {
   const { intervalMs, timeoutMs, probe } = check;
   const isRun = probe.kind !== "ttl" && probe.kind !== "none" && probe.kind !== "alias";
   const { protection } = instance;
@@ -204,12 +219,9 @@ function describeCheck(check: Check, instance: Instance): HealthCheck {
     Node: "",
     CheckID: check.id,
     Name: check.name,
-    Status: check.status,
+    Status: failsOpen ? check.status : reportedStatusOf(check),
     Notes: check.notes,
-    Output:
-      protection === null
-        ? check.output
-        : `kept in its last good state: ${protection.reason}; before: ${check.output}`,
+    Output: protection === null ? check.output : `${check.output} (protected: ${protection.reason})`,
     ServiceID: "",
     ServiceName: "",
     ServiceTags: [],

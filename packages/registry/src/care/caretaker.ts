@@ -13,17 +13,23 @@ import { checkerOf } from "../records/host-binding.ts";
 import {
   type Check,
   type Health,
-  healthOf,
   type Instance,
   keyOf,
   type RemovalReason,
+  reportedHealthOf,
+  reportedStatusOf,
+  worstCheckOf,
 } from "../records/instance.ts";
 import { isFinal } from "../records/version.ts";
 import type { ProbeResult, Prober } from "../seams.ts";
 import type { AwakeTime } from "./awake-time.ts";
 import { DueTimes } from "./due-times.ts";
-import { type Excess, Losses } from "./losses.ts";
-import { Restlessness } from "./restlessness.ts";
+import { allowsDamping, FlapPenalty } from "./flap-damping.ts";
+import { HeartbeatWatch } from "./heartbeat-watch.ts";
+import { KeysByService } from "./keys-by-service.ts";
+import type { Excess } from "./losses.ts";
+import { hasSilentCheck, Protector } from "./protector.ts";
+import { ServiceCensus, serviceKeyOf } from "./service-census.ts";
 import type { Signs } from "./signs.ts";
 
 /** Times in milliseconds. */
@@ -51,6 +57,8 @@ export type CareParts = {
   readonly emit: RegistryEventSink;
   /** Whether another member, too, finds that an instance does not answer; true if there is nobody to ask. */
   readonly isSilentElsewhere: (instance: Instance) => Promise<boolean>;
+  /** Whether this member hears fewer than a majority of the members. */
+  readonly isInMinority: () => boolean;
   /** Where instances of a service were that fell silent: for the reason of a protection. */
   readonly describeLosses: (excess: Excess) => string;
 };
@@ -74,40 +82,46 @@ type CheckCare = {
 /** What is remembered of one instance. */
 type Care = {
   readonly checks: Map<string, CheckCare>;
-  readonly restlessness: Restlessness;
+  readonly penalty: FlapPenalty;
   /** When something good was heard of it here. */
   heardAtMs: number;
   changedAtMs: number;
-  verifyAtMs: number;
-  protectedAtMs: number;
-  calmAtMs: number;
-  /** A heartbeat that is late was forgiven once, since nobody was heard of at the time. */
-  isForgiven: boolean;
+  /** When flap damping ends. */
+  reuseAtMs: number;
 };
 
 const stepMs = 100;
 /** Instances that are looked at in one turn. */
 const looksPerTurnMax = 2000;
-/** Below so many heartbeats that are waited for, silence of all says nothing about this member. */
-const crowd = 3;
-const lossWindowMs = 60_000;
-const lossShare = 0.3;
 
 /** Cares for the instances of one member. */
 export class Caretaker {
   private readonly parts: CareParts;
   private readonly cares = new Map<string, Care>();
   private readonly due: DueTimes;
-  private readonly losses = new Losses({ windowMs: lossWindowMs, share: lossShare });
-  /** Instances that are waited for to report. */
-  private readonly reporting = new Set<string>();
-  private lastBeatMs: number;
+  private readonly census: ServiceCensus;
+  private readonly protector: Protector;
+  private readonly heartbeats: HeartbeatWatch;
+  /** The instances checked here that flap damping holds back. */
+  private readonly damped = new KeysByService();
   private running = 0;
 
   constructor(parts: CareParts) {
     this.parts = parts;
     this.due = new DueTimes(stepMs, parts.awake.now);
-    this.lastBeatMs = parts.awake.now;
+    this.heartbeats = new HeartbeatWatch(parts.awake.now);
+    this.census = new ServiceCensus(parts.book.directory);
+    this.protector = new Protector({
+      ...parts,
+      census: this.census,
+      // An instance without an address runs on the host that registered it.
+      probe: (instance) =>
+        this.probe({
+          ...instance,
+          address: instance.address || (instance.attributes["registeredFrom"] ?? ""),
+        }),
+      commit: (instance, output) => this.commit(instance, output),
+    });
     parts.book.subscribe((change) => this.note(change));
   }
 
@@ -119,7 +133,9 @@ export class Caretaker {
   /** Begins to look after everything that this member owns, after a start. */
   resume(): void {
     for (const record of this.parts.book.catalog.all()) {
-      if (record.kind === "instance" && checkerOf(record) === this.parts.self) this.begin(record, 1);
+      if (record.kind !== "instance" || checkerOf(record) !== this.parts.self) continue;
+      this.protector.track(record);
+      this.begin(record, 1);
     }
   }
 
@@ -127,7 +143,9 @@ export class Caretaker {
   tick(): void {
     const nowMs = this.parts.awake.now;
     for (const key of this.due.take(nowMs, looksPerTurnMax)) this.look(key);
-    this.losses.sweep(nowMs);
+    const changedServices = this.census.takeChanged();
+    for (const service of changedServices) this.reviewDamping(service);
+    this.protector.tick(changedServices);
   }
 
   /** Takes a report about an instance that this member owns. */
@@ -141,7 +159,7 @@ export class Caretaker {
       beat.check === null ? probe.kind === "ttl" : id === beat.check && probe.kind === "ttl",
     );
     if (checks.length === 0 && beat.check !== null) return "unknown-check";
-    this.lastBeatMs = awake.now;
+    this.heartbeats.noteHeartbeat(awake.now);
     for (const { id } of checks) {
       const output =
         beat.output ?? book.instance(beat.key)?.checks.find((check) => check.id === id)?.output ?? "";
@@ -161,6 +179,17 @@ export class Caretaker {
         known.dueMs = Math.max(known.dueMs, this.parts.awake.now + probe.ttlMs);
     }
     this.schedule(key, care, instance);
+    if (instance.protection !== null && !hasSilentCheck(instance)) this.reinstate(care, instance);
+  }
+
+  /** A protected instance registered again. Its removal starts over, as if the instance had been removed on time. */
+  private reinstate(care: Care, instance: Instance): void {
+    for (const known of care.checks.values()) known.criticalSinceMs = null;
+    const checks = instance.checks.map((check): Check => {
+      const isExpired = expiresAtOnce(check) && check.status === "critical";
+      return isExpired ? { ...check, status: "passing", output: "", sinceMs: this.wallMs() } : check;
+    });
+    this.parts.book.write({ ...instance, checks, protection: null });
   }
 
   /** Somebody has reason to think that an instance is dead: it is looked at now. */
@@ -172,7 +201,11 @@ export class Caretaker {
     const result = await this.probe(instance);
     // Its client may have found another member meanwhile.
     const isHeard = (this.cares.get(key)?.heardAtMs ?? doubtedAtMs) > doubtedAtMs;
-    if (result?.isSilent === true && !isHeard) this.lapse(key, `its connection closed, and ${result.output}`);
+    const present = book.instance(key);
+    if (result?.isSilent !== true || isHeard || present?.fence !== instance.fence) return;
+    const reported = present.checks.filter(({ probe }) => probe.kind === "ttl");
+    const silent = reported.length > 0 ? reported : present.checks.filter(isLookedAt);
+    this.fallSilent(present, silent, `its connection closed, and ${result.output}`, result);
   }
 
   /** How an instance looks from here: whether nothing answers. False if there is no way to look. */
@@ -189,15 +222,23 @@ export class Caretaker {
     const held = this.parts.book.directory
       .instances(namespace, service)
       .filter((instance) => instance.protection !== null && checkerOf(instance) === this.parts.self);
-    for (const instance of held) this.expire(instance, "released by an operator");
+    // Each release may change other records of the service.
+    for (const instance of held)
+      this.protector.end(this.parts.book.instance(keyOf(instance)) ?? instance, "released by an operator");
     return held.length;
   }
 
   // --- what changes
 
   private note(change: RecordChange): void {
+    this.protector.note(change);
+    this.follow(change);
+    // At once, so that no reader sees a service without instances when its last stable one goes.
+    this.reviewDamping(serviceKeyOf(change.former ?? change.record));
+  }
+
+  private follow(change: RecordChange): void {
     const { key, record, former, from } = change;
-    this.noteLoss(key, record, former);
     if (from !== null && this.contradicts(change)) return;
     const { self, awake, book } = this.parts;
     const care = this.cares.get(key);
@@ -216,7 +257,7 @@ export class Caretaker {
         isSameLife &&
         !isFinal(record) &&
         former.protection === null &&
-        healthOf(former) !== "critical"
+        reportedHealthOf(former) !== "critical"
       ) {
         book.write(former);
         return;
@@ -251,17 +292,7 @@ export class Caretaker {
     if (!isNews) return false;
     const sign = this.parts.signs.within(key, record.fence, patienceMs);
     if (sign === null) return false;
-    const heard = (check: Check): Check => former.checks.find(({ id }) => id === check.id) ?? check;
-    this.parts.book.write(
-      record.kind === "removal"
-        ? former
-        : {
-            ...record,
-            protection: null,
-            checks: record.checks.map((check) => (isMissed(check) ? heard(check) : check)),
-          },
-      2,
-    );
+    this.parts.book.write(record.kind === "removal" ? former : withoutSilence(record, former), 2);
     if (sign.beat !== null) this.beat(sign.beat);
     // The other may have looked, and be right.
     if (record.kind === "removal") void this.doubt(key);
@@ -277,19 +308,16 @@ export class Caretaker {
     return Math.max(0, ...times);
   }
 
-  private noteLoss(key: string, record: RecordChange["record"], former: RecordChange["former"]): void {
-    const service = serviceOf(record);
-    const nowMs = this.parts.awake.now;
-    if (record.kind === "removal") {
-      const wasSilent = former?.kind === "instance" && former.checks.some(({ isSilent }) => isSilent);
-      if (record.reason === "expired" || (record.reason === "critical" && wasSilent))
-        this.losses.note(service, key, true, nowMs);
-      else if (isFinal(record)) this.losses.forget(service, key, nowMs);
-    } else if (record.checks.some(({ isSilent }) => isSilent)) {
-      const wasSilent = former?.kind === "instance" && former.checks.some(({ isSilent }) => isSilent);
-      if (!wasSilent) this.losses.note(service, key, false, nowMs);
-    } else {
-      this.losses.forget(service, key, nowMs);
+  /** Offers the instances that are held back here if their service cannot do without them. */
+  private reviewDamping(service: string): void {
+    const keys = this.damped.of(service);
+    if (keys.size === 0 || allowsDamping(this.census.of(service))) return;
+    const released = [...keys];
+    // Before any write: each one leads back here.
+    for (const key of released) this.damped.delete(key);
+    for (const key of released) {
+      const instance = this.parts.book.instance(key);
+      if (instance !== null) this.change({ ...instance, flapping: null });
     }
   }
 
@@ -302,13 +330,10 @@ export class Caretaker {
     if (care === undefined) {
       care = {
         checks: new Map(),
-        restlessness: new Restlessness(),
+        penalty: new FlapPenalty(),
         heardAtMs: Number.NEGATIVE_INFINITY,
         changedAtMs: Number.NEGATIVE_INFINITY,
-        verifyAtMs: nowMs + timing.verifyMs,
-        protectedAtMs: nowMs,
-        calmAtMs: nowMs,
-        isForgiven: false,
+        reuseAtMs: nowMs,
       };
       this.cares.set(key, care);
     }
@@ -329,24 +354,27 @@ export class Caretaker {
           failures: 0,
           isRunning: false,
           // Whoever can look does so before it draws conclusions from what others saw, or from what nobody did yet.
-          criticalSinceMs: check.status === "critical" && !isLookedAt(check) ? nowMs : null,
+          criticalSinceMs: reportedStatusOf(check) === "critical" && !isLookedAt(check) ? nowMs : null,
           output: null,
         });
-      } else if (check.status !== "critical") {
+      } else if (reportedStatusOf(check) !== "critical") {
         known.criticalSinceMs = null;
       } else if (!isLookedAt(check)) {
         known.criticalSinceMs ??= nowMs;
       }
     }
-    if (instance.checks.some(({ probe }) => probe.kind === "ttl")) this.reporting.add(key);
-    else this.reporting.delete(key);
+    const ttls = instance.checks.flatMap(({ probe }) => (probe.kind === "ttl" ? [probe.ttlMs] : []));
+    this.heartbeats.expect(key, ttls.length === 0 ? null : Math.min(...ttls));
+    if (instance.flapping === null) this.damped.delete(key);
+    else this.damped.add(key, serviceKeyOf(instance));
     this.schedule(key, care, instance);
   }
 
   private end(key: string): void {
     this.cares.delete(key);
     this.due.delete(key);
-    this.reporting.delete(key);
+    this.heartbeats.expect(key, null);
+    this.damped.delete(key);
   }
 
   // --- what is due
@@ -356,37 +384,26 @@ export class Caretaker {
     for (const check of instance.checks) {
       const known = care.checks.get(check.id);
       if (known === undefined) continue;
-      const isLate = check.probe.kind === "ttl" && (check.isSilent || instance.protection !== null);
-      if (!known.isRunning && !isLate && check.probe.kind !== "none") dueMs = Math.min(dueMs, known.dueMs);
-      if (known.criticalSinceMs !== null && check.removeAfterMs !== null)
+      if (!known.isRunning && !isMissed(check) && check.probe.kind !== "none")
+        dueMs = Math.min(dueMs, known.dueMs);
+      if (known.criticalSinceMs !== null && check.removeAfterMs !== null && !isProtected(instance, check))
         dueMs = Math.min(dueMs, known.criticalSinceMs + check.removeAfterMs);
       if (known.output !== null) dueMs = Math.min(dueMs, care.changedAtMs + this.parts.timing.outputMs);
     }
-    if (instance.protection !== null) dueMs = Math.min(dueMs, care.verifyAtMs);
-    if (instance.flapping !== null) dueMs = Math.min(dueMs, care.calmAtMs);
+    if (instance.flapping !== null) dueMs = Math.min(dueMs, care.reuseAtMs);
     if (dueMs < Number.POSITIVE_INFINITY) this.due.set(key, dueMs);
   }
 
   /** Does what is due for an instance, one thing at a time: each may change or end it. */
   private look(key: string): void {
-    const { awake, book, timing } = this.parts;
-    const nowMs = awake.now;
+    const { awake, book } = this.parts;
     for (const { id } of book.instance(key)?.checks ?? []) this.lookAt(key, id);
-    let instance = book.instance(key);
+    const instance = book.instance(key);
     const care = this.cares.get(key);
     if (instance === null || care === undefined) return;
-    if (instance.flapping !== null && care.calmAtMs <= nowMs) {
-      instance = this.write(key, { ...instance, flapping: null });
-    }
-    if (instance.protection !== null && care.verifyAtMs <= nowMs) {
-      care.verifyAtMs = nowMs + timing.verifyMs;
-      if (nowMs - care.protectedAtMs >= timing.protectionMs) {
-        this.expire(instance, "it was protected for as long as that is allowed");
-        return;
-      }
-      void this.verify(instance);
-    }
-    this.schedule(key, care, instance);
+    if (instance.flapping !== null && care.reuseAtMs <= awake.now)
+      this.change({ ...instance, flapping: null });
+    else this.schedule(key, care, instance);
   }
 
   private lookAt(key: string, id: string): void {
@@ -399,7 +416,11 @@ export class Caretaker {
     if (instance === null || check === undefined || care === undefined || known === undefined) return;
     const { removeAfterMs, probe } = check;
     if (removeAfterMs !== null && known.criticalSinceMs !== null && instance.maintenance === null) {
-      if (nowMs - known.criticalSinceMs >= removeAfterMs && check.status === "critical") {
+      if (
+        nowMs - known.criticalSinceMs >= removeAfterMs &&
+        check.status === "critical" &&
+        !isProtected(instance, check)
+      ) {
         this.remove(instance, "critical", `${check.name} was critical for ${removeAfterMs / 1000} s`);
         return;
       }
@@ -407,30 +428,21 @@ export class Caretaker {
     if (known.output !== null && nowMs - care.changedAtMs >= timing.outputMs) {
       const { output } = known;
       known.output = null;
-      this.write(key, { ...instance, checks: replaced(instance.checks, { ...check, output }) });
+      book.write({ ...instance, checks: replaced(instance.checks, { ...check, output }) });
     }
     if (known.dueMs > nowMs || known.isRunning) return;
     if (probe.kind === "ttl") {
-      if (!check.isSilent && instance.protection === null) this.miss(key, care, known, probe.ttlMs);
+      if (check.isSilent) return;
+      // If no instance reports at all, this member may be the one that is unreachable: they get time to find another.
+      const graceMs = this.heartbeats.isSilent(probe.ttlMs, nowMs) ? probe.ttlMs : 0;
+      const output = `TTL expired: nothing was reported within ${probe.ttlMs / 1000} s`;
+      this.fallSilent(instance, [check], output, null, graceMs);
     } else if (probe.kind === "alias") {
       known.dueMs = nowMs + Math.max(stepMs, check.intervalMs);
       this.report(key, id, this.aliased(instance, probe.instance));
     } else if (probe.kind !== "none") {
       void this.run(key, instance, check, known);
     }
-  }
-
-  /** A heartbeat is late. */
-  private miss(key: string, care: Care, known: CheckCare, ttlMs: number): void {
-    const nowMs = this.parts.awake.now;
-    const isDeaf = this.reporting.size >= crowd && nowMs - this.lastBeatMs >= ttlMs / 2;
-    if (isDeaf && !care.isForgiven) {
-      // Nobody at all reported lately: this member may be the one that is cut off, and they report elsewhere.
-      care.isForgiven = true;
-      known.dueMs = nowMs + ttlMs;
-      return;
-    }
-    this.lapse(key, `TTL expired: nothing was reported within ${ttlMs / 1000} s`);
   }
 
   private async run(key: string, instance: Instance, check: Check, known: CheckCare): Promise<void> {
@@ -455,7 +467,7 @@ export class Caretaker {
   private aliased(instance: Instance, id: string): ProbeResult {
     const other = this.parts.book.instance(keyOf({ namespace: instance.namespace, id }));
     if (other === null) return { status: "critical", output: `there is no instance ${id}`, isSilent: false };
-    const status = healthOf(other);
+    const status = reportedHealthOf(other);
     return { status, output: `${id} is ${status}`, isSilent: false };
   }
 
@@ -471,30 +483,23 @@ export class Caretaker {
     if (care === undefined || known === undefined || instance === null || check === undefined) return;
     const nowMs = awake.now;
     if (check.probe.kind === "ttl") known.dueMs = nowMs + check.probe.ttlMs;
-    if (!result.isSilent) {
-      care.heardAtMs = nowMs;
-      care.isForgiven = false;
-    }
+    if (!result.isSilent) care.heardAtMs = nowMs;
+    const formerStatus = reportedStatusOf(check);
     const status = settledStatus(check, known, result.status);
     if (status === "critical") known.criticalSinceMs ??= nowMs;
-    const isHeardAgain = instance.protection !== null && !result.isSilent;
-    if (status === check.status && !isHeardAgain) {
+    // A silent check stays so until it recovers or the instance reports a failure. A reported failure does not become silence.
+    const isFailure = result.status === "critical" && !result.isSilent;
+    const isSilent = status === "critical" && !isFailure && (formerStatus !== "critical" || check.isSilent);
+    const isOpenUnprotected = check.status !== formerStatus && instance.protection === null;
+    if (status === formerStatus && isSilent === check.isSilent && !isOpenUnprotected) {
       this.noteOutput(key, care, known, instance, check, result.output);
       return;
     }
     known.output = null;
-    if (result.isSilent && status === "critical") {
-      if (instance.protection !== null || this.protects(key, instance)) return;
-    }
-    const changed: Check = {
-      ...check,
-      status,
-      output: result.output,
-      sinceMs: status === check.status ? check.sinceMs : this.wallMs(),
-      isSilent: status === "critical" && result.isSilent,
-    };
+    const sinceMs = status === formerStatus ? check.sinceMs : this.wallMs();
+    const checks = replaced(instance.checks, { ...check, status, output: result.output, sinceMs, isSilent });
     care.changedAtMs = nowMs;
-    this.change(key, care, { ...instance, checks: replaced(instance.checks, changed), protection: null });
+    this.change(this.protector.judge(instance, { ...instance, checks }, result));
   }
 
   private noteOutput(
@@ -513,75 +518,35 @@ export class Caretaker {
     this.schedule(key, care, instance);
   }
 
-  /** Nothing is heard of an instance any more: it is critical, or gone if its checks say so, or protected. */
-  private lapse(key: string, output: string): void {
-    const instance = this.parts.book.instance(key);
-    const care = this.cares.get(key);
-    if (instance === null || care === undefined || instance.protection !== null) return;
-    if (this.protects(key, instance)) return;
-    const reported = instance.checks.filter(({ probe }) => probe.kind === "ttl");
-    this.fallSilent(
-      care,
-      instance,
-      output,
-      reported.length > 0 ? reported : instance.checks.filter(isLookedAt),
-    );
+  /** Marks checks as silent: the instance becomes critical, and is removed at once if a check says so and it is not protected. */
+  private fallSilent(
+    instance: Instance,
+    silent: readonly Check[],
+    output: string,
+    result: ProbeResult | null,
+    graceMs = 0,
+  ): void {
+    const care = this.cares.get(keyOf(instance));
+    if (care === undefined || silent.every(({ isSilent }) => isSilent)) return;
+    const checks = instance.checks.map((check): Check => {
+      if (check.isSilent || !silent.includes(check)) return check;
+      const known = care.checks.get(check.id);
+      if (known !== undefined) known.output = null;
+      return { ...check, status: "critical", output, sinceMs: this.wallMs(), isSilent: true };
+    });
+    this.commit(this.protector.judge(instance, { ...instance, checks }, result, graceMs), output);
   }
 
-  private fallSilent(care: Care, instance: Instance, output: string, silent: readonly Check[]): void {
-    const key = keyOf(instance);
-    if (silent.some(({ probe, removeAfterMs }) => probe.kind === "ttl" && removeAfterMs === 0)) {
-      this.remove(instance, "expired", output);
-      return;
-    }
-    const sinceMs = this.wallMs();
-    const checks = instance.checks.map((check) =>
-      silent.includes(check)
-        ? { ...check, status: "critical" as const, output, sinceMs, isSilent: true }
-        : check,
-    );
-    this.change(key, care, { ...instance, checks, protection: null });
-  }
-
-  /** Keeps an instance in its last good state if too many of its service fell silent. */
-  private protects(key: string, instance: Instance): boolean {
-    const { awake, book, describeLosses, emit } = this.parts;
-    const present = book.directory.size(instance.namespace, instance.service);
-    const excess = this.losses.excess(serviceOf(instance), key, present, awake.now);
-    if (excess === null) return false;
-    const reason = describeLosses(excess);
-    const care = this.cares.get(key);
-    if (care !== undefined) {
-      care.protectedAtMs = awake.now;
-      care.verifyAtMs = awake.now;
-    }
-    this.write(key, { ...instance, protection: { sinceMs: this.wallMs(), reason } });
-    const { namespace, service, id } = instance;
-    emit({ kind: "protected", namespace, service, id, reason });
-    return true;
-  }
-
-  /** Looks at a protected instance; it goes if another member does not reach it either. */
-  private async verify(instance: Instance): Promise<void> {
-    const result = await this.probe(instance);
-    if (result === null || !result.isSilent) return;
-    if (!(await this.parts.isSilentElsewhere(instance))) return;
-    const present = this.parts.book.instance(keyOf(instance));
-    if (present === null || present.protection === null || present.fence !== instance.fence) return;
-    this.expire(present, result.output);
+  private commit(instance: Instance, output: string): void {
+    const isExpired = instance.checks.some((check) => check.isSilent && expiresAtOnce(check));
+    if (isExpired && instance.protection === null) this.remove(instance, "expired", output);
+    else this.change(instance);
   }
 
   /** Looks at an instance in the way that it names, or whether its port is open; null: there is no way. */
   private async probe(instance: Instance): Promise<ProbeResult | null> {
     const look = instance.checks.find(isLookedAt) ?? connectionCheck(instance);
     return look === null ? null : this.parts.prober(instance, look);
-  }
-
-  private expire(instance: Instance, why: string): void {
-    const care = this.cares.get(keyOf(instance));
-    if (care === undefined) return;
-    const silent = instance.checks.filter((check) => check.probe.kind === "ttl" || isLookedAt(check));
-    this.fallSilent(care, { ...instance, protection: null }, why, silent);
   }
 
   private remove(instance: Instance, reason: RemovalReason, by: string): void {
@@ -591,35 +556,31 @@ export class Caretaker {
     this.parts.emit({ kind: "removed", namespace, service, id, reason, by });
   }
 
-  /** Writes a change of state, and holds the instance back if there are too many. */
-  private change(key: string, care: Care, instance: Instance): void {
+  /** Writes a change of state, and holds the instance back if it is flapping and its service can do without it. */
+  private change(instance: Instance): void {
     const { awake, book, emit } = this.parts;
-    const former = book.instance(key);
-    const isFall =
-      former !== null &&
-      worst(former) !== "critical" &&
-      worst(instance) === "critical" &&
+    const { namespace, service, id } = instance;
+    const former = book.instance(keyOf(instance));
+    const care = this.cares.get(keyOf(instance));
+    if (former === null || care === undefined) return;
+    const isFailure =
+      worstCheckOf(former) !== "critical" &&
+      worstCheckOf(instance) === "critical" &&
       former.maintenance === null;
     let { flapping } = instance;
-    if (isFall && care.restlessness.fall(awake.now)) {
-      const calmInMs = care.restlessness.calmInMs(awake.now);
-      care.calmAtMs = awake.now + calmInMs;
-      if (flapping === null)
-        emit({ kind: "flapping", namespace: instance.namespace, service: instance.service, id: instance.id });
-      flapping = { changes: care.restlessness.falls, untilMs: this.wallMs() + calmInMs };
+    if (isFailure && care.penalty.fail(awake.now) && allowsDamping(this.census.ofOthers(instance))) {
+      const reuseInMs = care.penalty.reuseInMs(awake.now);
+      care.reuseAtMs = awake.now + reuseInMs;
+      if (flapping === null) emit({ kind: "flapping", namespace, service, id });
+      flapping = { changes: care.penalty.failures, untilMs: this.wallMs() + reuseInMs };
     }
-    const { namespace, service, id } = instance;
-    const changed = this.write(key, { ...instance, flapping });
-    const health = healthOf(changed);
-    if (former === null || healthOf(former) !== health) {
-      const output = changed.checks.find(({ status }) => status === health)?.output ?? "";
+    const changed = { ...instance, flapping };
+    const health = reportedHealthOf(changed);
+    if (reportedHealthOf(former) !== health) {
+      const output = changed.checks.find((check) => reportedStatusOf(check) === health)?.output ?? "";
       emit({ kind: "health-changed", namespace, service, id, health, output });
     }
-  }
-
-  private write(key: string, instance: Instance): Instance {
-    this.parts.book.write(instance);
-    return this.parts.book.instance(key) ?? instance;
+    book.write(changed);
   }
 
   private wallMs(): number {
@@ -627,12 +588,23 @@ export class Caretaker {
   }
 }
 
-function serviceOf({ namespace, service }: { readonly namespace: string; readonly service: string }): string {
-  return `${namespace}\n${service}`;
+/** A record without the silence that another member found: its silent checks are as they were here. */
+function withoutSilence(record: Instance, former: Instance): Instance {
+  const checks = record.checks.map((check) =>
+    check.isSilent ? (former.checks.find(({ id }) => id === check.id) ?? check) : check,
+  );
+  const isSilent = checks.some((check) => check.isSilent);
+  return { ...record, checks, protection: isSilent ? (former.protection ?? record.protection) : null };
 }
 
-function worst(instance: Instance): Health {
-  return healthOf({ ...instance, maintenance: null, flapping: null });
+/** Whether a missed heartbeat removes the instance. */
+function expiresAtOnce({ probe, removeAfterMs }: Check): boolean {
+  return probe.kind === "ttl" && removeAfterMs === 0;
+}
+
+/** Whether protection delays the removal that this check would cause. A reported failure is never protected. */
+function isProtected({ protection }: Instance, { isSilent }: Check): boolean {
+  return protection !== null && isSilent;
 }
 
 function replaced(checks: readonly Check[], changed: Check): readonly Check[] {
@@ -651,16 +623,17 @@ function isLookedAt({ probe }: Check): boolean {
 
 /** The state after one more result: changes need as many in a row as the check says. */
 function settledStatus(check: Check, known: CheckCare, result: Health): Health {
+  const status = reportedStatusOf(check);
   if (result !== "critical") {
     known.failures = 0;
     known.successes++;
-    return known.successes >= check.successBeforePassing ? result : check.status;
+    return known.successes >= check.successBeforePassing ? result : status;
   }
   known.successes = 0;
   known.failures++;
   if (known.failures >= check.failuresBeforeCritical) return "critical";
   const isWarned = check.failuresBeforeWarning > 0 && known.failures >= check.failuresBeforeWarning;
-  return isWarned && check.status === "passing" ? "warning" : check.status;
+  return isWarned && status === "passing" ? "warning" : status;
 }
 
 /** A look at the port of an instance that has no check of its own. */

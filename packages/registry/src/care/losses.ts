@@ -59,6 +59,13 @@ export class Losses {
     return lost > Math.max(1, this.limits.share * size) ? { lost, size } : null;
   }
 
+  /** Recent losses of a service, without that of the instance `exceptId`. */
+  count(service: string, exceptId: string | null, nowMs: number): number {
+    const losses = this.recent(service, nowMs)?.losses;
+    if (losses === undefined) return 0;
+    return losses.size - (exceptId !== null && losses.has(exceptId) ? 1 : 0);
+  }
+
   /** Forgets what is over; to be called now and then. */
   sweep(nowMs: number): void {
     for (const service of this.services.keys()) this.recent(service, nowMs);

@@ -66,6 +66,7 @@ export type CheckDefinition = {
 
 /** A check and its state. */
 export type Check = CheckDefinition & {
+  /** The state by which calls are routed. It differs from {@link reportedStatusOf} only while protection fails open. */
   readonly status: Health;
   /** What the last look that changed something said: an answer, an error, a client's note. */
   readonly output: string;
@@ -130,7 +131,7 @@ export type Stamps = {
   readonly drainUs?: number;
 };
 
-/** Why an instance is kept in its last good state though it is not heard of. */
+/** Why the removal of a silent instance is delayed. */
 export type Protection = { readonly sinceMs: number; readonly reason: string };
 
 /** An instance whose state changes too often is held back until it has been quiet. */
@@ -203,7 +204,22 @@ export function worstOf(states: readonly Health[]): Health {
   return worst;
 }
 
-/** The state of an instance as others see it: maintenance, flapping and a lost host count as critical. */
+/** The state of a check as it is reported: a silent check is critical, even while protection keeps its instance offered. */
+export function reportedStatusOf({ status, isSilent }: Pick<Check, "status" | "isSilent">): Health {
+  return isSilent ? "critical" : status;
+}
+
+/** The worst reported state of an instance's checks. */
+export function worstCheckOf({ checks }: Instance): Health {
+  return worstOf(checks.map(reportedStatusOf));
+}
+
+/** The health of an instance as it is reported: {@link healthOf}, but critical while protection fails open. */
+export function reportedHealthOf(instance: Instance): Health {
+  return instance.checks.some(({ isSilent }) => isSilent) ? "critical" : healthOf(instance);
+}
+
+/** The state by which calls are routed to an instance: maintenance, flapping and a lost host count as critical. */
 export function healthOf(instance: Instance): Health {
   if (instance.maintenance !== null || instance.flapping !== null || instance.isHostLost === true)
     return "critical";

@@ -7,13 +7,13 @@ import {
   type BeatVerdict,
   type Directory,
   type Health,
-  healthOf,
   type Instance,
   type Prober,
   type RegistryEvent,
   type RegistryLinks,
   type RegistryNode,
   type RemovalReason,
+  reportedHealthOf,
 } from "@quorate/registry";
 import { bucketsBy, type Count, combinations, countsBy, type Figures, type Series } from "./figures.ts";
 
@@ -120,7 +120,7 @@ export class RegistryMetrics {
       if (instance === null) return;
       let tally = this.tallies.get(instance.namespace);
       if (tally === undefined) this.tallies.set(instance.namespace, (tally = { ...emptyTally }));
-      tally[healthOf(instance)] += by;
+      tally[reportedHealthOf(instance)] += by;
       if (instance.protection !== null) tally.protected += by;
       if (instance.flapping !== null) tally.flapping += by;
     };
@@ -145,7 +145,7 @@ export class RegistryMetrics {
       figures.gauge(`quorate_registry_${state}_instances`, help, () =>
         Array.from(tallies, ([namespace, tally]) => [{ namespace }, tally[state]] as const),
       );
-    kept("protected", "Instances that are silent, but kept, since too many went at once.");
-    kept("flapping", "Instances that are held back since they fail and recover again and again.");
+    kept("protected", "Silent instances whose removal is delayed because many went silent together.");
+    kept("flapping", "Instances that flap damping holds back.");
   }
 }

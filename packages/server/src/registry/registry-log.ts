@@ -26,11 +26,11 @@ function lineOf(event: RegistryEvent): readonly [LogLevel, string] | null {
     case "health-changed":
       return ["info", `${nameOf(event)} is ${event.health}: ${event.output}`];
     case "protected":
-      return ["warn", `${nameOf(event)} is silent, but stays listed: ${event.reason}`];
+      return ["warn", `${nameOf(event)} is silent, and its removal is delayed: ${event.reason}`];
     case "flapping":
       return [
         "warn",
-        `${nameOf(event)} fails and recovers again and again; it is held back until it is calm`,
+        `${nameOf(event)} is flapping; it is held back until it is stable or its service needs it`,
       ];
     case "member-lost":
       return [

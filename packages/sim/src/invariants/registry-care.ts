@@ -3,7 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type Instance, isOffered, keyOf } from "@quorate/registry";
+import { type Instance, isOffered, keyOf, type RegistryRecord, reportedHealthOf } from "@quorate/registry";
 import type { Observation } from "../observe/observation.ts";
 import type { Checker } from "./checker.ts";
 import {
@@ -77,12 +77,34 @@ const releaseUs = 2_000_000;
 /** A look that began when an instance was not well may end so much later. */
 const lookUs = 12_000_000;
 
+/** A member that does not hear another counts it as missing for this long at most after the link is back. */
+const missedUs = 6_000_000;
+
+function isSilent(record: RegistryRecord | null | undefined): boolean {
+  return record?.kind === "instance" && record.checks.some((check) => check.isSilent);
+}
+
+function isProtected(record: RegistryRecord | null | undefined): boolean {
+  return record?.kind === "instance" && record.protection !== null;
+}
+
+/** What a member holds of a service, without the instance about which it has just decided. */
+type Siblings = {
+  readonly present: readonly Instance[];
+  /** Unprotected instances that went silent within a minute, and how many of those were removed. */
+  readonly lost: number;
+  readonly removed: number;
+  /** The same count by the time that the member was awake, with a margin, plus the protected instances. */
+  readonly silentMax: number;
+};
+
 /**
- * G4: under protection no time-out removes. Of a service no more than 30 % are taken for dead within a minute, or one: the others
- * go only if nothing answers, if an operator says so, or after ten minutes.
+ * G4: protection holds, and does no harm. Within a minute, at most 30 % of a service (or one instance) go silent without being
+ * protected. A protected instance goes only if nothing responds, if an operator releases it, or after ten minutes. Protection
+ * begins only for a reason, and fails open only below the panic threshold or at a member that is partitioned.
  */
 export function makeG4(): Checker {
-  /** By member and service: instances that fell silent, and when. */
+  /** By member and service: unprotected instances that went silent, and when. */
   const losses = new Map<string, Map<string, number>>();
   const released = new Map<string, number>();
   const lossesOf = (node: NodeId, service: string): Map<string, number> => {
@@ -94,50 +116,40 @@ export function makeG4(): Checker {
     }
     return known;
   };
-  const judge = (
+  const siblingsOf = (
     ledger: RegistryLedger,
     node: NodeId,
-    { record, former }: Verdict,
+    record: RegistryRecord,
     atUs: number,
-  ): string | null => {
-    if (former?.kind !== "instance" || atUs - (released.get(record.service) ?? -releaseUs) < releaseUs)
-      return null;
+  ): Siblings => {
     const key = keyOf(record);
-    const known = lossesOf(node, record.service);
-    const others = [...known].filter(([other, lostUs]) => other !== key && atUs - lostUs < windowUs);
-    const { held } = ledger.member(node);
-    const isThere = (other: string): boolean => held.get(other)?.record.kind === "instance";
-    let size = 1 + others.filter(([other]) => !isThere(other)).length;
-    for (const [other, { record: one }] of held)
-      if (other !== key && one.kind === "instance" && one.service === record.service) size++;
-    const lost = others.length + 1;
-    const isExcess = lost > Math.max(1, lossShare * size);
-    if (!isExcess && former.protection === null) return null;
-    if (former.protection === null)
-      return `${node} took ${record.id} for dead, ${lost} of ${size} within a minute`;
-    const process = ledger.processes.get(key);
-    const wellUs = process === undefined ? null : ledger.wellSince(process);
-    const reachUs = process === undefined ? null : ledger.linkedSince(process.home, node);
-    if (wellUs === null || reachUs === null || atUs - Math.max(wellUs, reachUs) < lookUs) return null;
-    return atUs - (ledger.former?.protectedSinceUs ?? atUs) >= protectionUs * almost
-      ? null
-      : `${node} let ${record.id} go, which was protected (${former.protection.reason}) and answers`;
-  };
-  /** Protection begins only when others fell silent, too; a member's minute may be longer, for it may have slept. */
-  const protectsForNothing = (
-    ledger: RegistryLedger,
-    node: NodeId,
-    { record, former }: Verdict,
-    atUs: number,
-  ): string | null => {
-    if (record.kind === "removal" || record.protection === null) return null;
-    if (former?.kind === "instance" && former.protection !== null) return null;
     const member = ledger.member(node);
-    const isRecent = ([key, lostUs]: [string, number]): boolean =>
-      key !== keyOf(record) && ledger.awakeUs(member, lostUs, atUs) < windowUs * 1.02;
-    return [...lossesOf(node, record.service)].some(isRecent)
-      ? null
-      : `${node} protects ${record.id}, and no other of ${record.service} fell silent lately`;
+    const present = [...member.held].flatMap(([other, { record: one }]) =>
+      other !== key && one.kind === "instance" && one.service === record.service ? [one] : [],
+    );
+    const others = [...lossesOf(node, record.service)].filter(([other]) => other !== key);
+    const recent = others.filter(([, lostUs]) => atUs - lostUs < windowUs * almost);
+    const perhaps = others.filter(([, lostUs]) => ledger.awakeUs(member, lostUs, atUs) * almost < windowUs);
+    return {
+      present,
+      lost: recent.length,
+      removed: perhaps.filter(([other]) => member.held.get(other)?.record.kind !== "instance").length,
+      silentMax: perhaps.length + present.filter(isProtected).length,
+    };
+  };
+  const judge = (ledger: RegistryLedger, node: NodeId, verdict: Verdict, atUs: number): string | null => {
+    const { record, former } = verdict;
+    if (former?.kind !== "instance" || !(isSilent(record) || verdict.isSilence)) return null;
+    const siblings = siblingsOf(ledger, node, record, atUs);
+    if (record.kind === "instance" && record.protection !== null)
+      return protectsWrongly(ledger, node, record, former, siblings, atUs);
+    if (atUs - (released.get(record.service) ?? -releaseUs) < releaseUs) return null;
+    if (former.protection !== null) return endsProtectionEarly(ledger, node, former, atUs);
+    if (isSilent(former) || former.checks.some(({ status }) => status === "critical")) return null;
+    const [lost, size] = [siblings.lost + 1, siblings.present.length + siblings.removed + 1];
+    return lost > Math.max(1, lossShare * size)
+      ? `${node} took ${record.id} for dead, ${lost} of ${size} within a minute`
+      : null;
   };
   return {
     id: "G4",
@@ -157,21 +169,18 @@ export function makeG4(): Checker {
           const ledger = ledgerOf(ghost);
           const { record } = observation;
           const { verdict } = ledger;
-          const problem =
-            verdict === null || ledger.isOver
-              ? null
-              : (protectsForNothing(ledger, node, verdict, atUs) ??
-                (verdict.isSilence ? judge(ledger, node, verdict, atUs) : null));
+          const problem = verdict === null || ledger.isOver ? null : judge(ledger, node, verdict, atUs);
           const known = lossesOf(node, record.service);
           const before = ledger.former?.record;
-          const wasSilent = before?.kind === "instance" && before.checks.some(({ isSilent }) => isSilent);
-          const isSilent =
-            record.kind === "removal"
-              ? record.reason === "expired" || (record.reason === "critical" && wasSilent)
-              : record.checks.some((check) => check.isSilent);
-          // Who was silent already fell silent before.
-          if (isSilent && (record.kind === "removal" || !wasSilent)) known.set(keyOf(record), atUs);
-          else if (!isSilent && (record.kind === "instance" || isFinal(record))) known.delete(keyOf(record));
+          if (record.kind === "removal") {
+            if (record.reason === "expired" || (record.reason === "critical" && isSilent(before)))
+              known.set(keyOf(record), atUs);
+            else if (isFinal(record)) known.delete(keyOf(record));
+          } else if (isProtected(record) || !record.checks.some((check) => check.isSilent)) {
+            known.delete(keyOf(record));
+          } else if (isProtected(before) || !isSilent(before)) {
+            known.set(keyOf(record), atUs);
+          }
           return problem;
         }
         default:
@@ -179,6 +188,46 @@ export function makeG4(): Checker {
       }
     },
   };
+}
+
+/** The reason of a protection that lasts one TTL, for a member that receives no heartbeats at all. */
+const noHeartbeats = /no heartbeats/;
+
+function protectsWrongly(
+  ledger: RegistryLedger,
+  node: NodeId,
+  record: Instance,
+  former: Instance,
+  { present, silentMax }: Siblings,
+  atUs: number,
+): string | null {
+  if (former.protection === null && silentMax === 0 && !noHeartbeats.test(record.protection?.reason ?? ""))
+    return `${node} protects ${record.id}, and no other of ${record.service} went silent recently`;
+  const beginsToFailOpen = isOffered(record) && !(isOffered(former) && isSilent(former));
+  const wholeUs = ledger.wholeSince();
+  if (!beginsToFailOpen || former.owner !== node || wholeUs === null || atUs - wholeUs < missedUs)
+    return null;
+  const healthy = present.filter((one) => isOffered(one) && reportedHealthOf(one) !== "critical").length;
+  return healthy > silentMax
+    ? `${node} offers the silent ${record.id} beside ${healthy} healthy instances and ${silentMax} other silent ones`
+    : null;
+}
+
+function endsProtectionEarly(
+  ledger: RegistryLedger,
+  node: NodeId,
+  former: Instance,
+  atUs: number,
+): string | null {
+  const reason = former.protection?.reason ?? "";
+  const process = ledger.processes.get(keyOf(former));
+  const wellUs = process === undefined ? null : ledger.wellSince(process);
+  const reachUs = process === undefined ? null : ledger.linkedSince(process.home, node);
+  if (wellUs === null || reachUs === null || atUs - Math.max(wellUs, reachUs) < lookUs) return null;
+  return noHeartbeats.test(reason) ||
+    atUs - (ledger.former?.protectedSinceUs ?? atUs) >= protectionUs * almost
+    ? null
+    : `${node} let ${former.id} go, which was protected (${reason}) and responds`;
 }
 
 /** Changes are gathered before they are sent: until then nobody else can know. */
@@ -278,7 +327,7 @@ function missesRoundabout(ledger: RegistryLedger, node: NodeId, atUs: number): s
 /** What it takes at most until a dead instance is offered no more, besides three times what it may be silent. */
 const lingerUs = 40_000_000;
 
-/** G11: who is dead is offered no more, when all members are well for long enough. */
+/** G11: once all members have been well for long enough, a dead instance is not offered and a hung one is reported as critical. */
 export function makeG11(): Checker {
   return {
     id: "G11",
@@ -293,10 +342,12 @@ export function makeG11(): Checker {
       if (wholeUs === null || atUs - wholeUs < lingerUs) return null;
       for (const instance of instances) {
         const process = ledger.processes.get(keyOf(instance));
-        if (process === undefined || process.isAlive || !isOffered(instance)) continue;
+        if (process === undefined || !isOffered(instance)) continue;
+        const isHung = process.isStopped && process.ttlUs > 0 && reportedHealthOf(instance) !== "critical";
+        if (process.isAlive && !isHung) continue;
         const deadUs = atUs - Math.max(wholeUs, process.sinceUs);
         if (deadUs > lingerUs + 3 * patienceUs(instance))
-          return `${node} offers ${instance.id}, which has been dead for ${seconds(deadUs)}`;
+          return `${node} offers ${instance.id}, which has been ${process.isAlive ? "hung" : "dead"} for ${seconds(deadUs)}`;
       }
       return null;
     },

@@ -32,8 +32,8 @@ export function addList(group: Command, io: CommandIo): void {
     name: "list",
     usage: "[service]",
     summary: "list services, or the instances of one",
-    details: `Of a service: its instances, those to which calls are sent, and those that are protected: silent, but kept, since too many
-went silent at once. Of an instance: its address and state, the member that looks after it, since when it is in that state, and
+    details: `Of a service: its instances, those to which calls are sent, and those that are protected: their removal is delayed because
+many went silent together. Of an instance: its address and state, the member that looks after it, since when it is in that state, and
 how long ago it was registered.
 
 Standard error has what the answer is worth: which member answered, whether it has a quorum, and which members it does not hear.`,
@@ -167,7 +167,7 @@ function describe({ io }: CommandContext, instance: ShownInstance): readonly str
       "flapping",
       flappingUntilMs === 0
         ? ""
-        : `${flappingChanges} falls; gets calls again in ${ageText(flappingUntilMs - nowMs)} if it is calm`,
+        : `${flappingChanges} failures; offered again in ${ageText(flappingUntilMs - nowMs)} if it stays healthy`,
     ],
     ["address", addressOf(registration)],
     ...taggedAddresses.map(({ name, address, port }) => [name, `${address}:${port}`] as const),
