@@ -294,6 +294,30 @@ describe("one ID on two hosts", () => {
 
   const [one, other] = pairs["floating"] as readonly [Client, Client];
 
+  it("survives on one side of a partition when the other side registers and deregisters it", async () => {
+    for (const order of [
+      [one, other],
+      [other, one],
+    ]) {
+      const hosts = await Hosts.started();
+      hosts.registry.isolate(1);
+      for (const client of order) await register(hosts, client, client[1]);
+      await deregister(hosts, other);
+      await hosts.heal();
+      assert.equal(await tags(hosts), hostA);
+    }
+  });
+
+  it("is safe from a repeated deregistration after the member has restarted", async () => {
+    const hosts = await Hosts.started();
+    for (const client of [one, other]) await register(hosts, client, client[1]);
+    await deregister(hosts, one);
+    hosts.cluster.kill(1);
+    hosts.cluster.restart(1);
+    assert.deepEqual([await deregister(hosts, one), await hosts.put(1, hostA, "check/fail/c")], [404, 404]);
+    assert.equal(await tags(hosts, "web?passing"), hostB);
+  });
+
   it("does not revive an instance that was deregistered before another host took the ID", async () => {
     const hosts = await Hosts.started();
     await register(hosts, one, "one");

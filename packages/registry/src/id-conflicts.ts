@@ -2,49 +2,52 @@
  * Keeps both instances when two hosts take the same free ID without seeing each other: at the same moment, or on both sides
  * of a partition.
  *
- * The registry holds one record for an ID, so one registration displaces the other when they meet. A front end whose IDs are
- * unique only on one host gives each registration a fallback ID, and the member that checks the displaced instance registers it
- * again under that ID.
+ * The registry holds one record for an ID, so one registration, or its removal, displaces the other when they meet. A front end
+ * whose IDs are unique only on one host gives each registration a fallback ID, and the member that checks the displaced instance
+ * registers it again under that ID.
  */
 
 import type { NodeId } from "@quorate/raft";
 import { checkerOf, originOf } from "./records/host-binding.ts";
-import type { Instance, Registration } from "./records/instance.ts";
+import { claimOf, fallbackIdAttribute, isDisplaced, withClaim } from "./records/id-claim.ts";
+import type { Registration } from "./records/instance.ts";
 import type { RegistryNode } from "./registry-node.ts";
 
-/** The attribute with the ID that an instance moves to when another host's instance displaces it. */
-export const fallbackIdAttribute = "fallbackId";
-/** The attribute with the fence of the removal that had freed the ID: no incarnation up to that one was displaced. */
-const freedAtAttribute = "freedAtFence";
-
-/** Adds to a registration what {@link keepDisplacedInstances} needs. `fallbackId` must be the same only for the same endpoint. */
+/**
+ * Adds to a registration what {@link keepDisplacedInstances} needs.
+ *
+ * @param fallbackId the same only for the same endpoint
+ * @param origin the client's host, as `originOf` names it
+ */
 export function withFallbackId(
   node: RegistryNode,
   registration: Registration,
   fallbackId: string,
+  origin: string,
 ): Registration {
   const known = node.record(registration.namespace, registration.id);
-  const freedAt = known?.kind === "removal" ? String(known.fence) : known?.attributes[freedAtAttribute];
-  const attributes = { ...registration.attributes, [fallbackIdAttribute]: fallbackId };
-  return {
-    ...registration,
-    attributes: freedAt === undefined ? attributes : { ...attributes, [freedAtAttribute]: freedAt },
-  };
+  const kept = known?.kind === "instance" ? claimOf(known) : null;
+  return withClaim(registration, { origin, freedAt: known?.fence ?? 0, ...kept, fallbackId });
 }
 
 /** Moves displaced instances that the member `self` checks to their fallback IDs. Call it before the node meets its peers. */
 export function keepDisplacedInstances(node: RegistryNode, self: NodeId): void {
-  node.directory.subscribe((former, present) => {
-    if (former === null || checkerOf(former) !== self || !isDisplaced(former, present)) return;
+  node.directory.subscribe((former) => {
+    if (former === null || checkerOf(former) !== self) return;
+    const { namespace, maintenance, isDraining, attributes } = former;
+    if (!isDisplaced(former, node.record(namespace, former.id))) return;
     // Listeners run in the middle of a change, which may still end with the former record on top.
     queueMicrotask(() => {
-      const { namespace, maintenance, attributes } = former;
       const id = attributes[fallbackIdAttribute] ?? "";
       const known = node.record(namespace, id);
       const isKnown = known !== null && (known.kind === "instance" || known.changedUs > former.changedUs);
-      if (isKnown || !isDisplaced(former, node.instance(namespace, former.id))) return;
-      if (node.register({ ...registrationOf(former), id }).ok && maintenance !== null)
-        node.setMaintenance(namespace, id, maintenance).catch(() => undefined);
+      if (isKnown || !isDisplaced(former, node.record(namespace, former.id))) return;
+      const moved = withFallbackId(node, { ...registrationOf(former), id }, id, originOf(former));
+      if (!node.register(moved).ok) return;
+      // The journal reports its own failures, and no client waits for these.
+      node.commit(namespace, id).catch(() => undefined);
+      if (maintenance !== null) node.setMaintenance(namespace, id, maintenance).catch(() => undefined);
+      if (isDraining) node.drain(namespace, id, 0).catch(() => undefined);
     });
   });
 }
@@ -57,15 +60,4 @@ export function registrationOf(known: Registration): Registration {
     ...{ namespace, service, id, address, port, tags, meta, taggedAddresses },
     ...{ weights, zone, node, checks, attributes },
   };
-}
-
-/** Whether `present` is another host's instance, registered without knowledge of `former`. */
-function isDisplaced(former: Instance, present: Instance | null): boolean {
-  if (present === null || present.fence === former.fence) return false;
-  const own = former.attributes[fallbackIdAttribute];
-  const other = present.attributes[fallbackIdAttribute];
-  if (own === undefined || other === undefined || own === other) return false;
-  return (
-    originOf(former) !== originOf(present) && former.fence > Number(present.attributes[freedAtAttribute] ?? 0)
-  );
 }

@@ -5,7 +5,6 @@
 export { Directory, type DirectoryListener, type Follower, type Following } from "./directory.ts";
 export type { RegistryEvent, RegistryEventSink } from "./event.ts";
 export {
-  fallbackIdAttribute,
   keepDisplacedInstances,
   registrationOf,
   withFallbackId,
@@ -34,6 +33,7 @@ export {
   originOf,
   registeredAtAttribute,
 } from "./records/host-binding.ts";
+export { claimOf, fallbackIdAttribute } from "./records/id-claim.ts";
 export {
   type Check,
   type CheckDefinition,

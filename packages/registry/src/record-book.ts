@@ -9,6 +9,7 @@ import type { NodeId } from "@quorate/raft";
 import { Directory } from "./directory.ts";
 import { Catalog } from "./records/catalog.ts";
 import { checkerOf, hostMemberOf } from "./records/host-binding.ts";
+import { inheritedClaim } from "./records/id-claim.ts";
 import {
   type Instance,
   keyOf,
@@ -82,7 +83,13 @@ export class RecordBook {
     if (draft.kind === "instance") return this.keep({ ...stored(draft), ...version });
     const stamps = draft.stamps ?? former?.stamps;
     const by = clipText(draft.by, "textChars");
-    return this.keep({ ...draft, ...version, by, ...(stamps === undefined ? null : { stamps }) });
+    return this.keep({
+      ...draft,
+      ...version,
+      ...inheritedClaim(former),
+      by,
+      ...(stamps === undefined ? null : { stamps }),
+    });
   }
 
   /** Records that an instance of this member was registered again unchanged. Readers notice nothing. */

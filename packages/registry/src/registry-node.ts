@@ -489,6 +489,12 @@ export class RegistryNode {
     return this.book.instance(keyOf({ namespace, id }));
   }
 
+  /** The removals of a namespace that this member remembers. */
+  *removals(namespace: string): Iterable<RegistryRecord> {
+    for (const record of this.book.catalog.all())
+      if (record.kind === "removal" && record.namespace === namespace) yield record;
+  }
+
   /** What this member knows of an ID: the instance, or its removal. */
   record(namespace: string, id: string): RegistryRecord | null {
     return this.book.catalog.get(keyOf({ namespace, id })) ?? null;

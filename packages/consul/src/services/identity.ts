@@ -8,6 +8,7 @@
 
 import { createHash } from "node:crypto";
 import {
+  claimOf,
   fallbackIdAttribute,
   homeMemberOf,
   type Instance,
@@ -15,10 +16,11 @@ import {
   keyOf,
   nameCharsMax,
   originOf,
+  type RegistryNode,
 } from "@quorate/registry";
 import { badRequest } from "../http/answer.ts";
 import type { ServiceCatalog } from "./catalog.ts";
-import { type CatalogNode, consulIdOf } from "./description.ts";
+import { type CatalogNode, consulIdOf, withoutAddress } from "./description.ts";
 import { attributeNames, serviceNamespace } from "./service-definition.ts";
 
 /** Where a registration goes in the registry. */
@@ -27,6 +29,8 @@ export type Placement = {
   readonly id: string;
   /** An ID that no other host's instance has. */
   readonly fallbackId: string;
+  /** The caller's host, as `originOf` names it. */
+  readonly origin: string;
   /** The instance that it updates; null: it is new. */
   readonly former: Instance | null;
   /** Other records of the same instance, which it replaces. */
@@ -41,9 +45,19 @@ const namesMax = 5;
 /** Resolves the IDs of services and checks for callers, who are given by their addresses. */
 export class Identities {
   private readonly catalog: ServiceCatalog;
+  /** When a host gave up a shared ID before this member started, by `ORIGIN ID`, in milliseconds since 1970. */
+  private readonly givenUpAtMs = new Map<string, number>();
 
-  constructor(catalog: ServiceCatalog) {
+  constructor(catalog: ServiceCatalog, registry: RegistryNode) {
     this.catalog = catalog;
+    const isInUse = new Map<string, boolean>();
+    for (const removal of registry.removals(serviceNamespace)) {
+      const origin = claimOf(removal)?.origin;
+      if (origin === undefined) continue;
+      const id = withoutAddress(removal.id);
+      if (!isInUse.has(id)) isInUse.set(id, catalog.named(`id ${id}`).length > 0);
+      if (isInUse.get(id) === true) this.givenUpAtMs.set(`${origin} ${id}`, removal.changedUs / 1000);
+    }
   }
 
   /** The service that a caller means; null: none. @throws ConsulError 400 if it may mean several */
@@ -67,7 +81,10 @@ export class Identities {
       ...catalog.named(`id ${id} from member ${member?.id}`),
     ].find((each) => catalog.nodes.of(each).Node === node.Node);
     if (own !== undefined || member === undefined) return own ?? null;
-    const there = catalog.named(`id ${id}`).filter((each) => catalog.nodes.of(each).Node === node.Node);
+    const all = catalog.named(`id ${id}`);
+    const listed = all.filter((each) => catalog.nodes.of(each).Node === node.Node);
+    // A floating instance may have moved to another member since the caller read its node.
+    const there = listed.length > 0 ? listed : all.filter((each) => homeMemberOf(each) === member.id);
     return this.choose(there, `Service ID ${JSON.stringify(id)}`);
   }
 
@@ -81,7 +98,8 @@ export class Identities {
     const { catalog } = this;
     const { id, service, address, port } = registration;
     const origins = this.originsOf(from);
-    const scope = this.scopeOf(registration, origins[0] ?? from);
+    const [origin = from] = origins;
+    const scope = this.scopeOf(registration, origin);
     const atEndpoint = catalog
       .named(`id ${id} at ${address}`)
       .filter((each) =>
@@ -102,7 +120,7 @@ export class Identities {
     // An instance keeps its registry ID when its address changes, so even the fallback ID may be taken.
     for (let count = 1; former === null && this.instance(free) !== null; count++)
       free = count === 1 ? fallbackId : fitted(`${fallbackId}#${count}`);
-    return { id: former?.id ?? free, fallbackId, former, duplicates };
+    return { id: former?.id ?? free, fallbackId, origin, former, duplicates };
   }
 
   /** The instances of the caller's host with a name, or else those of all hosts. */
@@ -112,7 +130,16 @@ export class Identities {
     if (own.length > 0) return own;
     // A repeated deregistration or a late heartbeat must not reach the instance of the host that is left.
     if (origins.some((origin) => this.catalog.wasSharedWith(name, origin))) return [];
-    return this.catalog.named(name);
+    return this.catalog
+      .named(name)
+      .filter((each) => !origins.some((origin) => this.hasGivenUp(origin, each)));
+  }
+
+  /** Whether a host gave up its own instance with the same ID while this one was registered. */
+  private hasGivenUp(origin: string, instance: Instance): boolean {
+    const id = consulIdOf(instance);
+    const atMs = this.givenUpAtMs.get(`${origin} ${id}`) ?? 0;
+    return atMs > instance.registeredMs || this.catalog.wasSharedWith(`id ${id}`, origin);
   }
 
   private registeredBy(name: string, origins: readonly string[]): readonly Instance[] {

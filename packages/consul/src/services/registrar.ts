@@ -64,7 +64,7 @@ export class Registrar {
 
   constructor(catalog: ServiceCatalog, deps: RegistrarDeps) {
     this.catalog = catalog;
-    this.identities = new Identities(catalog);
+    this.identities = new Identities(catalog, deps.registry);
     this.deps = deps;
     this.desk = deps.desk;
   }
@@ -104,8 +104,8 @@ export class Registrar {
         [attributeNames.consulId]: given.id,
       },
     };
-    const { id, fallbackId, former, duplicates } = this.identities.place(complete, caller.address);
-    const placed = checked(withFallbackId(this.deps.registry, { ...complete, id }, fallbackId));
+    const { id, fallbackId, origin, former, duplicates } = this.identities.place(complete, caller.address);
+    const placed = checked(withFallbackId(this.deps.registry, { ...complete, id }, fallbackId, origin));
     const isLocal = nodes.isLocal(caller.address);
     // The probes that a remote client defined must not gain access to this host.
     const dropsProbes =
@@ -359,11 +359,19 @@ export class Registrar {
       ...(home === 0 ? {} : { [registeredAtAttribute]: String(home) }),
     };
     const address = changed.attributes[attributeNames.registeredFrom] ?? caller.address;
-    await this.desk.register(
-      checked({ ...changed, attributes }),
-      { replacesChecks, hostMember: hostMemberOf(known) },
-      { ...permitted(known, caller), address },
-    );
+    // An update never revives an instance that was deregistered meanwhile, and does not end a drain.
+    const incarnation = "fence" in known ? { isUpdate: true, formerFence: known.fence } : {};
+    const options = { replacesChecks, hostMember: hostMemberOf(known), ...incarnation };
+    try {
+      await this.desk.register(checked({ ...changed, attributes }), options, {
+        ...permitted(known, caller),
+        address,
+      });
+    } catch (error) {
+      if (error instanceof RpcError && error.code === RpcCode.notFound)
+        throw new ConsulError(404, error.message);
+      throw error;
+    }
   }
 
   private async maintain(instance: Instance, reason: string | null, caller: RegistryCaller): Promise<void> {

@@ -178,6 +178,8 @@ export type Removal = Version & {
   readonly reason: RemovalReason;
   /** Who did it, in words. */
   readonly by: string;
+  /** The removed instance's claim to the ID, if it had one; see `id-claim.ts`. */
+  readonly attributes?: Registration["attributes"];
   /** Absent in records of release cbdfdf0. */
   readonly stamps?: Stamps;
 };

@@ -81,6 +81,9 @@ export function readRecord(value: unknown, path = "record"): RegistryRecord {
       ...readVersion(fields),
       reason: fields.choice("reason", reasons),
       by: fields.text("by", limits.textChars),
+      ...fields.optional("attributes", () => ({
+        attributes: fields.map("attributes", limits.attributes, readText),
+      })),
       ...fields.optional("stamps", readStamps),
     };
   }
