@@ -162,7 +162,8 @@ export class ConsulServer {
           : callers.origins.refusalOfAct(head),
       report: (path: string, error: unknown) => this.report(requestFailed, error, { path }),
     };
-    const callerOf = async (request: ConsulRequest) => (await admit(callers, request)).registry;
+    const callerOf = async (request: ConsulRequest) => (await admit(callers, request, true)).registry;
+    const admitToStore = (request: ConsulRequest) => admit(callers, request);
     const services = openServices({
       clock: this.clock,
       cluster: agent,
@@ -180,12 +181,12 @@ export class ConsulServer {
     const own = [
       welcome,
       ...clusterRoutes(agent),
-      ...keyRoutes.map((route) => ({ ...route, allowsAnyOrigin: true })),
       ...services.routes,
       ...prometheusRoutes({ catalog: services.catalog, desk: registry, callerOf }),
     ];
     this.served = [
       ...own.map((route) => (publicPaths.has(route.path) ? route : { ...route, admit: callerOf })),
+      ...keyRoutes.map((route) => ({ ...route, allowsAnyOrigin: true, admit: admitToStore })),
       ...routes,
     ];
     this.keys = keys;

@@ -4,7 +4,7 @@
  */
 
 import { Metadata } from "@grpc/grpc-js";
-import { AuthenticateRequest, authService, type Method } from "@quorate/etcd-api";
+import { AuthenticateRequest, authService, type Method, registryService } from "@quorate/etcd-api";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
 import { backOffMs, pause } from "../clock.ts";
 import type { Settings } from "../settings.ts";
@@ -53,6 +53,10 @@ export type InnerOptions = CallOptions & {
 /** How often one call gets another token. */
 const renewalsMax = 3;
 
+const registryPaths: ReadonlySet<string> = new Set(
+  Object.values(registryService.methods).map(({ path }) => path),
+);
+
 /** Makes the calls of one client. */
 export class Caller {
   readonly settings: Settings;
@@ -61,6 +65,8 @@ export class Caller {
   readonly lifetime: AbortSignal;
   private readonly closing = new AbortController();
   private readonly tokens: TokenSource | null;
+  /** A server has rejected a call that had no token: older releases take no password with a registry call. */
+  private isTokenRequired = false;
   /** Watches that have been begun and do not see anything yet: what each waits for, and why it takes long. */
   private readonly starting = new Map<Promise<unknown>, () => ClientError | null>();
 
@@ -122,8 +128,8 @@ export class Caller {
       let token = "";
       let hasBegun = false;
       try {
-        if (plan.withToken) token = await this.token();
-        const metadata = callMetadata(token, plan.requiresLeader);
+        if (plan.withToken) token = await this.tokenFor(method);
+        const metadata = this.metadataFor(method, token, plan.requiresLeader);
         for await (const response of endpoint.connection.serverStream(
           method,
           message,
@@ -151,7 +157,13 @@ export class Caller {
   ): Promise<{ readonly endpoint: string; readonly stream: DuplexStream<Request, Response> }> {
     const plan = this.plan(method, {}, options);
     const endpoint = await this.connected(plan);
-    const metadata = callMetadata(await this.token(), options.requiresLeader ?? true);
+    if (this.passwordFor(method) !== null && !this.isTokenRequired) {
+      // The stream is not opened again, so a unary call finds out first whether this server requires a token.
+      const { listNamespaces } = registryService.methods;
+      const pinned = { ...options, endpoint: endpoint.url, once: true, requiresLeader: false };
+      await this.unary(listNamespaces, listNamespaces.request.create(), pinned).catch(() => undefined);
+    }
+    const metadata = this.metadataFor(method, await this.tokenFor(method), options.requiresLeader ?? true);
     return { endpoint: endpoint.url, stream: endpoint.connection.duplex(method, metadata, plan.signal) };
   }
 
@@ -176,8 +188,32 @@ export class Caller {
     return this.tokens === null ? Promise.resolve("") : this.tokens.get();
   }
 
+  /**
+   * {@link token} for one method. A login needs a quorum and the registry does not, so registry calls carry the password
+   * instead, and log in only after a server has asked for a token.
+   */
+  async tokenFor(method: Pick<Method, "path">): Promise<string> {
+    if (this.passwordFor(method) !== null && !this.isTokenRequired) return "";
+    try {
+      return await this.token();
+    } catch (error) {
+      // The next server may take the password.
+      this.isTokenRequired = false;
+      throw error;
+    }
+  }
+
+  /** The metadata of a call, with the token from {@link tokenFor}. */
+  metadataFor(method: Pick<Method, "path">, token: string, requiresLeader: boolean): Metadata {
+    const metadata = callMetadata(token, requiresLeader);
+    const password = this.passwordFor(method);
+    if (password !== null) metadata.set("authorization", password);
+    return metadata;
+  }
+
   /** A server did not take a stream's token. */
   async refuseToken(token: string): Promise<void> {
+    if (token === "") this.isTokenRequired = true;
     await this.tokens?.refuse(token);
   }
 
@@ -202,6 +238,13 @@ export class Caller {
     this.balancer.close();
   }
 
+  /** The credentials as HTTP Basic authentication, for methods that take them. That scheme allows no colon in a name. */
+  private passwordFor({ path }: Pick<Method, "path">): string | null {
+    const { credentials } = this.settings;
+    if (credentials === null || !registryPaths.has(path) || credentials.username.includes(":")) return null;
+    return `Basic ${Buffer.from(`${credentials.username}:${credentials.password}`).toString("base64")}`;
+  }
+
   private async attempt<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
@@ -210,11 +253,16 @@ export class Caller {
     token: { used: string },
   ): Promise<Response> {
     await endpoint.connection.ready(this.dialLimits(plan));
-    if (plan.withToken) token.used = await this.token();
+    if (plan.withToken) token.used = await this.tokenFor(method);
     const limits = { timeoutMs: this.attemptMs(plan), signal: plan.signal };
     if (limits.timeoutMs <= 0) throw new ClientError("timeout", `no time was left for ${method.name}`);
     plan.onSend?.();
-    return endpoint.connection.unary(method, message, callMetadata(token.used, plan.requiresLeader), limits);
+    return endpoint.connection.unary(
+      method,
+      message,
+      this.metadataFor(method, token.used, plan.requiresLeader),
+      limits,
+    );
   }
 
   /** Resolves when every watch that was begun by now has started. Throws ClientError: then nothing was sent. */

@@ -7,7 +7,7 @@
 import { type Method, maintenanceService, StatusRequest } from "@quorate/etcd-api";
 import { ClientError, toClientError } from "../client-error.ts";
 import { backOffMs, pause } from "../clock.ts";
-import { type Caller, callMetadata } from "./caller.ts";
+import type { Caller } from "./caller.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** One stream of a session. After its end, or that of the session, nothing happens to what is said to it. */
@@ -104,7 +104,7 @@ export class StreamSession<Request extends object, Response extends object> {
     let served: Served;
     try {
       await endpoint.connection.ready({ timeoutMs: dialTimeoutMs, signal: this.ended });
-      token = await caller.token();
+      token = await caller.tokenFor(this.method);
       served = await this.stream(endpoint, token, requiresLeader);
     } catch (cause) {
       served = { forMs: 0, error: toClientError(cause) };
@@ -128,19 +128,23 @@ export class StreamSession<Request extends object, Response extends object> {
       // What served for a moment has served.
       resolve({ forMs: sinceMs === null ? 0 : Math.max(1, clock.nowMs() - sinceMs), error });
     };
-    const stream = endpoint.connection.open(this.method, callMetadata(token, requiresLeader), {
-      onMessage: (response: Response) => {
-        if (sinceMs === null) {
-          sinceMs = clock.nowMs();
-          cancelTimer?.();
-          cancelTimer = null;
-          this.caller.balancer.succeeded(endpoint);
-          if (this.prefersLeader && !requiresLeader) void this.lookForLeader(endpoint, promise, leave);
-        }
-        this.listener.onMessage(response);
+    const stream = endpoint.connection.open(
+      this.method,
+      this.caller.metadataFor(this.method, token, requiresLeader),
+      {
+        onMessage: (response: Response) => {
+          if (sinceMs === null) {
+            sinceMs = clock.nowMs();
+            cancelTimer?.();
+            cancelTimer = null;
+            this.caller.balancer.succeeded(endpoint);
+            if (this.prefersLeader && !requiresLeader) void this.lookForLeader(endpoint, promise, leave);
+          }
+          this.listener.onMessage(response);
+        },
+        onEnd: (error) => finish(error ?? lost(endpoint, "has ended the stream")),
       },
-      onEnd: (error) => finish(error ?? lost(endpoint, "has ended the stream")),
-    });
+    );
     const leave = (why: string): void => {
       stream.cancel();
       finish(lost(endpoint, why));

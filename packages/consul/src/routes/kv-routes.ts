@@ -20,13 +20,17 @@ export type Asking<Known extends Caller = Caller> = { admit(request: OutsideRequ
 /** A request is admitted before its body is read and again by its handler, but must count once against rate limits. */
 const admitted = new WeakMap<RequestHead, Promise<Caller>>();
 
-/** Lets a request in. @throws RpcError; MemberError */
+/**
+ * Admits a request. `isForRegistry`: it touches no keys, so it is authenticated even without a quorum.
+ * @throws RpcError; MemberError
+ */
 export function admit<Known extends Caller>(
   callers: Asking<Known>,
   { head, path, credentials }: ConsulRequest,
+  isForRegistry = false,
 ): Promise<Known> {
-  const caller =
-    admitted.get(head) ?? callers.admit({ what: `${head.method} ${path}`, credentials, peer: head.peer });
+  const what = `${head.method} ${path}`;
+  const caller = admitted.get(head) ?? callers.admit({ what, credentials, peer: head.peer, isForRegistry });
   admitted.set(head, caller);
   return caller as Promise<Known>;
 }

@@ -15,7 +15,7 @@ import { etcdError, refusalError } from "../calls/error-table.ts";
 import { RpcError } from "../calls/rpc-error.ts";
 import type { RateLimit } from "../rate-limit.ts";
 import { type AccessRule, countsRevision } from "./access-rule.ts";
-import { accessRule } from "./access-table.ts";
+import { accessRule, usesLocalUsers } from "./access-table.ts";
 import type { Authenticator } from "./authenticator.ts";
 import type { Identity } from "./identity.ts";
 
@@ -25,6 +25,8 @@ export type AccessControlParts = {
   readonly authenticator: Authenticator;
   /** Resolves when everything acknowledged before is applied here. */
   readonly confirm: () => Promise<unknown>;
+  /** Like `confirm`, but gives up soon, and at once without a leader: for registry requests. Never rejects. */
+  readonly catchUp: () => Promise<void>;
   /** Resolves in a later turn of the event loop. */
   readonly nextTurn: () => Promise<void>;
   /** Null: no limit. */
@@ -217,7 +219,7 @@ export class AccessControl {
     bound: Identity | null,
   ): Promise<void> {
     // Without a quorum there is nothing newer to be known.
-    await this.parts.confirm().catch(() => undefined);
+    await (usesLocalUsers(context) ? this.parts.catchUp() : this.parts.confirm().catch(() => undefined));
     if (!this.view.enabled) return;
     context.identity = bound;
     const code = this.judge(rule, request, context, await this.identify(rule, context));

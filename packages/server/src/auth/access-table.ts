@@ -22,6 +22,7 @@ import {
   watchService,
 } from "@quorate/etcd-api";
 import type { AuthRefusalCode, AuthView, Principal } from "@quorate/store";
+import type { CallContext } from "../calls/call.ts";
 import { toStoreDelete, toStorePut, toStoreRange, toStoreTxn } from "../services/kv-messages.ts";
 import { type AccessRule, closedRow, row } from "./access-rule.ts";
 import { type AuditedParts, describeRange, describeTxn, shownKey, shownText } from "./audit.ts";
@@ -253,6 +254,17 @@ export function accessRow(path: string): AccessRule | null {
 /** The rule of a method: its row, or that of what only root may. */
 export function accessRule(path: string): AccessRule {
   return rules.get(path) ?? closedRow(path);
+}
+
+/** The metadata by which `Callers` marks a request of another front as one for the registry. */
+export const outsideRegistryMark = "registry";
+
+const registryPaths: ReadonlySet<string> = new Set(registryRows.map(({ path }) => path));
+
+/** Whether a request is for the registry, and is therefore judged by this member's copy of the users if there is no quorum. */
+export function usesLocalUsers(context: CallContext): boolean {
+  const { path } = context;
+  return registryPaths.has(path) || (path === outsidePath && context.metadata(outsideRegistryMark) !== null);
 }
 
 /** Changes to the registry make a member run health checks, or redirect other programs' calls. */

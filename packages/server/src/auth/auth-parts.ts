@@ -12,6 +12,7 @@ import { AuditTrail } from "./audit-trail.ts";
 import { Authenticator } from "./authenticator.ts";
 import { LoginDesk } from "./login-desk.ts";
 import type { PasswordThread } from "./password-desk.ts";
+import { PasswordLogins } from "./password-logins.ts";
 import { SignedTokens } from "./signed-tokens.ts";
 import { SimpleTokens } from "./simple-tokens.ts";
 
@@ -33,6 +34,9 @@ export type AuthParts = {
   readonly login: LoginDesk;
 };
 
+/** How long a registry request waits for this member to learn the newest users: it may have just lost its quorum. */
+const catchUpMs = 500;
+
 /** Makes them; from then on they hear of changes of users and roles. */
 export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthParts {
   const { storeMember, clock, random, passwords } = base;
@@ -43,21 +47,26 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthParts {
   const confirm = (): Promise<unknown> => storeMember.confirm({ timeoutMs: requestTimeoutMs });
   const limit = (perSecond: number): RateLimit | null =>
     perSecond === 0 ? null : new RateLimit({ perSecond, burst: Math.max(1, perSecond) }, () => clock.now());
+  const login = new LoginDesk({ storeMember, passwords, signed, bcryptCost, clock, random });
+  const catchUp = async (): Promise<void> => {
+    if (member.lead !== 0) await storeMember.confirm({ timeoutMs: catchUpMs }).catch(() => undefined);
+  };
   const access = new AccessControl({
     view: auth.view,
     authenticator: new Authenticator({
       view: auth.view,
       appliedIndex: () => member.appliedIndex,
       confirm,
+      passwords: new PasswordLogins({ view: auth.view, login, catchUp }),
       simple,
       signed,
     }),
     confirm,
+    catchUp,
     nextTurn: () => new Promise((resolve) => clock.defer(resolve)),
     userLimit: limit(userRequestsPerSecond),
     connectionLimit: limit(connectionRequestsPerSecond),
   });
   auth.subscribe((event) => access.note(event));
-  const login = new LoginDesk({ storeMember, passwords, signed, bcryptCost, clock, random });
   return { access, audit: new AuditTrail(base.auditSink), login };
 }

@@ -1,5 +1,5 @@
 /**
- * From what a client shows (a token, a certificate) to who it is.
+ * From what a client shows (a token, a certificate, or for the registry a password) to who it is.
  *
  * A token goes before a certificate, as in etcd: whoever shows both is who the token says, and a bad token is an error even
  * beside a good certificate. Through the gateway there are no certificates: it would lend its own to everybody.
@@ -9,6 +9,7 @@ import type { AuthEvent, AuthView } from "@quorate/store";
 import type { CallContext } from "../calls/call.ts";
 import { etcdError } from "../calls/error-table.ts";
 import type { Identity, IdentityProof } from "./identity.ts";
+import { credentialsOf, type PasswordLogins } from "./password-logins.ts";
 import { passwordMarkOf, type SignedTokens, type TokenClaims } from "./signed-tokens.ts";
 import { readSimpleToken, type SimpleTokens } from "./simple-tokens.ts";
 
@@ -19,6 +20,7 @@ export type AuthenticatorParts = {
   readonly appliedIndex: () => number;
   /** Resolves when everything acknowledged before is applied here. */
   readonly confirm: () => Promise<unknown>;
+  readonly passwords: PasswordLogins;
   /** One of the two is there. */
   readonly simple: SimpleTokens | null;
   readonly signed: SignedTokens | null;
@@ -41,6 +43,11 @@ export class Authenticator {
     version: number,
     countsRevision: boolean,
   ): Identity | null | Promise<Identity | null> {
+    const credentials = credentialsOf(context);
+    if (credentials !== null)
+      return this.parts.passwords.verify(credentials, context, (user) =>
+        this.identity(user, "password", version),
+      );
     const token = tokenOf(context);
     if (token !== null) {
       return this.parts.signed === null

@@ -4,7 +4,7 @@
 
 import type { Principal } from "@quorate/store";
 
-/** How somebody said who it is; by a password only where nobody can be given a token. */
+/** How a caller proved its identity; by a password only for requests that must work without a quorum. */
 export type IdentityProof = "token" | "jwt" | "certificate" | "password";
 
 /** A user, as the front took it for one. */

@@ -11,7 +11,8 @@ import { createHmac, randomBytes } from "node:crypto";
 import type { RegistryCaller } from "@quorate/registry-server";
 import type { Result } from "@quorate/store";
 import type { StoreCallOptions } from "@quorate/store-member";
-import { outsidePath } from "../auth/access-table.ts";
+import { outsidePath, outsideRegistryMark } from "../auth/access-table.ts";
+import { splitCredentials } from "../auth/password-logins.ts";
 import type { CallContext } from "../calls/call.ts";
 import { etcdError, refusalError } from "../calls/error-table.ts";
 import { type OriginGuard, originGuardOf } from "../http/origin-guard.ts";
@@ -26,6 +27,8 @@ export type OutsideRequest = {
   readonly credentials: string | null;
   /** `address:port` of the client. */
   readonly peer: string;
+  /** The request concerns only the registry: its password is checked against this member's copy of the users. Default false. */
+  readonly isForRegistry?: boolean;
 };
 
 /** Who asks, once that is known. */
@@ -112,7 +115,7 @@ export class Callers {
   private async recognizeRoot(request: OutsideRequest, credentials: string): Promise<CallContext> {
     const { login, access } = this.core;
     const context = contextOf(request, null);
-    const [name, password] = splitPassword(credentials);
+    const [name, password] = splitCredentials(credentials);
     return this.recorded(request, context, async () => {
       context.identity = await login.recognize(name, password, request.peer);
       const code = access.view.authorizeAdmin(context.identity.principal);
@@ -126,6 +129,7 @@ export class Callers {
     const { credentials } = request;
     const isPassword = credentials !== null && credentials.includes(":") && this.core.access.view.enabled;
     if (!isPassword) return this.enter(request, credentials);
+    if (request.isForRegistry === true) return this.enter(request, null, credentials);
     const digest = createHmac("sha256", this.key).update(credentials).digest("base64");
     const known = this.logins.get(digest);
     if (known !== undefined) {
@@ -145,7 +149,7 @@ export class Callers {
 
   private async login(credentials: string, request: OutsideRequest): Promise<string> {
     const { login, audit, requestTimeoutMs } = this.core;
-    const [name, password] = splitPassword(credentials);
+    const [name, password] = splitCredentials(credentials);
     try {
       return await login.authenticate(name, password, request.peer, requestTimeoutMs);
     } catch (error) {
@@ -161,8 +165,12 @@ export class Callers {
     this.logins.set(digest, token);
   }
 
-  private async enter(request: OutsideRequest, token: string | null): Promise<CallContext> {
-    const context = contextOf(request, token);
+  private async enter(
+    request: OutsideRequest,
+    token: string | null,
+    credentials: string | null = null,
+  ): Promise<CallContext> {
+    const context = contextOf(request, token, credentials);
     await this.recorded(request, context, async () => this.core.access.admit(outsidePath, request, context));
     return context;
   }
@@ -181,16 +189,20 @@ export class Callers {
   }
 }
 
-/** Name and password; the name has no colon. */
-function splitPassword(credentials: string): readonly [string, string] {
-  const colon = credentials.indexOf(":");
-  return [credentials.slice(0, colon), credentials.slice(colon + 1)];
-}
-
-function contextOf({ peer }: OutsideRequest, token: string | null): CallContext {
+function contextOf(
+  { peer, isForRegistry = false }: OutsideRequest,
+  token: string | null,
+  credentials: string | null = null,
+): CallContext {
+  const metadata = (name: string): string | null => {
+    if (name === "token") return token;
+    if (name === outsideRegistryMark) return isForRegistry ? "true" : null;
+    if (name !== "authorization" || credentials === null) return null;
+    return `Basic ${Buffer.from(credentials).toString("base64")}`;
+  };
   return {
     path: outsidePath,
-    metadata: (name) => (name === "token" ? token : null),
+    metadata,
     peer,
     certificateName: null,
     via: "http",

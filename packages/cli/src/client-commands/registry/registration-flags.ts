@@ -4,7 +4,7 @@
 
 import { connect } from "node:net";
 import { parseDurationMs } from "@quorate/bytes";
-import { Registration, RegistryCheck } from "@quorate/etcd-api";
+import { Registration, RegistryCheck, registryService } from "@quorate/etcd-api";
 import { badFeature, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { Connection } from "../connection.ts";
 import { duration, type Flags, type FlagValues, integer, text } from "../flags.ts";
@@ -134,8 +134,10 @@ function splitList(list: string): string[] {
 }
 
 /** The address from which this machine reaches the member that is asked. */
-async function ownAddress({ client }: Connection): Promise<string> {
-  await client.ready();
+async function ownAddress({ client, call }: Connection): Promise<string> {
+  // Unlike `client.ready()`, a registry call needs no login, and so no quorum.
+  const { listNamespaces } = registryService.methods;
+  await call(listNamespaces, listNamespaces.request.create());
   const { hostname, port } = new URL(client.endpoint);
   const socket = connect({ host: hostname.replace(/^\[(.*)\]$/, "$1"), port: Number(port) });
   try {
