@@ -4,6 +4,8 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import {
@@ -77,6 +79,33 @@ describe("a namespace that is always available", () => {
       const { standing } = answered(await unary(client, methods.listInstances, { service: "web" }));
       return standing?.quorum === false && standing.missingMembers.join() === "b,c" && standing.mode === "ap";
     });
+  });
+
+  test("has a change in its journal before it acknowledges it", async () => {
+    const settings = await singleSettings();
+    const client = connect(await startTestServer(settings));
+    const lastLine = () =>
+      readFileSync(join(settings.dataDir, "registry", "journal"), "utf8")
+        .trim()
+        .split("\n")
+        .at(-1);
+    answered(await unary(client, methods.register, { registration: reporting("one") }));
+    assert.match(lastLine() ?? "", /"id":"one"/);
+    answered(await unary(client, methods.setMaintenance, { id: "one", on: true, reason: "upgrade" }));
+    assert.match(lastLine() ?? "", /"maintenance":"upgrade"/);
+    answered(await unary(client, methods.deregister, { id: "one" }));
+    assert.match(lastLine() ?? "", /"kind":"removal"/);
+  });
+
+  test("acknowledges nothing while its journal cannot be written", async () => {
+    const settings = await singleSettings();
+    await (await startTestServer(settings)).stop();
+    // A file where the journal's directory should be.
+    rmSync(join(settings.dataDir, "registry"), { recursive: true });
+    writeFileSync(join(settings.dataDir, "registry"), "");
+    const client = connect(await startTestServer(settings));
+    const response = await unary(client, methods.register, { registration: reporting("one") });
+    assert.match(textOf(response), /UNAVAILABLE.*journal cannot be written.*repeat it at another member/);
   });
 
   test("tells followers, and a drain waits until they confirm", async () => {
