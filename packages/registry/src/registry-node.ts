@@ -369,15 +369,32 @@ export class RegistryNode {
     return this.commits.commit(keyOf({ namespace, id }));
   }
 
-  /** Takes reports about instances, whoever looks after them. Verdicts are in the order of the beats. */
+  /**
+   * Takes heartbeats, whichever member checks their instances. Verdicts are in the order of the beats. A heartbeat that changes the
+   * status of a check is committed like an operation, but is not rejected if the journal fails.
+   */
   async report(beats: readonly Beat[]): Promise<readonly BeatVerdict[]> {
     const atMs = this.awake.now;
+    const changing = new Set(beats.filter((beat) => changesStatus(beat, this.book.instance(beat.key))));
     const verdicts = await this.beats.report(beats, (key) => this.ownerOf(key));
     for (const [place, beat] of beats.entries()) {
       const instance = verdicts[place] === "taken" ? this.book.instance(beat.key) : null;
       if (instance !== null) this.signs.note(beat.key, beat.fence ?? instance.fence, beat, atMs);
     }
+    if (changing.size === 0) return verdicts;
+    const changed = beats.filter((beat, place) => changing.has(beat) && verdicts[place] === "taken");
+    await Promise.allSettled(changed.map(({ key }) => this.commitStatus(key)));
     return verdicts;
+  }
+
+  private async commitStatus(key: string): Promise<void> {
+    const checker = this.otherChecker(key);
+    if (checker !== null && !this.liveness.isLost(checker)) await this.pull(checker, key);
+    await this.commits.commit(key);
+  }
+
+  private async pull(peer: NodeId, key: string): Promise<void> {
+    for (const record of await this.spread.fetch(peer, [key])) this.book.receive(record, peer);
   }
 
   /** The connection of an instance's client broke: the instance is probed now. */
@@ -718,7 +735,7 @@ export class RegistryNode {
         await this.seams.links.request(checker, question, this.timing.requestTimeoutMs),
       );
       if (!answer.flag("isKnown")) return false;
-      for (const record of await this.spread.fetch(checker, [key])) this.book.receive(record, checker);
+      await this.pull(checker, key);
       return true;
     } catch (error) {
       this.spread.noteSilence(checker, error);
@@ -851,6 +868,12 @@ function mergedChecks(
   });
   if (replaces || former === null) return merged;
   return [...merged, ...former.checks.filter(({ id }) => !merged.some((check) => check.id === id))];
+}
+
+function changesStatus(beat: Beat, instance: Instance | null): boolean {
+  const isChanged = ({ id, probe, status }: Check): boolean =>
+    probe.kind === "ttl" && id === (beat.check ?? id) && status !== beat.status;
+  return instance?.checks.some(isChanged) === true;
 }
 
 function isMeant(instance: Instance | null, { fence }: Order): instance is Instance {

@@ -77,6 +77,23 @@ describe("an acknowledgement", () => {
     assert.equal(agreed(cluster)?.maintenance, "upgrade");
   });
 
+  test("of a heartbeat waits in the same way if it changes the status, and only then", async () => {
+    const cluster = await settled();
+    await register(cluster, 1, reporting("a"));
+    const beat = { key: keyOf(bare("a")), fence: null, check: null, output: null };
+    for (const [at, status] of [
+      [1, "critical"],
+      [2, "passing"],
+    ] as const) {
+      await cluster.clock.run(cluster.node(at).report([{ ...beat, status }]));
+      assert.equal(agreed(cluster)?.checks[0]?.status, status);
+    }
+    cluster.member(1).syncMs = 300;
+    const startMs = cluster.clock.nowMs;
+    await cluster.clock.run(cluster.node(1).report([{ ...beat, status: "passing" }]));
+    assert.equal(cluster.clock.nowMs, startMs);
+  });
+
   test("waits for the disk, and fails if that takes too long", async () => {
     const cluster = await settled(1);
     cluster.member(1).syncMs = 300;
@@ -127,7 +144,7 @@ describe("across a partition", () => {
     await register(cluster, 2, { ...reporting("a"), tags: ["v2"] }, { isUpdate: true, formerFence: fence });
     const beat = { key: keyOf(bare("a")), fence: null, check: null, output: null };
     for (const status of ["critical", "passing"] as const)
-      await cluster.node(2).report([{ ...beat, status }]);
+      await cluster.clock.run(cluster.node(2).report([{ ...beat, status }]));
     await heal(cluster);
     assert.equal(agreed(cluster), null);
     const late = cluster.node(3).register(reporting("a"), { isUpdate: true, formerFence: fence });
