@@ -14,7 +14,7 @@ const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as c
 const as = (username: string, password = "secret") => ({ credentials: { username, password } });
 
 test("without a quorum, a member authenticates registry calls by its own copy of the users", async (context) => {
-  const members = await startMembers(3);
+  const members = await startMembers(3, { electionMaxMs: 200 });
   const [last] = members;
   assert.ok(last !== undefined);
   const endpoints = [last.url];
@@ -43,9 +43,9 @@ test("without a quorum, a member authenticates registry calls by its own copy of
       /authentication failed/,
     );
   }
-  // Isolation lasts through a restart, and spares it the wait for a leader.
-  last.isolate(true);
-  await last.stop();
+  // An isolated leader stops without trying to hand over its leadership.
+  for (const member of members) member.isolate(true);
+  await Promise.all(members.map((member) => member.stop()));
   await last.start();
   assert.equal(last.server.storeMember.member.lead, 0);
 
