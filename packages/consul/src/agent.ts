@@ -97,8 +97,9 @@ export class Agent implements ClusterView {
 
   /** The name of a member; its ID in words until it has said one. */
   nameOf({ id, name, health }: PeerStatus): string {
-    if (health === "self" && this.settings.name !== undefined) return this.settings.name;
-    return name === "" ? `member-${id}` : name;
+    // A member that has just joined knows its name before the member list does.
+    const known = health === "self" ? (this.settings.name ?? (name || this.storeMember.member.name)) : name;
+    return known === "" ? `member-${id}` : known;
   }
 
   /** The UUID of a member's node. */

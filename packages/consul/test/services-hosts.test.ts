@@ -401,3 +401,23 @@ describe("one instance", () => {
     assert.deepEqual(hosts.member(3).node.directory.instances("default", "web").map(hostMemberOf), [1, 1, 1]);
   });
 });
+
+describe("a registration of an unchanged endpoint", () => {
+  it("leaves other hosts' instances alone that a takeover brought to the same node", async () => {
+    const hosts = await Hosts.started();
+    const attributes = { registeredFrom: local, consulId: "web" };
+    for (const address of [hostA, hostB])
+      hosts.member(2).node.register({ ...bare(`web@${address}:80`), address, attributes });
+    await hosts.register(2, local, { ID: "web", Address: hostB });
+    assert.equal(await hosts.offered(3), "10.0.0.1:80 10.0.0.2:80");
+    // One remote client deploys a service without an ID to two agents.
+    const db = (Address: string) => ({ Name: "db", ID: "db", Address });
+    for (const [at, address] of [
+      [1, hostA],
+      [2, hostB],
+      [2, hostA],
+    ] as const)
+      await hosts.register(at, "10.0.0.9", db(address));
+    assert.equal(await hosts.offered(3, "db"), "10.0.0.1:80 10.0.0.2:80");
+  });
+});

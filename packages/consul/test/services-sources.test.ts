@@ -51,6 +51,12 @@ test("only a local client's service is host-bound, and only its checks reach the
   const all = () => [...instances("db"), ...server.registry.directory.instances("consul-nodes", "a")];
   await until(() => all().every(({ checks }) => checks[0]?.output !== ""));
   const self = server.storeMember.member.id;
+  const agent = new Agent(server.storeMember, "dc1", {});
+  // The member list has no name yet for a member that has just joined.
+  assert.deepEqual(
+    agent.peers.map((peer) => agent.nameOf({ ...peer, name: "" })),
+    ["a"],
+  );
   assert.deepEqual(all().map(hostMemberOf), [self, null, self]);
   assert.deepEqual(all().map(healthOf), ["passing", "critical", "critical"]);
 });

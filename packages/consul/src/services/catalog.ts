@@ -11,6 +11,7 @@ import {
   fallbackIdAttribute,
   hostMemberOf,
   type Instance,
+  isLocalhost,
   keyOf,
   originOf,
   type RegistryNode,
@@ -322,7 +323,9 @@ function namesOf(instance: Instance | null): readonly string[] {
   const names = [...ids, ...[...ids, ...aliases].map((name) => `${name} from ${origin}`)];
   if (namespace === nodeNamespace) return names;
   const [host, fallbackId] = [hostMemberOf(instance), attributes[fallbackIdAttribute]];
-  names.push(`id ${consulIdOf(instance)} at ${address}`);
+  // These addresses are the same for all remote hosts, so they identify nothing.
+  const isRelative = attributes[attributeNames.addressOf] === "node" || isLocalhost(address);
+  if (!isRelative || origin.startsWith("member ")) names.push(`id ${consulIdOf(instance)} at ${address}`);
   names.push(node !== "" ? `host ${node}` : host === null ? `owner ${owner}` : `bound ${host}`);
   if (fallbackId !== undefined) names.push(`id ${fallbackId}`);
   return names;

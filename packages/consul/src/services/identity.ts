@@ -100,20 +100,25 @@ export class Identities {
     const origins = this.originsOf(from);
     const [origin = from] = origins;
     const scope = this.scopeOf(registration, origin);
-    const atEndpoint = catalog
-      .named(`id ${id} at ${address}`)
-      .filter((each) =>
-        isOfUnknownHost(each) && each.attributes[attributeNames.registeredFrom] === from
-          ? each.port === port || id !== service
-          : each.port === port && this.scopeOf(each, originOf(each)) === scope,
-      );
-    const ofCaller = this.registeredBy(`id ${id}`, origins).filter((each) => {
-      // It came here by a takeover, and has the address of the node where it was registered.
-      if (isOfUnknownHost(each) && hasNodeAddress(each)) return each.address === catalog.nodes.self.Address;
+    const own = this.registeredBy(`id ${id}`, origins);
+    const atEndpoint = [
+      ...catalog.named(`id ${id} at ${address}`),
+      ...own.filter((each) => each.address === address),
+    ].filter((each) =>
+      isOfUnknownHost(each) && each.attributes[attributeNames.registeredFrom] === from
+        ? each.port === port || id !== service
+        : each.port === port && this.scopeOf(each, originOf(each)) === scope,
+    );
+    // The caller's instance at another endpoint, which this registration replaces.
+    const moved = own.find((each) => {
+      // It may have come here by a takeover, from a host that still runs it.
+      if (isOfUnknownHost(each) && (id === service || hasNodeAddress(each) || atEndpoint.length > 0))
+        return each.address === address;
       // One remote client may register a service without an ID at each agent.
       return id !== service || originOf(each) !== from || this.isHere(each);
     });
-    const [former = null, ...duplicates] = new Set([...atEndpoint, ...ofCaller.slice(0, 1)]);
+    const isMoved = moved !== undefined && !atEndpoint.some((each) => own.includes(each));
+    const [former = null, ...duplicates] = new Set(isMoved ? [...atEndpoint, moved] : atEndpoint);
     const addressed = `${id}@${address.includes(":") ? `[${address}]` : address}:${port}`;
     const fallbackId = fitted(scope === "" ? addressed : `${addressed}@${scope}`);
     let free = id === service ? fitted(addressed) : id;
