@@ -31,6 +31,9 @@ const surroundings: Readonly<Record<string, string>> = {
   "packages/discovery/README.md#1": `
     declare const server: { close(): void };
     declare const ask: (host: string, signal: AbortSignal) => Promise<unknown>;`,
+  "packages/discovery/README.md#2": `
+    import type { Registry } from "quorate/discovery";
+    declare const registry: Registry, startWork: (fence: number) => void, stopWork: () => void;`,
   "docs/registry.md#1": `
     import type { Registry } from "quorate/discovery";
     declare const registry: Registry, stopWork: () => void;`,

@@ -3,8 +3,10 @@
  */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/client/test/etcd";
+import { Proxy } from "@quorate/client/test/proxy";
 import { until } from "@quorate/member/test/until";
 import { offered, open, ownPort } from "./registry-fixture.ts";
 
@@ -85,6 +87,27 @@ describe("an etcd of others", { skip: noEtcd }, () => {
     await until(() => story.length === 3);
     assert.deepEqual(story, ["registered", "lost", "registered"]);
     assert.ok(registration.fence > fence);
+  });
+
+  test("tells a primary that its key was deleted, and that its lease is about to expire", async (context) => {
+    const proxy = new Proxy(etcd.endpoints[0] ?? "");
+    await proxy.start();
+    context.after(() => proxy.stop());
+    const { registry } = open(context, [proxy.url], { mode: "cp", namespace: "five" });
+    const registration = await registry.register({
+      ...web,
+      id: "a",
+      role: "primary",
+      ttlMs: 2000,
+      stopMs: 900,
+    });
+    const { fence } = registration;
+    await registry.client.delete("five/web/a");
+    await until(() => registration.fence > fence && registration.isRegistered);
+    proxy.isSilent = true;
+    await once(registration.signal, "abort");
+    assert.match((registration.signal.reason as Error).message, /a may expire soon/);
+    await registry.close();
   });
 
   test("tells when nobody tells of changes, and the list stays", async (context) => {

@@ -35,12 +35,13 @@ import {
   Model,
   type Operation,
   sequences,
+  tour,
   type Visible,
 } from "./registry-model.ts";
 
 const { methods } = registryService;
 const seeds = Number(process.env["QUORATE_SEEDS"] ?? 0);
-const runs = seeds === 0 ? { numRuns: 12, seed: 29 } : { numRuns: seeds * 3 };
+const runs = seeds === 0 ? { numRuns: 3, seed: 29 } : { numRuns: seeds * 3 };
 
 type Target = "ap" | "cp" | "etcd";
 
@@ -343,6 +344,7 @@ describe("a namespace behaves like the model", { concurrency: true }, () => {
       });
       await fc.assert(property, {
         ...runs,
+        examples: [[tour]],
         includeErrorInReport: true,
       });
     });

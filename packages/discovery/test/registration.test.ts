@@ -112,6 +112,21 @@ describe("an instance", () => {
     );
   });
 
+  test("that dies after it was replaced does not get its successor probed", async (context) => {
+    const members = await startMembers(1);
+    const [member = assert.fail()] = members;
+    const { registry } = open(context, urlsOf(members));
+    const { registry: other } = open(context, urlsOf(members));
+    // Nothing listens here, so a probe removes the instance.
+    const closed = { address: "127.0.0.1", port: await freePort(), ttlMs: 3_600_000 };
+    await registry.register({ ...closed, service: "web", id: "one" });
+    await registry.register({ ...closed, service: "witness" });
+    await other.register({ ...closed, service: "web", id: "one" });
+    await registry.close();
+    await until(() => member.lists("witness") === "");
+    assert.equal(member.lists(), "one");
+  });
+
   test("of a consistent namespace comes back after a time without a quorum", async (context) => {
     const members = await startMembers(3);
     await makeConsistent(members, "core");

@@ -155,3 +155,36 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
 
 /** Sequences of operations on two IDs. */
 export const sequences = fc.array(operation, { maxLength: 40, size: "max" });
+
+const plain: Description = { service: "db", address: "127.0.0.1", tags: [], role: "", checks: { one: 600 } };
+const change = (id: string, changes: Partial<Description>): Operation => ({
+  id,
+  kind: "change",
+  changes,
+  description: plain,
+});
+
+/** A sequence that every run includes, so that a short run reaches the states that chance rarely does. */
+export const tour: Operation[] = [
+  // A standby that registered before the primary is rejected, and later promoted.
+  change("a", {}),
+  change("b", { role: "primary", checks: {} }),
+  change("a", { role: "primary" }),
+  { id: "b", kind: "deregister", age: 0 },
+  change("a", { role: "primary" }),
+  // An update keeps the health and a drain.
+  { id: "a", kind: "report", age: 0, check: null, health: "critical" },
+  { id: "a", kind: "update", age: 0, tags: ["v2"] },
+  { id: "a", kind: "drain", age: 0 },
+  { id: "a", kind: "update", age: 0, tags: ["blue"] },
+  // A former incarnation changes nothing.
+  { id: "a", kind: "register", description: { ...plain, role: "backup" } },
+  { id: "a", kind: "drain", age: 1 },
+  { id: "a", kind: "update", age: 1, tags: ["v2"] },
+  { id: "a", kind: "deregister", age: 1 },
+  // The lease and the key follow the checks and the service.
+  change("a", { checks: { one: 900 } }),
+  change("a", { service: "web" }),
+  { id: "a", kind: "expire" },
+  { id: "a", kind: "update", age: 0, tags: [] },
+];
