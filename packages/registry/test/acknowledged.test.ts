@@ -164,6 +164,17 @@ describe("across a partition", () => {
     }
   });
 
+  test("maintenance after a new incarnation holds for that incarnation", async () => {
+    const { cluster } = await apart();
+    await deregister(cluster, 2, "a");
+    const fence = await register(cluster, 2, { ...bare("a"), port: 81 });
+    await cluster.clock.advance(10);
+    await cluster.clock.run(cluster.node(1).setMaintenance("default", "a", "upgrade"));
+    await heal(cluster);
+    const instance = agreed(cluster);
+    assert.deepEqual([instance?.maintenance, instance?.port, instance?.fence], ["upgrade", 81, fence]);
+  });
+
   test("the last acknowledged operation wins in random histories", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const random = new SeededRandom(seed, "history");

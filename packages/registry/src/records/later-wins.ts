@@ -64,9 +64,13 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
     return isLater ? above(winner, loser, loser, joined(won, lost), winner.fence) : null;
   }
   if (isFinal(winner) || loser.fence !== winner.fence) {
+    if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) {
+      const kept = withLaterMaintenance(winner, loser);
+      return kept === winner ? null : above(winner, loser, kept, kept.stamps ?? won, winner.fence);
+    }
     // The loser's incarnation has ended, so its registration begins another.
-    if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) return null;
-    return above(winner, loser, loser, lost, Math.max(winner.fence + 1, lost.idUs));
+    const begun = withLaterMaintenance(loser, winner);
+    return above(winner, loser, begun, begun.stamps ?? lost, Math.max(winner.fence + 1, lost.idUs));
   }
   const stamps = joined(won, lost);
   if (winner.kind === "removal")
@@ -79,6 +83,15 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
     isDraining: (stamps.drainUs ?? 0) > stamps.idUs,
   };
   return above(winner, loser, merged, stamps, winner.fence);
+}
+
+/** Maintenance is addressed to the ID: if it was set after `record` was registered, it also holds when `other` is another incarnation. */
+function withLaterMaintenance(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
+  const { stamps } = record;
+  const maintenanceUs = other.stamps?.maintenanceUs ?? 0;
+  if (record.kind === "removal" || other.kind === "removal" || stamps === undefined) return record;
+  if (maintenanceUs <= Math.max(stamps.idUs, stamps.maintenanceUs ?? 0)) return record;
+  return { ...record, maintenance: other.maintenance, stamps: { ...stamps, maintenanceUs } };
 }
 
 const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs"] as const;
