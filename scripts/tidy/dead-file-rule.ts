@@ -32,12 +32,12 @@ function isEntry(file: string): boolean {
   return file.endsWith(".test.ts") || area === "examples";
 }
 
-/** Files that a package exports or installs as a command, and those that an npm script runs. */
+/** Files that a package exports, installs as a command or substitutes in a browser, and those that an npm script runs. */
 function entriesOfManifests(tree: Tree): string[] {
   const manifests = [{ base: "", manifest: tree.manifest }];
   for (const { folder, manifest } of tree.packages) manifests.push({ base: `packages/${folder}`, manifest });
   return manifests.flatMap(({ base, manifest }) => [
-    ...Object.values({ ...manifest.exports, ...manifest.bin })
+    ...Object.values({ ...manifest.exports, ...manifest.bin, ...manifest.browser })
       .filter((path) => typeof path === "string")
       .map((path) => posix.join(base, path)),
     ...Object.values(manifest.scripts ?? {}).flatMap((script) =>

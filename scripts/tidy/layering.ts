@@ -70,7 +70,9 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ],
   [
     "registry-server",
-    layer(["storage", "transport", "member", "store-member", "store", "registry", "etcd-api", "doctor"]),
+    layer(["storage", "transport", "member", "store-member", "store", "registry", "etcd-api", "doctor"], {
+      isSeamed: true,
+    }),
   ],
   [
     "server",
@@ -94,7 +96,23 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["tracing", layer(["bytes", "raft", "member", "server"])],
   ["consul", layer(["bytes", "store", "member", "store-member", "registry", "server"])],
   ["client", layer(["bytes", "options", "etcd-api"])],
-  ["sim", layer(["bytes", "raft", "store", "storage", "transport", "member", "store-member", "registry"])],
+  [
+    "sim",
+    layer([
+      "bytes",
+      "raft",
+      "store",
+      "storage",
+      "transport",
+      "member",
+      "store-member",
+      "registry",
+      "registry-server",
+      "etcd-api",
+      "client",
+      "discovery",
+    ]),
+  ],
   ["discovery", layer(["options", "etcd-api", "registry", "client"], { testImports: ["member", "server"] })],
   ["doctor", layer([], { isPure: true })],
   ["dashboard", layer(["raft", "transport", "sim"])],

@@ -20,6 +20,8 @@ export type RegistryHostParts = Pick<RegistrySeams, "clock" | "wallNow" | "rando
   readonly clock: MemberClock;
   /** Records that the journal kept. */
   readonly restored?: NonNullable<RegistrySettings["restored"]>;
+  /** Default: those of the registry package. */
+  readonly settings?: Pick<RegistrySettings, "timing" | "limits">;
   readonly onEvent: RegistryEventSink;
   readonly metrics?: RegistryMeters;
 };
@@ -35,6 +37,7 @@ export type RegistryHost = {
 export function assembleRegistry({
   storeMember,
   restored,
+  settings: given,
   onEvent,
   metrics,
   ...seams
@@ -53,7 +56,7 @@ export function assembleRegistry({
     metrics?.note(event);
     onEvent(event);
   };
-  const settings = restored === undefined ? { onEvent: note } : { onEvent: note, restored };
+  const settings = { ...given, onEvent: note, ...(restored === undefined ? {} : { restored }) };
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
   const node = new RegistryNode({ ...seams, prober, links }, settings);
   metrics?.attach(node);

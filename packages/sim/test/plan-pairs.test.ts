@@ -34,7 +34,9 @@ describe("pairs", () => {
 });
 
 describe("settings", () => {
-  const plans = Array.from({ length: 1500 }, (_, position) => swarmPlan(position + 1));
+  const plans = Array.from({ length: 1500 }, (_, position) =>
+    swarmPlan(position + 1, { drawsRegistry: false }),
+  );
 
   test("all kinds are drawn, and many plans have none that is odd", () => {
     const names = new Set<string>();

@@ -95,7 +95,7 @@ test("the swarm draws faults of a plugin by their weight, and nothing else is dr
   let drawn = 0;
   let planned = 0;
   for (let seed = 1; seed <= 40; seed++) {
-    const plain = swarmPlan(seed);
+    const plain = swarmPlan(seed, { drawsRegistry: false });
     const plan = experiment.plan(seed);
     const custom = plan.faults.filter(({ kind }) => kind === "x-custom");
     assert.deepEqual(

@@ -70,7 +70,10 @@ export function makeExperiment({ machine, workload, plugins = [] }: ExperimentPa
     pairs: pairsOf(machine === undefined),
     titles: titlesOf(checkers),
     plan: (seed, options) => {
-      const plan = swarmPlan(seed, options);
+      const plan = swarmPlan(seed, {
+        drawsRegistry: machine === undefined && plugins.length === 0,
+        ...options,
+      });
       return withPlugins(machine === undefined ? plan : planOfMachine(plan), plugins);
     },
     scenario: machine === undefined ? scenarioOfStore : scenarioOfMachine,

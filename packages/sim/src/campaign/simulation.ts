@@ -12,7 +12,7 @@ import type { Observation } from "../observe/observation.ts";
 import { driftPpmOf, type Owed, owedBy } from "../plan/contract.ts";
 import type { Plan } from "../plan/plan.ts";
 import { type CustomUser, type MakeCustomUser, makeCustomUsers } from "../plugin/plugin.ts";
-import { makeRegistrySubject, registryWorkloadKind } from "../registry/registry-subject.ts";
+import { makeRegistrySubject } from "../registry/registry-subject.ts";
 import type { ListenToProcess } from "../world/machine.ts";
 import { World } from "../world/world.ts";
 import { LivenessPhase } from "./liveness.ts";
@@ -215,7 +215,7 @@ export class Simulation {
 }
 
 function subjectOf({ workload }: Plan): RunSubject {
-  return workload.kind === registryWorkloadKind ? makeRegistrySubject() : storeSubject;
+  return workload.kind === "registry" ? makeRegistrySubject() : storeSubject;
 }
 
 /**

@@ -85,6 +85,8 @@ export class RegistryLedger {
   verdict: Verdict | null = null;
   /** Versions of records that were seen. */
   private readonly versions = new Set<string>();
+  /** When heartbeat streams broke last, by member and instance. */
+  private readonly disconnectedAtUs = new Map<string, number>();
   /** The core is being healed: from then on nobody reports. */
   isOver = false;
 
@@ -117,7 +119,7 @@ export class RegistryLedger {
         const key = keyOf(record);
         this.former = held.get(key) ?? null;
         held.set(key, heldOf(record, atUs, this.former));
-        this.verdict = this.verdictOf(key, record, node);
+        this.verdict = this.verdictOf(key, record, node, atUs);
         const process = this.processes.get(key);
         if (process !== undefined && record.kind === "instance") process.ttlUs = 1000 * ttlMsOf(record);
         break;
@@ -128,6 +130,9 @@ export class RegistryLedger {
       case "instance-registered":
       case "instance-reported":
         this.takeSign(observation);
+        break;
+      case "instance-disconnected":
+        this.disconnectedAtUs.set(`${node} ${observation.key}`, atUs);
         break;
       case "liveness-begun":
         this.isOver = true;
@@ -206,7 +211,7 @@ export class RegistryLedger {
     return sum;
   }
 
-  private verdictOf(key: string, record: RegistryRecord, node: NodeId): Verdict | null {
+  private verdictOf(key: string, record: RegistryRecord, node: NodeId, atUs: number): Verdict | null {
     const version = `${key} ${record.fence} ${record.seq} ${record.owner} ${record.changedUs}`;
     if (record.owner !== node || this.versions.has(version)) return null;
     this.versions.add(version);
@@ -215,7 +220,15 @@ export class RegistryLedger {
       if (record.kind === "removal") return record.reason === "expired";
       return isSilent(record, kinds) && !(former?.kind === "instance" && isSilent(former, kinds));
     };
-    return { record, former, isSilence: turns(), isLate: turns("ttl") };
+    return { record, former, isSilence: turns(), isLate: turns("ttl") && !this.seemsDead(key, node, atUs) };
+  }
+
+  /** Whether an instance's connection to a member broke a moment ago and that member could not probe it: it need not wait for the TTL. */
+  private seemsDead(key: string, node: NodeId, atUs: number): boolean {
+    const brokeAtUs = this.disconnectedAtUs.get(`${node} ${key}`);
+    const home = this.processes.get(key)?.home;
+    if (brokeAtUs === undefined || home === undefined || atUs - brokeAtUs > probedWithinUs) return false;
+    return (this.openSince(home, node) ?? atUs) >= brokeAtUs;
   }
 
   private takeLife(node: NodeId, what: string, atUs: number): void {
@@ -329,6 +342,9 @@ export function agreeInTurnUs({ members }: RegistryLedger): number {
   return agreeUs + 5_000_000 * ([...members].length - 1);
 }
 
+/** A member probes an instance twice within this time after its connection broke. */
+const probedWithinUs = 4_000_000;
+
 /** Faults that disturb talk between members otherwise than on its way. */
 const unmapped: ReadonlySet<string> = new Set(["x-late-timers", "x-isolate"]);
 
@@ -339,7 +355,13 @@ export const ledgerOf = onePerRun(() => new RegistryLedger());
 export const ledgerMemory: SharedMemory = {
   kinds: [
     ...(["life", "ways", "fault", "registry-began", "registry-kept"] as const),
-    ...(["instance", "instance-registered", "instance-reported", "liveness-begun"] as const),
+    ...([
+      "instance",
+      "instance-registered",
+      "instance-reported",
+      "instance-disconnected",
+      "liveness-begun",
+    ] as const),
   ],
   take: (observation, ghost) => ledgerOf(ghost).take(observation),
 };

@@ -2,7 +2,7 @@
  * What members' registries hold and show (G1, G2, G7, G8, G10).
  */
 
-import { keyOf, type RegistryRecord } from "@quorate/registry";
+import { checkerOf, keyOf, type RegistryRecord } from "@quorate/registry";
 import type { Observation } from "../observe/observation.ts";
 import type { Checker } from "./checker.ts";
 import {
@@ -290,7 +290,7 @@ export function makeG10(): Checker {
       taken.set(node, times);
       if (held.removals > removalsMax + times.length)
         return `${node} remembers ${held.removals} removals, ${times.length} of them of the last minute; ${removalsMax} are allowed`;
-      const owned = instances.filter(({ owner }) => owner === node).length;
+      const owned = instances.filter((instance) => checkerOf(instance) === node).length;
       return held.owned === owned ? null : `${node} looks after ${held.owned} instances, and owns ${owned}`;
     },
   };

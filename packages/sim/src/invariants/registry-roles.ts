@@ -1,5 +1,5 @@
 /**
- * Roles in consistent namespaces (G9): one holder at a time, whom his fence tells apart from all former ones.
+ * CP namespaces (G9, G17, G20): a role has one holder at a time, with a higher fence than all former holders.
  */
 
 import type { Checker } from "./checker.ts";
@@ -32,6 +32,55 @@ export function makeG9(): Checker {
       if (later === undefined) return null;
       const what = kind === "role-won" ? "won the role" : "was heard";
       return `contender ${contender} ${what} with fence ${fence}, asked at ${seconds(calledAtUs)}; ${later.contender} had won with ${later.fence} at ${seconds(later.atUs)}`;
+    },
+  };
+}
+
+/**
+ * G17: no process begins to act as the primary while another one does that has not been told of its loss. A process whose ID another
+ * one uses is left out: whoever registers an ID takes it over at once, and only the fence tells the two apart.
+ */
+export function makeG17(): Checker {
+  const acting = new Map<number, { readonly fence: number; readonly sinceUs: number }>();
+  return {
+    id: "G17",
+    title: "one primary at a time",
+    kinds: ["primary"],
+    see(observation) {
+      if (observation.kind !== "primary") return null;
+      const { contender, fence, isActing, sharesId, atUs } = observation;
+      acting.delete(contender);
+      if (!isActing) return null;
+      const [other] = acting;
+      if (!sharesId) acting.set(contender, { fence, sinceUs: atUs });
+      return other === undefined
+        ? null
+        : `contender ${contender} acts as the primary with fence ${fence}; so does ${other[0]} with ${other[1].fence}, since ${seconds(other[1].sinceUs)}`;
+    },
+  };
+}
+
+/** Time for a member to read the namespaces from its store. */
+const loadUs = 1_000_000;
+
+/** G20: a member whose store has a CP namespace knows that it is one, even if it started under an alarm. */
+export function makeG20(): Checker {
+  const unknownSince = new Map<number, number>();
+  return {
+    id: "G20",
+    title: "CP namespaces stay CP",
+    kinds: ["cp-namespace-shown", "life"],
+    see(observation) {
+      const { node, atUs } = observation;
+      if (observation.kind !== "cp-namespace-shown" || observation.isKnown) {
+        unknownSince.delete(node);
+        return null;
+      }
+      const sinceUs = unknownSince.get(node) ?? atUs;
+      unknownSince.set(node, sinceUs);
+      return atUs - sinceUs > loadUs
+        ? `${node} has treated the CP namespace as AP for ${seconds(atUs - sinceUs)}`
+        : null;
     },
   };
 }

@@ -5,9 +5,12 @@
 import { AlarmType } from "@quorate/store";
 import type { Checker } from "./checker.ts";
 
+/** The member that a fault names when it raises the alarm by hand. No member has this ID. */
+export const manualAlarmMemberId = 1n;
+
 /**
  * U1: nobody is called corrupt. That states are the same is what S5 and M3 say, so a corruption check that finds a difference has
- * compared what cannot be compared; and its alarm stops the whole cluster. No client raises this alarm.
+ * compared what cannot be compared; and its alarm stops the whole cluster.
  */
 export function makeU1(): Checker {
   return {
@@ -17,7 +20,7 @@ export function makeU1(): Checker {
     see(observation) {
       if (observation.kind !== "store" || observation.event.kind !== "alarm-raised") return null;
       const { alarm, memberId } = observation.event.alarm;
-      if (alarm !== AlarmType.corrupt) return null;
+      if (alarm !== AlarmType.corrupt || memberId === manualAlarmMemberId) return null;
       return `${memberId === 0n ? "the cluster" : memberId} is called corrupt, and all have applied the same`;
     },
   };

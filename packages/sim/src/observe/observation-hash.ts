@@ -120,6 +120,15 @@ function hashOther(hash: RunningHash, observation: OtherThan<"sent" | "received"
     case "follower-lost":
     case "role-won":
     case "role-held":
+    case "registry-journal-lost":
+    case "registry-operation":
+    case "instance-bound":
+    case "instance-disconnected":
+    case "instance-probed":
+    case "instance-updated":
+    case "drain-asked":
+    case "cp-namespace-shown":
+    case "primary":
       hashRegistryObservation(hash, observation);
       break;
     default:
@@ -336,7 +345,23 @@ function hashRegistryObservation(hash: RunningHash, seen: RegistrySeen): void {
     case "registration-asked":
     case "registration-refused":
     case "removal-asked":
+    case "instance-bound":
+    case "instance-disconnected":
+    case "instance-probed":
+    case "drain-asked":
       hash.text(seen.key);
+      break;
+    case "registry-journal-lost":
+      break;
+    case "registry-operation":
+      hash.number(seen.operation);
+      hash.number(numberOf(seen.phase));
+      break;
+    case "instance-updated":
+      hash.number(seen.after.fence);
+      break;
+    case "cp-namespace-shown":
+      hash.number(seen.instances.length);
       break;
     case "release-asked":
       hash.text(seen.service);
@@ -354,6 +379,7 @@ function hashRegistryObservation(hash: RunningHash, seen: RegistrySeen): void {
       break;
     case "role-won":
     case "role-held":
+    case "primary":
       hash.number(seen.contender);
       hash.number(seen.fence);
       break;

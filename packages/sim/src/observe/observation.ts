@@ -429,6 +429,12 @@ export type InstanceLife =
   | "cut"
   | "mended";
 
+/** What an explicit operation asks for. `version` is the metadata entry of that name, or empty. */
+export type RegistryChange =
+  | { readonly what: "register"; readonly address: string; readonly version: string }
+  | { readonly what: "deregister" }
+  | { readonly what: "maintenance"; readonly reason: string | null };
+
 /**
  * What the invariants of the registry go by. The processes behind instances have numbers that are never used twice in a run, and
  * `key` is the instance's. The member is the node: the one that was asked, or whose registry it is.
@@ -440,6 +446,18 @@ export type RegistrySeen =
   /** The host, when a member's map took a record, whoever made it. */
   | { readonly kind: "registry-kept"; readonly record: RegistryRecord }
   | { readonly kind: "registry"; readonly event: RegistryEvent }
+  /** A fault, when it has erased a member's journal. */
+  | { readonly kind: "registry-journal-lost" }
+  /** A member, when an explicit operation in the AP namespace begins and ends. `operation` counts within one of its processes. */
+  | {
+      readonly kind: "registry-operation";
+      readonly operation: number;
+      readonly key: string;
+      readonly change: RegistryChange;
+      readonly phase: "called" | "acknowledged" | "unknown-instance" | "failed";
+      /** The member's wall clock. */
+      readonly wallUs: number;
+    }
   /** The runner, several times a second, of each member whose registry runs: what it shows, and how much it holds. */
   | {
       readonly kind: "registry-shown";
@@ -465,7 +483,7 @@ export type RegistrySeen =
   | { readonly kind: "registration-asked"; readonly key: string; readonly isAutomatic: boolean }
   /** The same, if it is refused for a removal by hand. */
   | { readonly kind: "registration-refused"; readonly key: string }
-  /** A process, when its registration was answered; `calledAtUs`: when it had called. */
+  /** A member that responds to a registration; `calledAtUs`: when the request arrived. `process` 0: the caller is a script. */
   | {
       readonly kind: "instance-registered";
       readonly key: string;
@@ -473,7 +491,7 @@ export type RegistrySeen =
       readonly fence: number;
       readonly calledAtUs: number;
     }
-  /** A process, when its sign of life was answered. */
+  /** The same for a heartbeat. */
   | {
       readonly kind: "instance-reported";
       readonly key: string;
@@ -483,7 +501,37 @@ export type RegistrySeen =
       readonly calledAtUs: number;
     }
 
+  /** A host-bound instance, before it is registered; the node is the member of its host. */
+  | { readonly kind: "instance-bound"; readonly key: string }
+  /** A member at which the heartbeat stream of an instance has broken. */
+  | { readonly kind: "instance-disconnected"; readonly key: string }
+  /** A member that runs a health check. */
+  | { readonly kind: "instance-probed"; readonly key: string }
+  /** A member that has updated an instance: what it showed before, and its response. */
+  | {
+      readonly kind: "instance-updated";
+      readonly formerFence: number;
+      readonly before: Instance | null;
+      readonly after: Instance;
+    }
+  /** A process that begins to drain. `address` is its own; null if the request carries no fence. */
+  | { readonly kind: "drain-asked"; readonly key: string; readonly address: string | null }
+
   // --- the consistent namespace
+  /** The runner, several times a second, for each member whose store has the CP namespace. */
+  | {
+      readonly kind: "cp-namespace-shown";
+      readonly isKnown: boolean;
+      readonly instances: readonly Instance[];
+    }
+  /** A contender that begins or ceases to act as the primary. */
+  | {
+      readonly kind: "primary";
+      readonly contender: number;
+      readonly fence: number;
+      readonly isActing: boolean;
+      readonly sharesId: boolean;
+    }
   /** Whoever registered as the only one with a role, when that was answered. */
   | {
       readonly kind: "role-won";

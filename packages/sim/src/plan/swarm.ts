@@ -5,7 +5,7 @@
 
 import { drawGrammar } from "../clients/workload-parameters.ts";
 import { type RandomStream, RandomStreams } from "../world/random-streams.ts";
-import { allFlavours, flavourNamed, pickFlavour } from "./flavours/all-flavours.ts";
+import { allFlavours, flavourNamed, pickFlavour, storeFlavours } from "./flavours/all-flavours.ts";
 import type { Flavour } from "./flavours/flavour.ts";
 import { memberStates } from "./pairs.ts";
 import type { Fault, FaultKind, Plan, Selector, Topology } from "./plan.ts";
@@ -28,6 +28,8 @@ export type SwarmOptions = {
   readonly hasFaults?: boolean;
   /** The flavour of every plan, by name, or none at all (null). Default: most plans have one that is drawn. */
   readonly flavour?: string | null;
+  /** Whether the flavours of the service registry are drawn too. Default true. */
+  readonly drawsRegistry?: boolean;
 };
 
 type MakeFault = (random: RandomStream) => FaultKind;
@@ -148,10 +150,14 @@ function withLength(
   return { ...plan, safetyMs, faults: plan.faults.filter(({ atMs }) => atMs < safetyMs) };
 }
 
-function drawFlavour(streams: RandomStreams, { hasFaults = true, flavour }: SwarmOptions): Flavour | null {
+function drawFlavour(
+  streams: RandomStreams,
+  { hasFaults = true, flavour, drawsRegistry = true }: SwarmOptions,
+): Flavour | null {
   if (!hasFaults || flavour === null) return null;
   if (flavour !== undefined) return flavourNamed(flavour);
-  return streams.stream("flavour").chance(directedPerMillion) ? pickFlavour(streams, allFlavours) : null;
+  if (!streams.stream("flavour").chance(directedPerMillion)) return null;
+  return pickFlavour(streams, drawsRegistry ? allFlavours : storeFlavours);
 }
 
 function plainPlan(seed: number, random: RandomStream, options: SwarmOptions): Plan {

@@ -1,127 +1,116 @@
 /**
- * Somebody who wants to be the only one: he registers in a consistent namespace with a role that one instance has at a time, and
- * now and then sleeps for longer than that allows. Two of them share an id, as a process and its successor do.
+ * Processes that want the role `primary` in the CP namespace.
  */
 
-import { keyOf, type Registration } from "@quorate/registry";
-import { asServer, type ConsistentNamespaces } from "@quorate/store-member";
-import { Client } from "../clients/client.ts";
+import type { Registration } from "@quorate/discovery";
 import type { User } from "../clients/workload.ts";
-import type { Machine } from "../world/machine.ts";
-import type { World } from "../world/world.ts";
+import type { ClientProcess } from "./client-process.ts";
+import { cpNamespace } from "./names.ts";
+import { registrationOf } from "./registrations.ts";
 
-const namespace = "strict";
+const service = "store";
 const role = "primary";
 const ttlMs = 3000;
-const retryUs = 400_000;
-/** One in so many pauses between signs of life is a long one. */
-const sleepsIn = 12;
 
-/** Asks the consistent namespaces of the member at a place; rejects as calls of clients do. */
-export type AskNamespaces = <Value>(
-  client: Client,
-  place: Machine,
-  run: (namespaces: ConsistentNamespaces) => Promise<Value>,
-) => Promise<Value>;
-
+/**
+ * Waits for the role with the production `discovery` client. Now and then it is paused for longer than its TTL, updates its
+ * registration, or gives the role up and queues again.
+ */
 export class Contender implements User {
-  private readonly client: Client;
-  private readonly ask: AskNamespaces;
-  private readonly registration: Registration;
-  private isOver = false;
-  /** Of his registration; null: he has none that he knows of. */
-  private fence: number | null = null;
+  private readonly process: ClientProcess;
+  private readonly number: number;
+  private readonly id: string;
+  private readonly sharesId: boolean;
+  private isLeaving = false;
 
-  constructor(world: World, number: number, ask: AskNamespaces) {
-    this.client = new Client(world, number, "contender");
-    this.ask = ask;
-    this.registration = registrationOf(`contender-${Math.ceil(number / 2)}`);
+  /** `sharesId`: another contender has the same ID, as a process and its replacement do. */
+  constructor(process: ClientProcess, number: number, id: string, sharesId: boolean) {
+    this.process = process;
+    this.number = number;
+    this.id = id;
+    this.sharesId = sharesId;
   }
 
   start(): void {
-    this.client.after(this.client.random.below(retryUs), () => void this.next());
+    void this.run();
   }
 
   stop(): void {
-    this.isOver = true;
+    this.process.gate.die();
+    this.see(false, 0);
   }
 
-  private async next(): Promise<void> {
-    if (this.isOver) return;
-    let waitUs = retryUs;
-    try {
-      if (this.fence === null) await this.register();
-      else await this.report(this.fence);
-      if (this.fence !== null) waitUs = 1000 * (ttlMs / 3);
-    } catch {
-      // Refused, or nobody answered: he may have the role and not know it, which is for the lease to end.
-      this.client.leave();
+  private async run(): Promise<void> {
+    const { process, id } = this;
+    const { random } = process.client;
+    await process.sleep(random.below(1000));
+    const registry = process.openRegistry(cpNamespace, process.anyMachine());
+    for (;;) {
+      const registration = await registry.register({
+        ...{ service, id, address: process.address, port: 80, role, ttlMs, inBackground: true },
+        onRegistered: ({ signal, fence }) => {
+          if (signal.aborted) return;
+          this.see(true, fence);
+          signal.addEventListener("abort", () => this.see(false, fence));
+        },
+      });
+      await this.misbehave(registration);
+      this.isLeaving = true;
+      this.see(false, registration.fence);
+      await registration.deregister().catch(() => undefined);
+      this.isLeaving = false;
+      await process.sleep(random.below(ttlMs));
     }
-    const isAsleep = this.client.random.below(sleepsIn) === 0;
-    this.client.after(
-      waitUs + (isAsleep ? this.client.random.below(4000 * ttlMs) : 0),
-      () => void this.next(),
-    );
   }
 
-  private async register(): Promise<void> {
-    const { client, registration } = this;
-    const { place, nowUs: calledAtUs } = client;
-    const { fence } = await this.ask(client, place, async (namespaces) => {
-      if (!namespaces.has(namespace)) await namespaces.setMode(namespace, "cp", asServer);
-      return namespaces.register(registration, { role, isNewLife: true }, asServer);
-    });
-    this.fence = fence;
-    this.see("role-won", place, fence, calledAtUs);
+  /** Returns when it is time to give the role up. */
+  private async misbehave(registration: Registration): Promise<void> {
+    const { process } = this;
+    const { random } = process.client;
+    for (let version = 1; ; version++) {
+      await process.sleep(random.between(1000, 3 * ttlMs));
+      const choice = random.below(4);
+      if (choice === 0) return;
+      if (choice === 1) await registration.update({ meta: { version: `${version}` } }).catch(() => undefined);
+      if (choice !== 2) continue;
+      // A paused process does no work. Its timers run first when it resumes, so it knows of a loss a moment later.
+      const pauseMs = random.below(3 * ttlMs);
+      this.see(false, registration.fence);
+      process.gate.pause();
+      process.client.after(1000 * pauseMs, () => process.resume());
+      await process.sleep(pauseMs + 1);
+      if (registration.isRegistered) this.see(true, registration.fence);
+    }
   }
 
-  private async report(fence: number): Promise<void> {
-    const { client, registration } = this;
-    const { place, nowUs: calledAtUs } = client;
-    const { id } = registration;
-    const beat = { key: keyOf(registration), fence, check: null, status: "passing", output: null } as const;
-    const verdict = await this.ask(client, place, (namespaces) =>
-      namespaces.report(beat, namespace, id, asServer),
-    );
-    if (verdict === "taken") this.see("role-held", place, fence, calledAtUs);
-    else this.fence = null;
-  }
-
-  private see(kind: "role-won" | "role-held", place: Machine, fence: number, calledAtUs: number): void {
-    const { number: contender, world } = this.client;
-    world.witness.see(place.id, { kind, id: this.registration.id, contender, fence, calledAtUs });
+  private see(isActing: boolean, fence: number): void {
+    const { number: contender, sharesId } = this;
+    if (isActing && this.isLeaving) return;
+    this.process.client.world.witness.see(0, { kind: "primary", contender, fence, isActing, sharesId });
   }
 }
 
-function registrationOf(id: string): Registration {
-  return {
-    namespace,
-    service: "store",
-    id,
-    address: "10.0.0.1",
-    port: 80,
-    tags: [],
-    meta: {},
-    taggedAddresses: {},
-    weights: { passing: 1, warning: 1 },
-    zone: "",
-    node: "",
-    checks: [
-      {
-        id: "ttl",
-        name: "signs of life",
-        notes: "",
-        probe: { kind: "ttl", ttlMs },
-        intervalMs: 0,
-        timeoutMs: 1000,
-        successBeforePassing: 0,
-        failuresBeforeWarning: 0,
-        failuresBeforeCritical: 0,
-        removeAfterMs: 0,
-        status: "passing",
-        output: "",
-      },
-    ],
-    attributes: {},
+/** Registers without the role first and asks for it later, in the same incarnation: a standby that a script promotes. */
+export function makeStandby(process: ClientProcess): User {
+  const { random } = process.client;
+  const name = { namespace: cpNamespace, service, id: "standby", address: process.address };
+  const registration = registrationOf(name, { ttlMs: 5 * ttlMs, lookMs: 0, removeAfterMs: 0 });
+  const run = async (): Promise<void> => {
+    for (;;) {
+      await process.call(process.anyMachine(), (desk, caller) =>
+        desk.modeOf(cpNamespace) === "cp" ? desk.register(registration, {}, caller) : Promise.resolve(null),
+      );
+      for (let tries = 0; tries < 20; tries++) {
+        await process.sleep(random.between(200, 1000));
+        const promoted = await process.call(process.anyMachine(), (desk, caller) =>
+          desk.register(registration, { role }, caller),
+        );
+        if (promoted !== null) break;
+      }
+      await process.call(process.anyMachine(), (desk, caller) =>
+        desk.deregister(cpNamespace, name.id, { by: "a script" }, caller),
+      );
+    }
   };
+  return { start: () => void run(), stop: () => process.gate.die() };
 }

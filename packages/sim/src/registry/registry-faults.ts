@@ -2,33 +2,35 @@
  * What a plan does to instances and their processes, and what operators do at members: faults like any other, by name.
  */
 
+import { AlarmAction, AlarmType, systemPrincipal } from "@quorate/store";
+import { Client } from "../clients/client.ts";
 import type { CustomFault, CustomFaults } from "../faults/fault-driver.ts";
 import type { Undo } from "../faults/network-faults.ts";
+import { manualAlarmMemberId } from "../invariants/upkeep.ts";
 import type { Machine } from "../world/machine.ts";
 import type { RandomStream } from "../world/random-streams.ts";
 import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
-import type { AskRegistry, InstanceProcess } from "./instance-process.ts";
-import { namespace, type Population } from "./population.ts";
+import type { ClientProcess } from "./client-process.ts";
+import { eraseJournal } from "./hosted-registry.ts";
+import type { InstanceProcess } from "./instance-process.ts";
+import type { Population } from "./population.ts";
 
 /** Whom a fault hits: so many instances, of a service or of any. */
 export type Victims = { readonly service?: string; readonly count?: number };
 
-/** What the faults act on; of one run. */
+/** What the faults of one run act on. */
 export type RegistryStage = {
-  readonly world: World;
   readonly population: Population;
-  readonly ask: AskRegistry;
-  /** The machine's journal is gone. */
-  readonly loseJournal: (machine: Machine) => void;
+  /** A process on a machine that gives orders to its member. */
+  readonly operatorAt: (machine: Machine) => ClientProcess;
 };
 
 const nothing: Undo = () => undefined;
-const drainMs = 5000;
-/** A heartbeat that was under way when its instance went comes within so long. */
+/** A heartbeat that was in flight when its instance left arrives within this time. */
 const lateUs = 2_000_000;
 
-/** The faults of the registry's runs; `stage` gives what the run has by the time they begin. */
+/** The faults of registry runs; `stage` returns what the run has by the time they begin. */
 export function registryFaults(stage: () => RegistryStage): CustomFaults {
   const onEach =
     (
@@ -42,145 +44,180 @@ export function registryFaults(stage: () => RegistryStage): CustomFaults {
         for (const undo of undos) undo();
       };
     };
-  /** Another process takes its instance's name. */
-  const again = ({ registration }: InstanceProcess): void =>
-    stage().population.startOne(registration.service, registration.id);
-  const atMember =
-    (act: (operator: Operator, process: InstanceProcess) => void): CustomFault =>
-    ({ machines, parameters, random }) => {
-      const { service, count = 1 } = (parameters ?? {}) as Victims;
-      const [machine] = machines;
-      if (machine === undefined) return nothing;
-      const operator = new Operator(stage(), machine);
-      for (const process of stage().population.choose(service ?? null, count, random)) act(operator, process);
+  const atMember = (act: (operator: ClientProcess, process: InstanceProcess) => unknown): CustomFault =>
+    onEach((process, [machine]) => {
+      if (machine !== undefined) act(stage().operatorAt(machine), process);
       return nothing;
-    };
+    });
+  /** Another process takes over its instance's ID. */
+  const replace = ({ name }: InstanceProcess): void => stage().population.startOne(name.service, name.id);
+  /** The process is killed unless it has exited by now. */
+  const restart = (process: InstanceProcess): void => {
+    process.die();
+    replace(process);
+  };
+  const sicken = (sickness: InstanceProcess["sickness"]): CustomFault =>
+    onEach((process) => {
+      process.sickness = sickness;
+      return () => {
+        process.sickness = "none";
+      };
+    });
   return {
-    /** Processes die; others take their places when it is over. */
+    /** Processes die with their hosts; others replace them when the fault ends. */
     "instances-killed": onEach((process) => {
       process.die();
-      return () => again(process);
+      return () => restart(process);
+    }),
+    /** The same, but their sockets are closed. */
+    "instances-crashed": onEach((process) => {
+      process.die();
+      process.host.resetConnections();
+      return () => restart(process);
+    }),
+    /** Their connections break, and they go on. */
+    "connections-reset": onEach((process) => {
+      process.host.resetConnections();
+      return nothing;
     }),
     /** SIGSTOP, and SIGCONT. */
     "instances-stopped": onEach((process) => {
       process.stop();
       return () => process.continue();
     }),
-    /** Nothing gets through between them and the selected members. */
+    /** They are partitioned from the selected members. */
     "instances-cut": onEach((process, machines) => {
       process.cut(machines);
       return () => process.mend();
     }),
-    /** They answer that they are not well. */
-    "instances-sick": onEach((process) => {
-      process.sickness = "sick";
-      return () => {
-        process.sickness = "none";
-      };
-    }),
-    /** They are not well every second time. */
-    "instances-restless": onEach((process) => {
-      process.sickness = "restless";
-      return () => {
-        process.sickness = "none";
-      };
-    }),
-    /** They sign off at a member and end; a heartbeat that was under way comes after that, at another. */
-    "instances-leaving": onEach((process, machines, random) => {
-      const { world } = stage();
-      const operator = new Operator(stage(), random.pick(machines));
-      const { fence } = process;
-      process.die("left");
-      operator.deregister(process, "client");
-      world.time.after(random.below(lateUs), Priority.client, () =>
-        operator.beatLate(process, fence, random),
-      );
-      return () => again(process);
-    }),
-    /** They are drained, go on for a while, sign off and end: a rolling restart. */
-    "instances-drained": onEach((process, machines, random) => {
-      const operator = new Operator(stage(), random.pick(machines));
-      void operator.drain(process).then(() => {
-        process.die("left");
-        operator.deregister(process, "client");
+    /** Their HTTP checks fail. */
+    "instances-sick": sicken("sick"),
+    /** Every second HTTP check fails. */
+    "instances-restless": sicken("restless"),
+    /** They deregister and exit; a heartbeat that was in flight arrives after that, at any member. */
+    "instances-leaving": onEach((process, _machines, random) => {
+      const { host, name, registration } = process;
+      whenAwake(process, async () => {
+        await process.leave();
+        const beat = {
+          ...name,
+          fence: registration.fence(),
+          check: null,
+          status: "passing",
+          output: null,
+        } as const;
+        const operator = stage().operatorAt(host.anyMachine());
+        await operator.sleep(random.below(lateUs) / 1000);
+        await operator.call(operator.home, (desk, caller) => desk.report([beat], caller));
       });
-      return () => {
-        if (!process.gate.isAlive) again(process);
-      };
+      return () => restart(process);
     }),
-    /** An operator removes them, whatever their processes think of it. */
-    "instances-removed": atMember((operator, process) => operator.deregister(process, "operator")),
-    /** An operator lets protected instances go. */
-    "service-released": atMember((operator, { registration }) => operator.release(registration.service)),
+    /** They drain, deregister and exit: a rolling restart. */
+    "instances-drained": onEach((process) => {
+      whenAwake(process, () => process.drain().then(() => process.leave()));
+      return () => restart(process);
+    }),
+    /** A successor with the same ID starts first; the old process is told to shut down a moment later. */
+    "instances-replaced": onEach((process, _machines, random) => {
+      if (!process.registration.isFenced) return nothing;
+      process.isLeaving = true;
+      replace(process);
+      process.host.clock.after(random.below(1000), () => void process.drain().then(() => process.leave()));
+      return () => process.die();
+    }),
+    /** They change their metadata: while they serve, while they report `critical`, or while they drain. */
+    "instances-updated": onEach((process, _machines, random) => {
+      const { registration, host } = process;
+      const before = random.pick(["serving", "critical", "draining"] as const);
+      process.isLeaving = before !== "serving";
+      whenAwake(process, async () => {
+        if (before === "critical") registration.reportCritical();
+        if (before === "draining") await process.drain();
+        await host.sleep(random.below(1000));
+        await registration.update();
+      });
+      return before === "serving" ? nothing : () => restart(process);
+    }),
+    /** An operator removes them, whatever their processes do. */
+    "instances-removed": atMember((operator, { name: { namespace, id } }) =>
+      operator.call(operator.home, (desk, caller) =>
+        desk.deregister(namespace, id, { reason: "operator", by: "an operator" }, caller),
+      ),
+    ),
+    /** An operator releases protected instances. */
+    "service-released": atMember((operator, { name: { namespace, service } }) =>
+      operator.call(operator.home, (desk) => {
+        operator.home.see({ kind: "release-asked", service });
+        return desk.node.release(namespace, service);
+      }),
+    ),
     /** The machines' journals are lost, with the processes that wrote them. */
     "journal-lost": ({ machines }) => {
       for (const machine of machines) {
         machine.hold();
-        machine.kill();
-        stage().loseJournal(machine);
+        machine.losePower(0);
+        eraseJournal(machine);
       }
       return () => {
         for (const machine of machines) machine.release();
       };
     },
+    "crash-after-acknowledgement": ({ world, random }) => crashAfterAcknowledgement(world, random),
+    "corrupt-alarm": ({ world, random }) => raiseAlarm(world, random),
   };
 }
 
-/** Somebody who gives orders at one member. */
-class Operator {
-  private readonly stage: RegistryStage;
-  private readonly machine: Machine;
+function whenAwake({ host }: InstanceProcess, run: () => Promise<void>): void {
+  host.gate.enter("timers", () => void run());
+}
 
-  constructor(stage: RegistryStage, machine: Machine) {
-    this.stage = stage;
-    this.machine = machine;
-  }
+/** The next member that acknowledges an operation is killed at once, or loses power, or all members do. */
+function crashAfterAcknowledgement(world: World, random: RandomStream): Undo {
+  let isArmed = true;
+  const crash = (machine: Machine): void => {
+    machine.hold();
+    if (random.chance(300_000)) machine.kill();
+    else machine.losePower(random.pick([0, 0, 50]));
+    world.time.after(1000 * random.between(5, 2000), Priority.fault, () => machine.release());
+  };
+  world.witness.subscribe(
+    (observation) => {
+      if (!isArmed || observation.kind !== "registry-operation" || observation.phase !== "acknowledged")
+        return;
+      isArmed = false;
+      const isAll = random.chance(300_000);
+      const machines = [...world.machines.values()].filter(({ id }) => isAll || id === observation.node);
+      world.time.after(0, Priority.fault, () => machines.forEach(crash));
+    },
+    ["registry-operation"],
+  );
+  return () => {
+    isArmed = false;
+  };
+}
 
-  deregister({ key, registration, client }: InstanceProcess, by: "client" | "operator"): void {
-    const { world, ask } = this.stage;
-    const { machine } = this;
-    ask(client, machine, async (node) => {
-      world.witness.see(machine.id, { kind: "removal-asked", key, by });
-      return node.deregister(namespace, registration.id, by, "somebody");
-    }).catch(() => undefined);
-  }
-
-  release(service: string): void {
-    const { world, ask, population } = this.stage;
-    const { machine } = this;
-    const [any] = population.processes.values();
-    if (any === undefined) return;
-    ask(any.client, machine, async (node) => {
-      world.witness.see(machine.id, { kind: "release-asked", service });
-      await node.release(namespace, service);
-    }).catch(() => undefined);
-  }
-
-  async drain({ registration, client, key, fence }: InstanceProcess): Promise<void> {
-    const { world, ask } = this.stage;
-    const { machine } = this;
-    try {
-      const { isKnown, unconfirmed } = await ask(client, machine, (node) =>
-        node.drain(namespace, registration.id, drainMs),
+/** The store's CORRUPT alarm is on while the fault lasts. */
+function raiseAlarm(world: World, random: RandomStream): Undo {
+  const client = new Client(world, random.below(1_000_000), "alarm");
+  const set = (action: number): Promise<boolean> => {
+    client.leave();
+    const command = {
+      kind: "alarm",
+      action,
+      memberId: manualAlarmMemberId,
+      alarm: AlarmType.corrupt,
+    } as const;
+    return client
+      .call((storeMember) => storeMember.execute(command, { principal: systemPrincipal, timeoutMs: 1000 }))
+      .then(
+        ({ ok }) => ok,
+        () => false,
       );
-      if (isKnown)
-        world.witness.see(machine.id, { kind: "instance-drained", key, fence: fence ?? 0, unconfirmed });
-    } catch {
-      // Nobody answered: it ends all the same.
-    }
-  }
-
-  /** The last sign of life of a process that has ended. */
-  beatLate(process: InstanceProcess, fence: number | null, random: RandomStream): void {
-    const { world, ask } = this.stage;
-    const machine = random.pick([...world.machines.values()]);
-    const { key, client } = process;
-    const calledAtUs = client.nowUs;
-    const beat = { key, fence, check: null, status: "passing", output: null } as const;
-    if (fence === null) return;
-    ask(client, machine, async (node) => (await node.report([beat]))[0] ?? "unknown-instance").then(
-      (verdict) => process.seeReport(machine, fence, verdict, calledAtUs),
-      () => undefined,
-    );
-  }
+  };
+  // Disarmed again and again, because an activation that timed out may still be applied.
+  const disarm = (): void => {
+    void set(AlarmAction.deactivate).then((isDone) => client.after(isDone ? 2_000_000 : 100_000, disarm));
+  };
+  void set(AlarmAction.activate);
+  return disarm;
 }

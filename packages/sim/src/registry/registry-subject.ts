@@ -1,39 +1,44 @@
 /**
- * The registry, with instances and those who look for them: what a run of its flavour is about. Members replicate the store as
- * ever, and each has a registry beside it, as in production.
+ * A run about the service registry. Each member replicates the store and hosts the production registry beside it; processes register,
+ * follow services and compete for a role.
  */
 
-import { Directory, type RegistryNode, registryLimitsDefault } from "@quorate/registry";
-import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
-import { type Client, storeMemberOf } from "../clients/client.ts";
+import { type Directory, type Instance, registryLimitsDefault } from "@quorate/registry";
+import { storeMemberOf } from "../clients/client.ts";
 import { storeSubject } from "../clients/store-subject.ts";
 import type { RunSubject, RunWorkload, User } from "../clients/workload.ts";
 import type { WorkloadPlan } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
+import type { Running } from "../world/subject.ts";
 import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
-import { type AskNamespaces, Contender } from "./contender.ts";
-import { Follower } from "./follower.ts";
-import type { AskRegistry } from "./instance-process.ts";
+import { makeApiCaller } from "./api-caller.ts";
+import { ClientProcess, type Cluster } from "./client-process.ts";
+import { Contender, makeStandby } from "./contender.ts";
+import { makeFollower } from "./follower.ts";
+import { type HostedRegistry, hostRegistry, type RegistryOptions } from "./hosted-registry.ts";
+import { apNamespace, cpNamespace, type ProcessKind } from "./names.ts";
 import { Population, type ServicePlan, servicePlanDefault } from "./population.ts";
 import { type RegistryStage, registryFaults } from "./registry-faults.ts";
-import { hostRegistry, JournalDisk, type RegistryOptions } from "./registry-host.ts";
 
-/** What plans call their workload if it is one of the registry. */
-export const registryWorkloadKind = "registry";
-
-/** What a plan says of it; `clients` are those who follow services. */
+/** The parameters of a plan's workload; its `clients` are the processes that follow services. */
 export type RegistryParameters = {
   readonly services?: Readonly<Record<string, Partial<ServicePlan>>>;
   readonly registry?: RegistryOptions;
-  /** Those who want the same role in a consistent namespace. */
+  /** Processes that want the same role in the CP namespace. From the third on they share one ID. */
   readonly contenders?: number;
+  /** Whether a standby wants that role too. */
+  readonly hasStandby?: boolean;
+  /** Scripts that register and deregister instances at any member. */
+  readonly callers?: number;
 };
 
-/** Between two looks at what members show. */
-const lookUs = 250_000;
+type HostSeams = Parameters<RunSubject["start"]>[1];
 
-/** Makes what one run is about. */
+/** How often the members' directories are read. */
+const pollUs = 250_000;
+
+/** Makes the subject of one run. */
 export function makeRegistrySubject(): RunSubject {
   let scene: RegistryScene | null = null;
   const there = (): RegistryScene => {
@@ -43,7 +48,7 @@ export function makeRegistrySubject(): RunSubject {
   return {
     async start(settings, seams) {
       const running = await storeSubject.start(settings, seams);
-      there().host(settings.name, running, seams);
+      await there().host(settings.name, running, seams);
       return running;
     },
     makeWorkload(world, plan) {
@@ -51,149 +56,135 @@ export function makeRegistrySubject(): RunSubject {
       return scene;
     },
     probe: (running, ...rest) => storeSubject.probe(running, ...rest),
-    faults: registryFaults(() => there().stage),
+    faults: registryFaults(() => there()),
   };
 }
 
-/** One run: the members' registries, the instances, and those who follow services. */
-class RegistryScene implements RunWorkload {
-  readonly stage: RegistryStage;
-  readonly users: readonly User[];
+/** One run: the members' registries and all their clients. */
+class RegistryScene implements RunWorkload, Cluster, RegistryStage {
+  readonly world: World;
+  readonly population: Population;
+  readonly users: User[];
   readonly calls = [];
   readonly search = "not searched";
-  private readonly world: World;
   private readonly options: RegistryOptions;
-  private readonly journals = new Map<string, JournalDisk>();
-  /** By the member that each stands beside. */
-  private readonly nodes = new WeakMap<object, RegistryNode>();
-  private readonly namespaces = new WeakMap<object, ConsistentNamespaces>();
+  private readonly registries = new Map<Machine, HostedRegistry>();
+  private readonly followed: readonly string[];
+  private operators = 0;
+  /** The revision from which the CP namespace exists; null: not yet. */
+  private cpRevision: number | null = null;
   private isOver = false;
 
   constructor(world: World, plan: WorkloadPlan) {
+    const parameters = plan.parameters as RegistryParameters;
+    const {
+      services = { web: {} },
+      registry = {},
+      contenders = 0,
+      hasStandby = false,
+      callers = 0,
+    } = parameters;
     this.world = world;
-    const { services = { web: {} }, registry = {}, contenders = 0 } = plan.parameters as RegistryParameters;
     this.options = registry;
     const complete = Object.entries(services).map(
       ([name, service]) => [name, { ...servicePlanDefault, ...service }] as const,
     );
-    const population = new Population(world, Object.fromEntries(complete), this.ask);
-    const loseJournal = ({ name }: Machine): void => this.journalOf(name).wipe();
-    this.stage = { world, population, ask: this.ask, loseJournal };
+    this.population = new Population(this, Object.fromEntries(complete));
+    this.followed = complete.flatMap(([name, { isConsistent }]) => (isConsistent ? [] : [name]));
     const machines = [...world.machines.values()];
-    const followers = Array.from({ length: plan.clients }, (_, position) => {
-      const service = population.names[position % population.names.length] ?? "";
-      const home = machines[position % machines.length] as Machine;
-      return new Follower(world, position + 1, service, home, (machine) => this.nodeAt(machine));
-    });
-    const rivals = Array.from(
-      { length: contenders },
-      (_, place) => new Contender(world, place + 1, this.askNamespaces),
-    );
-    this.users = [
-      population,
-      ...followers,
-      ...rivals,
-      { start: () => this.look(), stop: () => (this.isOver = true) },
-    ];
-    // Clocks begin right, and are set wrong by faults.
+    const homeOf = (number: number): Machine => machines[(number - 1) % machines.length] as Machine;
+    const processOf = (kind: ProcessKind, number: number): ClientProcess =>
+      new ClientProcess(this, kind, number, homeOf(number));
+    this.users = [this.population, { start: () => this.poll(), stop: () => (this.isOver = true) }];
+    for (let number = 1; number <= plan.clients; number++)
+      this.users.push(makeFollower(processOf("follower", number), number, this.followedBy(number)));
+    for (let number = 1; number <= contenders; number++) {
+      const id = `contender-${Math.min(number, 3)}`;
+      this.users.push(
+        new Contender(processOf("contender", number), number, id, number >= 3 && contenders > 3),
+      );
+    }
+    if (hasStandby) this.users.push(makeStandby(processOf("contender", contenders + 1)));
+    for (let number = 1; number <= callers; number++) this.users.push(makeApiCaller(this.operatorAt(null)));
+    if (contenders > 0 || hasStandby || this.followed.length < complete.length)
+      this.users.push({ start: () => void this.createCpNamespace(), stop: () => undefined });
+    // Wall clocks start right; faults set them wrong.
     for (const { clock } of machines) clock.setWall();
-    world.witness.subscribe(
-      (observation) => {
-        if (observation.kind !== "life") return;
-        const { node, what } = observation;
-        const journal = this.journalOf(world.nameOf(node));
-        if (what === "killed" || what === "ended") journal.loseLast(false);
-        else if (what === "crashed") journal.loseLast(true);
-        else if (what === "wiped") journal.wipe();
-      },
-      ["life"],
-    );
   }
 
-  /** Puts a registry beside a member that takes part from now on. */
-  host(name: string, running: Parameters<typeof storeMemberOf>[0], seams: HostSeams): void {
-    const { world, options } = this;
+  readonly registryAt = (machine: Machine): HostedRegistry | null => {
+    const registry = this.registries.get(machine);
+    return registry?.gate.isAlive === true ? registry : null;
+  };
+
+  operatorAt(machine: Machine | null): ClientProcess {
+    return new ClientProcess(this, "operator", ++this.operators, machine);
+  }
+
+  /** Starts the registry of a member that has just started. */
+  async host(name: string, running: Running, { clock, wallNow, see }: HostSeams): Promise<void> {
+    const { world, options, population } = this;
     const machine = world.machines.get(name);
     const gate = machine?.process?.gate;
     if (machine === undefined || gate?.isAlive !== true) return;
-    const { clock, wallNow, see } = seams;
-    const storeMember = storeMemberOf(running);
-    const { population } = this.stage;
-    const node = hostRegistry({
-      storeMember,
-      gate,
-      clock,
-      wallNow,
+    const registry = await hostRegistry({
+      ...{ machine, gate, clock, wallNow, see, options },
+      storeMember: storeMemberOf(running),
+      nowUs: () => world.time.nowUs,
       random: world.streams.stream(`registry ${name} ${world.time.nowUs}`),
-      journal: this.journalOf(name),
       prober: (instance, check) => population.look(machine, instance, check),
-      see,
-      options,
+      followedBy: (follower) => this.followedBy(follower),
     });
-    this.nodes.set(running.member, node);
-    // What they show is apart, for it is no part of what the members' registries hold.
-    const directory = new Directory(() => Math.round(1000 * wallNow()));
-    const parts = { storeMember: telling(storeMember, see), clock, wallNow, directory };
-    this.namespaces.set(running.member, new ConsistentNamespaces(parts));
-  }
-
-  private readonly ask: AskRegistry = (client: Client, place, run) =>
-    client.callMember((running) => {
-      const node = this.nodes.get(running.member);
-      return node === undefined ? Promise.reject(new Error("it has no registry yet")) : run(node);
-    }, place);
-
-  private readonly askNamespaces: AskNamespaces = (client, place, run) =>
-    client.callMember((running) => {
-      const namespaces = this.namespaces.get(running.member);
-      return namespaces === undefined ? Promise.reject(new Error("it has none yet")) : run(namespaces);
-    }, place);
-
-  private nodeAt({ member }: Machine): RegistryNode | null {
-    return member === null ? null : (this.nodes.get(member) ?? null);
-  }
-
-  private journalOf(name: string): JournalDisk {
-    let journal = this.journals.get(name);
-    if (journal === undefined) {
-      const { time, streams } = this.world;
-      journal = new JournalDisk(() => time.nowUs, streams.stream(`journal ${name}`));
-      this.journals.set(name, journal);
-    }
-    return journal;
-  }
-
-  /** What members show to whoever looks, again and again. */
-  private look(): void {
-    if (this.isOver) return;
-    const { removalsMax } = { ...registryLimitsDefault, ...this.options.limits };
-    for (const machine of this.world.machines.values()) {
-      const node = this.nodeAt(machine);
-      if (node === null || machine.isPaused) continue;
-      const { directory, counts } = node;
-      const instances = directory
-        .namespaces()
-        .flatMap((space) =>
-          directory.services(space).flatMap((service) => directory.instances(space, service)),
-        );
-      machine.see({ kind: "registry-shown", instances, held: counts, removalsMax });
-    }
-    this.world.time.after(lookUs, Priority.client, () => this.look());
+    this.registries.set(machine, registry);
   }
 
   /** Everything is judged when it happens. */
   check(): null {
     return null;
   }
+
+  private followedBy(follower: number): string {
+    return this.followed[(follower - 1) % this.followed.length] ?? "nothing";
+  }
+
+  private async createCpNamespace(): Promise<void> {
+    const operator = this.operatorAt(null);
+    while (this.cpRevision === null && !this.isOver) {
+      await operator.sleep(100);
+      const machine = operator.anyMachine();
+      this.cpRevision = await operator.call(machine, async (desk, caller) => {
+        await desk.setMode(cpNamespace, "cp", caller);
+        return revisionAt(machine);
+      });
+    }
+  }
+
+  /** Reports what each member shows to its clients, again and again. */
+  private poll(): void {
+    if (this.isOver) return;
+    const { removalsMax } = { ...registryLimitsDefault, ...this.options.limits };
+    for (const machine of this.world.machines.values()) {
+      const desk = this.registryAt(machine)?.desk;
+      if (desk === undefined || machine.isPaused) continue;
+      const { directory, counts: held } = desk.node;
+      machine.see({
+        kind: "registry-shown",
+        instances: instancesIn(directory, apNamespace),
+        held,
+        removalsMax,
+      });
+      if (revisionAt(machine) < (this.cpRevision ?? Number.POSITIVE_INFINITY)) continue;
+      const isKnown = desk.modeOf(cpNamespace) === "cp";
+      machine.see({ kind: "cp-namespace-shown", isKnown, instances: instancesIn(directory, cpNamespace) });
+    }
+    this.world.time.after(pollUs, Priority.client, () => this.poll());
+  }
 }
 
-/** The same member, which says of each lease that it is asked to revoke, as clients do. */
-function telling(storeMember: StoreMember, see: HostSeams["see"]): StoreMember {
-  const execute: StoreMember["execute"] = (command, options) => {
-    if (command.kind === "lease-revoke") see({ kind: "lease-revoke-called", lease: command.id });
-    return storeMember.execute(command, options);
-  };
-  return Object.assign(Object.create(storeMember) as StoreMember, { execute });
+function revisionAt({ process }: Machine): number {
+  return process?.running?.storeMember?.store.revision ?? 0;
 }
 
-type HostSeams = Parameters<RunSubject["start"]>[1];
+function instancesIn(directory: Directory, namespace: string): readonly Instance[] {
+  return directory.services(namespace).flatMap((service) => directory.instances(namespace, service));
+}

@@ -240,6 +240,17 @@ class Way {
     return false;
   }
 
+  /** The delay of a client's message over TCP, which sends what is lost again. Leaves the members' traffic as it is. */
+  tcpDelayUs(random: RandomStream, retransmitUs: number): number {
+    let delayUs = random.delayUs(this.minUs, this.meanUs);
+    for (const { delayUs: addedUs, jitterUs, lossPerMillion } of this.faults) {
+      delayUs += addedUs + (jitterUs > 0 ? random.below(jitterUs) : 0);
+      for (let tries = 0; tries < 6 && random.chance(lossPerMillion); tries++)
+        delayUs += retransmitUs << tries;
+    }
+    return delayUs;
+  }
+
   /** Plans a flight; null if it is lost. Only messages are doubled or overtake. */
   plan(nowUs: number, laneName: LaneName, bytes: number, isMessage: boolean): Flight | null {
     const { random } = this;

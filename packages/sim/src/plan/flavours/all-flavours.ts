@@ -29,10 +29,11 @@ import { absentLearner, halfChanged, quickNewcomers } from "./membership-flavour
 import { pairFlavour, rarePairs } from "./pair-flavours.ts";
 import { registryCuts } from "./registry-cuts.ts";
 import { registryFlavour } from "./registry-flavour.ts";
+import { registryMoves } from "./registry-moves.ts";
 import { busyUpkeep } from "./upkeep-flavours.ts";
 
-/** Those that are drawn. Their order does not matter. */
-export const allFlavours: readonly Flavour[] = [
+/** Those whose runs are about the store, or about any other state machine. */
+export const storeFlavours: readonly Flavour[] = [
   lateAnswers,
   rarePairs,
   rotAndRestart,
@@ -73,15 +74,20 @@ export const allFlavours: readonly Flavour[] = [
   interruptedRecoveries,
 ];
 
-/** Those that are had by their names only: their runs are about something else than the store. */
-const namedFlavours: readonly Flavour[] = [registryFlavour, registryCuts];
+/** Those that are drawn. Their order does not matter. */
+export const allFlavours: readonly Flavour[] = [
+  ...storeFlavours,
+  registryMoves,
+  registryFlavour,
+  registryCuts,
+];
 
 /** Names of all that can be asked for. */
-export const flavourNames: readonly string[] = [...allFlavours, ...namedFlavours].map(({ name }) => name);
+export const flavourNames: readonly string[] = allFlavours.map(({ name }) => name);
 
 /** One by its name, which may be that of a pair: `transferring/killed`. @throws RangeError if there is none */
 export function flavourNamed(name: string): Flavour {
-  const found = [...allFlavours, ...namedFlavours].find((flavour) => flavour.name === name);
+  const found = allFlavours.find((flavour) => flavour.name === name);
   if (found !== undefined) return found;
   const ofPair = pairFlavour(name);
   if (ofPair !== null) return ofPair;

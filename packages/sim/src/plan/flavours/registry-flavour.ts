@@ -31,7 +31,7 @@ export const instances = (name: string, parameters: unknown): FaultKind => ({
 });
 
 /** What goes wrong between members, and with them. */
-const ofMembers: readonly Maker[] = [
+export const ofMembers: readonly Maker[] = [
   (random) => ({
     durationMs: lasting(random),
     selector: random.pick<Selector>([
@@ -110,9 +110,10 @@ const ofMembers: readonly Maker[] = [
 
 /** What happens to instances, and what people do. */
 const ofInstances: readonly string[] = [
-  ...["instances-killed", "instances-killed", "instances-stopped", "instances-stopped"],
+  ...["instances-killed", "instances-crashed", "instances-stopped", "instances-stopped"],
   ...["instances-cut", "instances-sick", "instances-restless", "instances-leaving", "instances-leaving"],
   ...["instances-drained", "instances-removed", "instances-removed", "service-released"],
+  "connections-reset",
 ];
 
 /** How many instances a service has, and how many of them something happens to. */
@@ -193,7 +194,7 @@ function drawServices(random: RandomStream): Readonly<Record<string, unknown>> {
 }
 
 /** Wall clocks that are wrong by up to ten minutes, most of them for good. */
-function drawClocks({ members, safetyMs }: Plan, random: RandomStream): Timed[] {
+export function drawClocks({ members, safetyMs }: Plan, random: RandomStream): Timed[] {
   const wrong = random.pick([0, 0, 1, 1, members]);
   return random.sample([...Array(members).keys()], wrong).map(
     (place): Timed => ({

@@ -1,0 +1,125 @@
+/**
+ * A process that uses the registry. It has its own clock, can be paused and killed, and is partitioned together with the machine
+ * that it runs on.
+ */
+
+import type { Clock } from "@quorate/client";
+import { openRegistry, type Registry, type RegistryOptions } from "@quorate/discovery";
+import type { RegistryCaller, RegistryDesk } from "@quorate/registry-server";
+import { Client, NobodyThere } from "../clients/client.ts";
+import type { Machine } from "../world/machine.ts";
+import { MachineClock } from "../world/machine-clock.ts";
+import { ProcessGate } from "../world/process-gate.ts";
+import { Priority } from "../world/virtual-time.ts";
+import type { World } from "../world/world.ts";
+import { type Dialer, SimConnection } from "./connection.ts";
+import { type HostedRegistry, statusOf } from "./hosted-registry.ts";
+import { addressOfProcess, cpNamespace, type ProcessKind } from "./names.ts";
+
+/** The members of a run, as clients find them. */
+export type Cluster = {
+  readonly world: World;
+  readonly registryAt: (machine: Machine) => HostedRegistry | null;
+};
+
+export class ClientProcess implements Dialer {
+  readonly client: Client;
+  readonly address: string;
+  readonly gate = new ProcessGate();
+  readonly clock: Clock;
+  /** The machine that it calls first. */
+  readonly home: Machine;
+  readonly registryAt: Cluster["registryAt"];
+  private readonly connections: SimConnection[] = [];
+
+  /** `home` null: it runs elsewhere, and reaches both sides of a partition. */
+  constructor({ world, registryAt }: Cluster, kind: ProcessKind, number: number, home: Machine | null) {
+    this.client = new Client(world, number, kind, home);
+    this.address = addressOfProcess(kind, number);
+    this.home = home ?? this.client.place;
+    this.registryAt = registryAt;
+    const clock = new MachineClock(world.time, this.client.random, 0).attach(this.gate);
+    this.clock = {
+      nowMs: () => clock.now(),
+      after: (delayMs, callback) => clock.setTimer(callback, delayMs),
+    };
+  }
+
+  /** Opens the production `discovery` client. It starts at `first`, and has all members as endpoints. */
+  openRegistry(
+    namespace: string,
+    first: Machine,
+    onEvent: RegistryOptions["onEvent"] = () => undefined,
+  ): Registry {
+    const { world, random } = this.client;
+    const others = [...world.machines.values()].filter((machine) => machine !== first);
+    const machines = new Map([first, ...others].map((machine) => [`http://${machine.name}:2379`, machine]));
+    let isOpen = false;
+    const registry = openRegistry({
+      endpoints: [...machines.keys()],
+      namespace,
+      mode: namespace === cpNamespace ? "cp" : "ap",
+      name: this.address,
+      cacheDir: null,
+      clock: this.clock,
+      // The client draws its first endpoint while it is opened.
+      random: () => (isOpen ? random.below(2 ** 30) / 2 ** 30 : 0),
+      dial: (url) => {
+        const connection = new SimConnection(this, machines.get(url) ?? first, url);
+        this.connections.push(connection);
+        return connection;
+      },
+      onEvent,
+    });
+    isOpen = true;
+    return registry;
+  }
+
+  /** Calls a member's desk, as the Consul front end does for an HTTP request. Resolves with null after an error or a time-out. */
+  call<Value>(
+    machine: Machine,
+    run: (desk: RegistryDesk, caller: RegistryCaller) => Promise<Value>,
+    timeoutMs = 2000,
+  ): Promise<Value | null> {
+    const calling = this.client.callMember(async () => {
+      const registry = this.registryAt(machine);
+      if (registry === null) throw new NobodyThere(`${machine.name} has no registry yet`);
+      const running = run(registry.desk, registry.callFrom(this.address));
+      // A bug becomes an unhandled rejection, which fails the run.
+      void running.catch(statusOf);
+      return running;
+    }, machine);
+    return new Promise((resolve) => {
+      const cancel = this.clock.after(timeoutMs, () => resolve(null));
+      const settle = (value: Value | null): void =>
+        this.gate.enter("arrivals", () => {
+          cancel();
+          resolve(value);
+        });
+      calling.then(settle, () => settle(null));
+    });
+  }
+
+  /** Never resolves if the process dies first. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.clock.after(ms, resolve));
+  }
+
+  /** One of the members that can still run. */
+  anyMachine(): Machine {
+    const all = [...this.client.world.machines.values()].filter(({ brokenBy }) => brokenBy === null);
+    return all.length === 0 ? this.home : this.client.random.pick(all);
+  }
+
+  /** SIGCONT. */
+  resume(): void {
+    const { gate } = this;
+    for (const callback of gate.resume())
+      this.client.world.time.after(0, Priority.timer, () => gate.enter("timers", callback));
+  }
+
+  /** Closes all sockets, as a proxy does that restarts, or the kernel after the process has died. */
+  resetConnections(): void {
+    for (const connection of this.connections) connection.close();
+  }
+}

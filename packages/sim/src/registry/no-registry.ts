@@ -1,0 +1,8 @@
+/**
+ * Replaces registry-subject.ts in a browser bundle (the `browser` field of package.json): the registry's server and clients need Node.
+ */
+
+/** @throws RangeError always */
+export function makeRegistrySubject(): never {
+  throw new RangeError("This run is about the service registry, which needs Node. Run it with quorate sim.");
+}

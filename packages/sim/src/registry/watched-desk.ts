@@ -1,0 +1,138 @@
+/**
+ * Reports the calls of a member's `RegistryDesk`, and their results, as observations. Calls over RPC and direct calls both pass here.
+ */
+
+import { RpcError } from "@quorate/etcd-api";
+import { keyOf } from "@quorate/registry";
+import type { RegistryDesk } from "@quorate/registry-server";
+import type { RegistryChange } from "../observe/observation.ts";
+import type { See } from "../observe/witness.ts";
+import { apNamespace, processAt } from "./names.ts";
+
+/** The member's clocks, and where observations go. */
+type Observer = { readonly see: See; readonly wallNow: () => number; readonly nowUs: () => number };
+
+/** Replaces the desk's methods by ones that call them and report. */
+export function watchDesk(desk: RegistryDesk, observer: Observer): void {
+  const track = operationTracker(observer);
+  watchRegistrations(desk, observer, track);
+  watchReports(desk, observer);
+  watchOrders(desk, observer, track);
+}
+
+/** Runs an explicit operation. `isDone` says whether its result acknowledges a change. */
+type Track = <Result>(
+  name: { readonly namespace: string; readonly id: string },
+  change: RegistryChange,
+  run: () => Promise<Result>,
+  isDone: (result: Result) => boolean,
+) => Promise<Result>;
+
+function operationTracker({ see, wallNow }: Observer): Track {
+  let last = 0;
+  return async (name, change, run, isDone) => {
+    if (name.namespace !== apNamespace) return run();
+    const operation = ++last;
+    const report = (phase: "called" | "acknowledged" | "unknown-instance" | "failed"): void =>
+      see({
+        kind: "registry-operation",
+        operation,
+        key: keyOf(name),
+        change,
+        phase,
+        wallUs: wallNow() * 1000,
+      });
+    report("called");
+    try {
+      const result = await run();
+      report(isDone(result) ? "acknowledged" : "unknown-instance");
+      return result;
+    } catch (error) {
+      report("failed");
+      throw error;
+    }
+  };
+}
+
+function watchRegistrations(desk: RegistryDesk, { see, nowUs }: Observer, track: Track): void {
+  const register = desk.register.bind(desk);
+  desk.register = async (registration, options, caller) => {
+    const { isAutomatic = false, isNewLife = false, formerFence = null, role = "" } = options;
+    const { namespace, id, address, meta } = registration;
+    const { kind, number } = processAt(caller.address);
+    const key = keyOf(registration);
+    const calledAtUs = nowUs();
+    const isAp = namespace === apNamespace;
+    const isUpdate = !isNewLife && formerFence !== null;
+    const before = desk.directory.instance(key);
+    if (isAp && !isUpdate) see({ kind: "registration-asked", key, isAutomatic });
+    const change = { what: "register", address, version: meta["version"] ?? "" } as const;
+    const run = (): ReturnType<typeof register> => register(registration, options, caller);
+    const instance = await track(registration, change, run, () => true).catch((error: unknown) => {
+      if (isAp && error instanceof RpcError && error.message.includes("removed by hand"))
+        see({ kind: "registration-refused", key });
+      throw error;
+    });
+    const { fence } = instance;
+    if (isUpdate) see({ kind: "instance-updated", formerFence, before, after: instance });
+    else if (isAp)
+      see({ kind: "instance-registered", key, process: kind === "instance" ? number : 0, fence, calledAtUs });
+    if (role !== "") see({ kind: "role-won", id, contender: number, fence, calledAtUs });
+    return instance;
+  };
+}
+
+function watchReports(desk: RegistryDesk, { see, nowUs }: Observer): void {
+  const doubt = desk.node.doubt.bind(desk.node);
+  desk.node.doubt = (namespace, id) => {
+    see({ kind: "instance-disconnected", key: keyOf({ namespace, id }) });
+    doubt(namespace, id);
+  };
+  const report = desk.report.bind(desk);
+  desk.report = async (beats, caller) => {
+    const calledAtUs = nowUs();
+    const verdicts = await report(beats, caller);
+    const { kind, number } = processAt(caller.address);
+    for (const [place, { namespace, id, fence }] of beats.entries()) {
+      const verdict = verdicts[place] ?? "unknown-instance";
+      // A client opens its stream with a heartbeat for no instance.
+      if (id === "") continue;
+      if (namespace === apNamespace) {
+        const process = kind === "instance" ? number : 0;
+        see({
+          kind: "instance-reported",
+          key: keyOf({ namespace, id }),
+          process,
+          fence,
+          verdict,
+          calledAtUs,
+        });
+      } else if (kind === "contender" && verdict === "taken" && fence !== null) {
+        see({ kind: "role-held", id, contender: number, fence, calledAtUs });
+      }
+    }
+    return verdicts;
+  };
+}
+
+function watchOrders(desk: RegistryDesk, { see }: Observer, track: Track): void {
+  const deregister = desk.deregister.bind(desk);
+  desk.deregister = (namespace, id, options, caller) => {
+    see({ kind: "removal-asked", key: keyOf({ namespace, id }), by: options.reason ?? "client" });
+    const run = (): Promise<boolean> => deregister(namespace, id, options, caller);
+    return track({ namespace, id }, { what: "deregister" }, run, Boolean);
+  };
+  const setMaintenance = desk.setMaintenance.bind(desk);
+  desk.setMaintenance = (namespace, id, reason, caller) => {
+    const run = (): Promise<boolean> => setMaintenance(namespace, id, reason, caller);
+    return track({ namespace, id }, { what: "maintenance", reason }, run, Boolean);
+  };
+  const drain = desk.drain.bind(desk);
+  desk.drain = async (namespace, id, ...rest) => {
+    const key = keyOf({ namespace, id });
+    const fence = desk.directory.instance(key)?.fence ?? 0;
+    const report = await drain(namespace, id, ...rest);
+    if (report.isKnown) see({ kind: "instance-drained", key, fence, unconfirmed: report.unconfirmed });
+    return report;
+  };
+}
