@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { bare } from "@quorate/registry/test/registry-cluster";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
 import { ApiKit } from "./api-kit.ts";
 import { ServiceCluster } from "./services-kit.ts";
@@ -41,7 +42,7 @@ async function serving() {
     const groups = JSON.parse(await get(`/prometheus/targets${query}`)) as readonly Group[];
     return groups.flatMap((group) => group.targets).join(" ");
   };
-  return { get, targets };
+  return { get, targets, node: member.node };
 }
 
 describe("the list for http_sd", () => {
@@ -97,4 +98,12 @@ test("Eureka's list has the same, as XML", async () => {
   );
   assert.match(xml, /<metadata><team>R&amp;D &lt;1&gt;<\/team><_0-day>yes<\/_0-day><\/metadata>/);
   assert.match(xml, /<instanceId>web-2<\/instanceId>.*<status>DOWN<\/status>/);
+});
+
+test("metadata that only the gRPC API accepts yields valid XML and valid label names", async () => {
+  const { get, node } = await serving();
+  node.register({ ...bare("odd", "odd"), meta: { "": "a", "<é b>": "\0]]>\uffff" } });
+  assert.match(await get("/eureka/apps"), /<metadata><_>a<\/_><___b_>\]\]&gt;<\/___b_><\/metadata>/);
+  const groups = JSON.parse(await get("/prometheus/targets")) as readonly Group[];
+  for (const { labels } of groups) for (const name of Object.keys(labels)) assert.match(name, /^_\w+$/);
 });

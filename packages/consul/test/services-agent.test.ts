@@ -193,7 +193,10 @@ describe("a registration", () => {
     [{ Name: "a", Kind: "connect-proxy", Proxy: {} }, /^400 .*not supported/],
     [{ Name: "a", Namespace: "team" }, /^400 Invalid Namespace/],
     [{ Name: "a\nb" }, /^400 Invalid registration: service has control characters/],
-    [{ Name: "a", Tags: Array.from({ length: 65 }, String) }, /^400 Invalid registration: tags has 65 items/],
+    [
+      { Name: "a", Tags: Array.from({ length: 4097 }, String) },
+      /^400 Invalid registration: tags has 4097 items/,
+    ],
     [{ Name: "a", Check: { TTL: "soon" } }, /^400 .*invalid duration "soon"/],
     [{ Name: "a", Check: { TTL: "10s", Status: "fluffy" } }, /^400 Bad check status/],
     [{ Name: "a", Check: { Status: "passing" } }, /^400 Invalid check: TTL must be > 0 for TTL checks/],

@@ -6,7 +6,7 @@
  * when more than half of it is out of date.
  */
 
-import { keyOf, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
+import { keyOf, packRecord, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
 import { type Disk, DiskError, type DiskFile, joinPath } from "@quorate/storage";
 import type { CancelTimer, Clock } from "@quorate/transport";
 import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
@@ -230,7 +230,7 @@ class JournalWriter implements RegistryJournal {
         await this.put(file, text);
         text = "";
       }
-      const line = lineOf(record);
+      const line = lineOf(packRecord(record));
       this.count(keyOf(record), Buffer.byteLength(line));
       text += line;
     }

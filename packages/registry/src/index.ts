@@ -57,6 +57,7 @@ export {
   type Version,
   worstOf,
 } from "./records/instance.ts";
+export { packRecord } from "./records/packed-tags.ts";
 export {
   clipText,
   nameCharsMax,

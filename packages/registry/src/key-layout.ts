@@ -5,6 +5,7 @@
 
 import { FieldReader, RegistryFormatError } from "./records/field-reader.ts";
 import type { Instance } from "./records/instance.ts";
+import { packTags } from "./records/packed-tags.ts";
 import { readRecord } from "./records/read-record.ts";
 
 /** Below it stands, by name, which namespaces are consistent. */
@@ -61,7 +62,7 @@ export function encodeEndpoint(instance: Omit<Instance, "fence" | "seq" | "owner
   return JSON.stringify({
     Op: 0,
     Addr: port === 0 ? host : `${host}:${port}`,
-    Metadata: { quorate: instance },
+    Metadata: { quorate: packTags(instance) },
   });
 }
 

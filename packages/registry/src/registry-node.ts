@@ -36,6 +36,7 @@ import {
   type RegistryRecord,
 } from "./records/instance.ts";
 import { registrationSteps, stampsAfter } from "./records/later-wins.ts";
+import { needsPacking } from "./records/packed-tags.ts";
 import { clipText, readRegistration } from "./records/read-record.ts";
 import type { Mark } from "./records/version.ts";
 import type { RegistrySeams } from "./seams.ts";
@@ -308,13 +309,13 @@ export class RegistryNode {
       protection: former?.protection ?? null,
       flapping: former?.flapping ?? null,
     };
-    const excess = draft.checks.length > registration.checks.length ? excessOf(draft) : null;
-    if (excess !== null)
-      return {
-        ok: false,
-        code: "invalid",
-        message: `with the checks that ${draft.id} has already, ${excess}`,
-      };
+    // Checks and attributes may have been added since the registration was validated.
+    const hasOtherChecks = draft.checks.length > registration.checks.length;
+    const excess = hasOtherChecks || needsPacking(draft.tags) ? excessOf(draft) : null;
+    if (excess !== null) {
+      const message = hasOtherChecks ? `with the checks that ${draft.id} has already, ${excess}` : excess;
+      return { ok: false, code: "invalid", message };
+    }
     const stamps = stampsAfter(isUpdate ? "update" : "register", known, this.book.nowUs());
     if (former?.owner === this.seams.links.self && former.isAdopted !== true && isSame(draft, former)) {
       // It must still win over a deregistration that this member has not heard of yet.

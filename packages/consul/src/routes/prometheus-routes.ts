@@ -147,8 +147,8 @@ function eurekaApps(targets: readonly Target[]): string {
 function eurekaInstance({ service, node, health, instance }: Target): string {
   const address = service.Address || node.Address;
   const metadata = Object.entries(service.Meta).map(([name, value]) =>
-    // A name in XML does not begin with a digit or a hyphen.
-    element(name.replace(/[^\w-]/g, "_").replace(/^(?=[\d-])/, "_"), text(value)),
+    // A name in XML is not empty, and does not begin with a digit or a hyphen.
+    element(name.replace(/[^\w-]/g, "_").replace(/^(?=[\d-]|$)/, "_"), text(value)),
   );
   return element(
     "instance",

@@ -10,8 +10,10 @@ import type { Health, RegistryRecord } from "../records/instance.ts";
 import { nameCharsMax, readRecord } from "../records/read-record.ts";
 import type { Mark } from "../records/version.ts";
 
-/** Records in one message: the longest fit into what a link carries, and usual ones hold up nobody. */
+/** Records in one message. */
 export const recordsPerMessageMax = 100;
+/** Characters of free text after which a message takes no more records: it must cross a slow link within the request timeout. */
+const textCharsPerMessageMax = 512 * 1024;
 /** Marks after which an answer ends with the bucket at hand. */
 export const marksPerAnswerMax = 5000;
 /** Heartbeats in one message. */
@@ -77,6 +79,20 @@ export type PeerQuestion =
 /** Encodes a question or an answer. */
 export function encodeMessage(message: object): Uint8Array {
   return encodeText(JSON.stringify(message));
+}
+
+/** How many of some records, from the first, go into one message; at least one. A missing record counts, and has no size. */
+export function countForMessage(records: readonly (RegistryRecord | undefined)[]): number {
+  let [count, chars] = [0, 0];
+  for (const record of records) {
+    if (count === recordsPerMessageMax || chars >= textCharsPerMessageMax) break;
+    count++;
+    if (record?.kind !== "instance") continue;
+    for (const tag of record.tags) chars += tag.length + 3;
+    for (const { output } of record.checks) chars += output.length;
+    for (const value of Object.values(record.meta)) chars += value.length;
+  }
+  return count;
 }
 
 /** Reads a question; null: of a kind that this member does not know. @throws RegistryFormatError */

@@ -14,9 +14,11 @@ import type { RecordBook, RecordChange } from "../record-book.ts";
 import { isPast } from "../records/catalog.ts";
 import { bucketCount } from "../records/digest.ts";
 import { keyOf, type RegistryRecord } from "../records/instance.ts";
+import { packRecord } from "../records/packed-tags.ts";
 import { compareMarks, type Mark, markOf } from "../records/version.ts";
 import type { RegistryLinks } from "../seams.ts";
 import {
+  countForMessage,
   encodeMessage,
   fieldsOf,
   marksPerAnswerMax,
@@ -145,13 +147,15 @@ export class Spread {
     const peers = this.parts.links.peers().filter((peer) => !this.outboxOf(peer).isUnresponsive);
     if (peers.length === 0 || this.isStopped) return;
     // Later messages are encoded when they are sent, because their records may change until then.
-    const first = this.encodePush(keys.slice(0, recordsPerMessageMax), false);
+    const firstKeys = this.batchOf(keys, 0);
+    const first = this.encodePush(firstKeys, false);
     const replicateTo = async (peer: NodeId): Promise<void> => {
       const outbox = this.outboxOf(peer);
       try {
-        for (let at = 0; at < keys.length; at += recordsPerMessageMax) {
-          const some = keys.slice(at, at + recordsPerMessageMax);
+        for (let at = 0; at < keys.length; ) {
+          const some = at === 0 ? firstKeys : this.batchOf(keys, at);
           await this.push(peer, outbox, some, at === 0 ? first : this.encodePush(some, false));
+          at += some.length;
         }
       } catch (error) {
         this.giveUp(peer, outbox, error);
@@ -173,10 +177,11 @@ export class Spread {
         return { sums: Array.from(catalog.digest) };
       case "compare":
         return this.differing(question);
-      case "fetch":
-        return {
-          records: question.keys.map((key) => catalog.get(key)).filter((record) => record !== undefined),
-        };
+      case "fetch": {
+        // An older member ignores `answered`, and fetches the rest at its next comparison.
+        const keys = this.batchOf(question.keys, 0);
+        return { records: this.packed(keys), answered: keys.length };
+      }
     }
   }
 
@@ -196,7 +201,13 @@ export class Spread {
 
   /** A peer's present records of some instances. @throws as the links do; RegistryFormatError */
   async fetch(peer: NodeId, keys: readonly string[]): Promise<readonly RegistryRecord[]> {
-    return readRecords(fieldsOf(await this.ask(peer, { kind: "fetch", keys })));
+    const records: RegistryRecord[] = [];
+    for (let at = 0; at < keys.length; ) {
+      const answer = fieldsOf(await this.ask(peer, { kind: "fetch", keys: keys.slice(at) }));
+      records.push(...readRecords(answer));
+      at += answer.optional("answered", () => Math.max(1, answer.count("answered"))) ?? keys.length;
+    }
+    return records;
   }
 
   /** The same for some buckets, and where to go on; `only`: no others are looked into. */
@@ -274,12 +285,28 @@ export class Spread {
   private sendSome(peer: NodeId, outbox: Outbox): Promise<void> {
     const keys: string[] = [];
     for (const key of outbox.keys) if (keys.push(key) === recordsPerMessageMax) break;
-    return this.push(peer, outbox, keys, this.encodePush(keys, outbox.isComparing));
+    const some = this.batchOf(keys, 0);
+    return this.push(peer, outbox, some, this.encodePush(some, outbox.isComparing));
+  }
+
+  /** The keys from a position on whose records fit into one message. */
+  private batchOf(keys: readonly string[], from: number): readonly string[] {
+    const { catalog } = this.parts.book;
+    const some = keys.slice(from, from + recordsPerMessageMax);
+    return some.slice(0, countForMessage(some.map((key) => catalog.get(key))));
+  }
+
+  /** The records of some keys, as they are sent. */
+  private packed(keys: readonly string[]): readonly RegistryRecord[] {
+    const { catalog } = this.parts.book;
+    return keys
+      .map((key) => catalog.get(key))
+      .filter((record) => record !== undefined)
+      .map(packRecord);
   }
 
   private encodePush(keys: readonly string[], wereMissed: boolean): Uint8Array {
-    const { catalog } = this.parts.book;
-    const records = keys.map((key) => catalog.get(key)).filter((record) => record !== undefined);
+    const records = this.packed(keys);
     const unreached = [...this.outboxes].filter(([, { isBehind }]) => isBehind).map(([other]) => other);
     return encodeMessage({ kind: "push", records, unreached, wereMissed } satisfies Push);
   }
@@ -446,7 +473,8 @@ export class Spread {
     }
     if (wereMissed && isNews) this.doubtOthers(peer);
     this.passOn(records, unreached);
-    return { records: newer };
+    // A comparison finds those that do not fit.
+    return { records: newer.slice(0, countForMessage(newer)).map(packRecord) };
   }
 
   /** Tells those who could not be told by somebody else. */

@@ -19,14 +19,17 @@ import type {
   Stamps,
   Version,
 } from "./instance.ts";
+import { needsPacking, packTags, unpackTags } from "./packed-tags.ts";
 
 /** Longest name of a namespace, a service or an instance, in characters. */
 export const nameCharsMax = 255;
-/** Longest registration, in characters of JSON: a hundred of them, with outputs, must fit into a message. */
+/** Longest registration, in characters of JSON: with its outputs, it must fit into a line of the journal. */
 const registrationCharsMax = 128 * 1024;
 /** Limits of the parts of a registration: items of its lists, and characters of its texts. */
 export const registrationLimits = {
-  tags: 64,
+  tags: 4096,
+  /** All tags together, as JSON. Packed, they take 24 of the attributes. */
+  tagsChars: 96_000,
   meta: 64,
   addresses: 16,
   checks: 16,
@@ -66,7 +69,41 @@ export function readRegistration(value: unknown, path = ""): Registration {
     throw new RegistryFormatError(
       `the registration has ${length} characters; at most ${registrationCharsMax} are allowed`,
     );
+  checkTags(registration);
+  checkAddresses(registration);
   return registration;
+}
+
+function checkTags(registration: Registration): void {
+  if (!needsPacking(registration.tags)) return;
+  const { length } = JSON.stringify(registration.tags);
+  if (length > limits.tagsChars)
+    throw new RegistryFormatError(
+      `the tags have ${length} characters as JSON; at most ${limits.tagsChars} are allowed`,
+    );
+  if (Object.keys(packTags(registration).attributes).length > limits.attributes)
+    throw new RegistryFormatError(
+      `the tags have ${length} characters as JSON, too many beside the other fields of this registration; shorten them`,
+    );
+}
+
+/** Addresses end up in configuration files, headers and logs. Stored records are not checked: older releases allowed this. */
+function checkAddresses({ address, node, taggedAddresses, checks, attributes }: Registration): void {
+  const check = (name: string, text: string): void => {
+    if (/[\p{Cc}\u2028\u2029]/u.test(text)) throw new RegistryFormatError(`${name} has control characters`);
+  };
+  check("address", address);
+  check("node", node);
+  check("socketPath", attributes["socketPath"] ?? "");
+  for (const [name, endpoint] of Object.entries(taggedAddresses)) {
+    check("a name in taggedAddresses", name);
+    check(`taggedAddresses.${name}.address`, endpoint.address);
+  }
+  for (const [at, { probe }] of checks.entries()) {
+    if ("url" in probe) check(`checks[${at}].probe.url`, probe.url);
+    if ("target" in probe) check(`checks[${at}].probe.target`, probe.target);
+    if ("tls" in probe) check(`checks[${at}].probe.tls.serverName`, probe.tls?.serverName ?? "");
+  }
 }
 
 /** Reads a record. @throws RegistryFormatError */
@@ -89,7 +126,7 @@ export function readRecord(value: unknown, path = "record"): RegistryRecord {
   }
   return {
     kind: "instance",
-    ...readDescription(fields),
+    ...unpackTags(readDescription(fields)),
     ...readVersion(fields),
     checks: fields.list("checks", limits.checks, readKnownCheck),
     registeredMs: fields.count("registeredMs"),
@@ -109,7 +146,7 @@ function readDescription(fields: FieldReader): Omit<Registration, "checks"> {
     id: readName(fields, "id"),
     address: fields.text("address", limits.textChars),
     port: fields.count("port", portMax),
-    tags: fields.list("tags", limits.tags, readNote),
+    tags: fields.list("tags", limits.tags, (value, path) => checkText(value, path, limits.tagsChars)),
     meta: fields.map("meta", limits.meta, readNote),
     taggedAddresses: fields.map("taggedAddresses", limits.addresses, readEndpoint),
     weights: fields.optional("weights", readWeights) ?? { passing: 1, warning: 1 },
