@@ -91,10 +91,10 @@ export class ServiceCluster {
     this.fail(id);
   }
 
-  /** Starts a member again on its journal. */
-  restart(id: number): void {
+  /** Starts a member again on its journal, or on an empty disk. */
+  restart(id: number, isEmpty = false): void {
     this.failed.delete(id);
-    this.registry.member(id).restart();
+    this.registry.member(id).restart(isEmpty);
     this.members[id - 1] = new ServiceMember(this, id);
     for (const wake of this.wakes) wake();
   }

@@ -2,10 +2,11 @@
  * The format of the registry's journal, and its reader.
  *
  * The first line names the format. Every other line is a CRC-32 and a JSON value: a record that changed, or the time of a write.
- * Of several records about one instance, the last counts. A reader ignores fields that it does not know.
+ * The time comes with an upper bound of the indexes in use. Of several records about one instance, the last counts.
+ * A reader ignores fields that it does not know.
  *
  *     quorate-registry-journal 1
- *     5a0c3f12 {"kind":"time","ms":1767225600000}
+ *     5a0c3f12 {"kind":"time","ms":1767225600000,"reservedIndex":1002}
  *     91be07d4 {"kind":"instance","namespace":"default","service":"web","id":"web-1",…}
  */
 
@@ -37,6 +38,8 @@ export class JournalReader {
   readonly entries = new Map<string, { readonly record: RegistryRecord; readonly bytes: number }>();
   /** The latest time of a write, in milliseconds since 1970; 0: none. */
   savedMs = 0;
+  /** The greatest index that was reserved; 0: none. */
+  reservedIndex = 0;
   /** Length of the complete lines. What follows was being written when the process stopped, and was never acknowledged. */
   bytes = 0;
   /** The first thing that is wrong with the file, worded to follow its name; null: nothing. */
@@ -99,10 +102,15 @@ export class JournalReader {
   private takeEntry(line: Buffer): void {
     const text = line.subarray(checksumChars + 1);
     if (line.toString("latin1", 0, checksumChars) !== checksumOf(text)) throw new Error("wrong checksum");
-    const value = JSON.parse(text.toString("utf8")) as { readonly kind: string; readonly ms: number };
+    const value = JSON.parse(text.toString("utf8")) as {
+      readonly kind: string;
+      readonly ms: number;
+      readonly reservedIndex?: number;
+    };
     if (value.kind === "time") {
       // The clock may have been set back since.
       this.savedMs = Math.max(this.savedMs, value.ms);
+      this.reservedIndex = Math.max(this.reservedIndex, value.reservedIndex ?? 0);
     } else {
       const record = readRecord(value);
       this.entries.set(keyOf(record), { record, bytes: line.length + 1 });

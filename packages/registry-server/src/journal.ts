@@ -40,7 +40,11 @@ export type JournalSettings = {
 export type OpenJournal = {
   readonly journal: Required<RegistryJournal>;
   /** What it held, and when it was last written, in milliseconds since 1970; 0: never. */
-  readonly restored: { readonly records: readonly RegistryRecord[]; readonly savedMs: number };
+  readonly restored: {
+    readonly records: readonly RegistryRecord[];
+    readonly savedMs: number;
+    readonly reservedIndex: number;
+  };
   /** Writes what is pending, durably, and closes the file. */
   close(): Promise<void>;
 };
@@ -56,7 +60,11 @@ export async function openJournal(settings: JournalSettings): Promise<OpenJourna
   await reader.read(settings.disk, writer.path);
   const records = Array.from(reader.entries.values(), ({ record }) => record);
   await writer.begin(reader, records);
-  return { journal: writer, restored: { records, savedMs: reader.savedMs }, close: () => writer.close() };
+  return {
+    journal: writer,
+    restored: { records, savedMs: reader.savedMs, reservedIndex: reader.reservedIndex },
+    close: () => writer.close(),
+  };
 }
 
 class JournalWriter implements RegistryJournal {
@@ -82,6 +90,9 @@ class JournalWriter implements RegistryJournal {
   private next: Promise<Error | null> | null = null;
   private cancelBatch: CancelTimer | null = null;
   private cancelSign: CancelTimer | null = null;
+  private reservedIndex = 0;
+  /** The reservation has risen since the last batch began. */
+  private isReserving = false;
   private isClosed = false;
   private hasFailed = false;
 
@@ -96,6 +107,7 @@ class JournalWriter implements RegistryJournal {
   async begin(found: JournalReader, records: readonly RegistryRecord[]): Promise<void> {
     const { wallNow, onWarning } = this.settings;
     this.all = () => records;
+    this.reservedIndex = found.reservedIndex;
     if (found.damage !== null) {
       this.asidePath = `${this.path}.damaged-${Math.round(wallNow())}`;
       onWarning(
@@ -113,6 +125,13 @@ class JournalWriter implements RegistryJournal {
     if (this.isClosed) return;
     this.all = all;
     for (const record of records) this.pending.set(keyOf(record), record);
+    this.schedule();
+  }
+
+  reserveIndex(index: number): void {
+    if (index <= this.reservedIndex) return;
+    this.reservedIndex = index;
+    this.isReserving = true;
     this.schedule();
   }
 
@@ -163,7 +182,7 @@ class JournalWriter implements RegistryJournal {
     this.cancelBatch = null;
     this.running = this.writeBatch().then(() => {
       this.running = null;
-      if (this.error !== null || this.pending.size > 0) this.schedule();
+      if (this.error !== null || this.pending.size > 0 || this.isReserving) this.schedule();
       return this.error;
     });
     return this.running;
@@ -224,7 +243,9 @@ class JournalWriter implements RegistryJournal {
     const present = [...records];
     const startBytes = this.bytes;
     this.pending.clear();
-    let text = head + lineOf({ kind: "time", ms: Math.round(this.settings.wallNow()) });
+    this.isReserving = false;
+    const { reservedIndex } = this;
+    let text = head + lineOf({ kind: "time", ms: Math.round(this.settings.wallNow()), reservedIndex });
     for (const record of present) {
       if (text.length >= chunkBytes) {
         await this.put(file, text);

@@ -107,7 +107,7 @@ describe("a journal", () => {
   test("gives back the last of what it was told, and when", async () => {
     const directory = await newDirectory();
     const first = await open(directory);
-    assert.deepEqual(first.restored, { records: [], savedMs: 0 });
+    assert.deepEqual(first.restored, { records: [], savedMs: 0, reservedIndex: 0 });
     first.keep(instance("a"), instance("b"));
     first.keep(instance("a", 2));
     await first.close();

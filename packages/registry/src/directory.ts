@@ -2,9 +2,9 @@
  * What those see who look for services: instances by name, an index that tells whether something changed, and who has been
  * told of it.
  *
- * The index is this member's own and belongs to one name: it rises exactly when what is seen under that name may have changed,
- * for nobody else's sake, and never goes back, over restarts neither. All are drawn from one counter, so that several names
- * together have the greatest of theirs.
+ * The index here is this member's own, for followers that stay connected to it. It belongs to one name, rises when what is shown
+ * under that name may have changed, and never falls, not even across restarts. The indexes that are equal at all members are in
+ * indexes/index-table.ts.
  */
 
 import { type Instance, keyOf } from "./records/instance.ts";
@@ -47,8 +47,12 @@ class Space {
   readonly list = new Topic();
 }
 
-/** Hears of every instance that is shown otherwise than before; null: not at all. */
-export type DirectoryListener = (former: Instance | null, present: Instance | null) => void;
+/** Called for every change of an instance; null: it is not shown. `removalIndex` is that of its removal's record, or 0. */
+export type DirectoryListener = (
+  former: Instance | null,
+  present: Instance | null,
+  removalIndex: number,
+) => void;
 
 const nobody: readonly Instance[] = [];
 
@@ -177,13 +181,13 @@ export class Directory {
   }
 
   /** Shows an instance as it is now, or no longer. */
-  replace(key: string, present: Instance | null): void {
+  replace(key: string, present: Instance | null, removalIndex = 0): void {
     const former = this.instance(key);
     if (present === null) this.shown.delete(key);
     else this.shown.set(key, present);
     if (former !== null && (present === null || former.service !== present.service)) this.remove(former);
     if (present !== null) this.put(present);
-    for (const listener of this.listeners) listener(former, present);
+    for (const listener of this.listeners) listener(former, present, removalIndex);
   }
 
   private put(instance: Instance): void {

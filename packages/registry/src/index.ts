@@ -9,6 +9,8 @@ export {
   registrationOf,
   withFallbackId,
 } from "./id-conflicts.ts";
+export { IndexTable, topicCharsMax } from "./indexes/index-table.ts";
+export { indexesOf, lastIndexOf } from "./indexes/record-indexes.ts";
 export {
   encodeEndpoint,
   instanceKey,
@@ -47,6 +49,7 @@ export {
   type Probe,
   type ProbeTls,
   type Protection,
+  type RecordIndexes,
   type Registration,
   type RegistryRecord,
   type Removal,

@@ -7,6 +7,8 @@
 
 import type { NodeId } from "@quorate/raft";
 import { Directory } from "./directory.ts";
+import { IndexTable } from "./indexes/index-table.ts";
+import { freshIndexes, lastIndexOf, nextIndexes } from "./indexes/record-indexes.ts";
 import { Catalog } from "./records/catalog.ts";
 import { checkerOf, hostMemberOf } from "./records/host-binding.ts";
 import { inheritedClaim } from "./records/id-claim.ts";
@@ -47,6 +49,7 @@ export type Draft = Omit<Instance, keyof Version> | Omit<Removal, keyof Version>
 export class RecordBook {
   readonly catalog: Catalog;
   readonly directory: Directory;
+  readonly indexes: IndexTable;
   private readonly parts: RecordBookParts;
   private readonly listeners: ((change: RecordChange) => void)[] = [];
   /** Members whose host-bound instances are shown as critical. */
@@ -56,6 +59,7 @@ export class RecordBook {
     this.parts = parts;
     this.catalog = new Catalog({ removalsMax: parts.removalsMax });
     this.directory = new Directory(() => this.nowUs());
+    this.indexes = new IndexTable((index) => parts.journal.reserveIndex?.(index));
   }
 
   /** Has a function called after every change; it may write, too. */
@@ -79,6 +83,10 @@ export class RecordBook {
       seq: (former?.seq ?? 0) + steps,
       owner: this.parts.self,
       changedUs: Math.max(this.nowUs(), (former?.changedUs ?? 0) + 1),
+      indexes:
+        draft.kind === "removal"
+          ? freshIndexes(this.indexes.next())
+          : nextIndexes(draft, former, () => this.indexes.next()),
     };
     if (draft.kind === "instance") return this.keep({ ...stored(draft), ...version });
     const stamps = draft.stamps ?? former?.stamps;
@@ -102,7 +110,14 @@ export class RecordBook {
     const former = this.catalog.get(keyOf(draft));
     const nowUs = this.nowUs();
     const fence = stampsAfter("register", former, nowUs).idUs;
-    return this.keep({ ...stored(draft), fence, seq: 1, owner: this.parts.self, changedUs: nowUs });
+    return this.keep({
+      ...stored(draft),
+      fence,
+      seq: 1,
+      owner: this.parts.self,
+      changedUs: nowUs,
+      indexes: freshIndexes(this.indexes.next()),
+    });
   }
 
   /** Takes a record of another member. True: it changed what this member holds. */
@@ -161,7 +176,9 @@ export class RecordBook {
     const instance = record?.kind === "instance" ? record : null;
     const isHostLost =
       instance !== null && this.lostHosts.has(checkerOf(instance)) && hostMemberOf(instance) !== null;
-    this.directory.replace(key, isHostLost ? { ...instance, isHostLost } : instance);
+    const index = record === null ? 0 : lastIndexOf(record);
+    this.indexes.observe(index);
+    this.directory.replace(key, isHostLost ? { ...instance, isHostLost } : instance, index);
   }
 }
 

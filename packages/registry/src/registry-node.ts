@@ -10,6 +10,8 @@ import type { Excess } from "./care/losses.ts";
 import { Signs } from "./care/signs.ts";
 import type { Directory } from "./directory.ts";
 import type { RegistryEventSink } from "./event.ts";
+import { IndexExchange } from "./indexes/index-exchange.ts";
+import type { IndexTable } from "./indexes/index-table.ts";
 import { BeatDesk } from "./peers/beat-desk.ts";
 import { GroupCommit } from "./peers/group-commit.ts";
 import { caretakerOf, Liveness } from "./peers/liveness.ts";
@@ -103,7 +105,12 @@ export type RegistrySettings = {
   readonly limits?: Partial<RegistryLimits>;
   readonly onEvent?: RegistryEventSink;
   /** Records that the journal kept, and when it was written last, in milliseconds since 1970. */
-  readonly restored?: { readonly records: Iterable<RegistryRecord>; readonly savedMs: number };
+  readonly restored?: {
+    readonly records: Iterable<RegistryRecord>;
+    readonly savedMs: number;
+    /** The last index that the journal was given to reserve. Default 0. */
+    readonly reservedIndex?: number;
+  };
 };
 
 /** How a registration is meant. */
@@ -161,6 +168,9 @@ const clockAheadMs = 60_000;
 export class RegistryNode {
   /** What there is to see. */
   readonly directory: Directory;
+  /** The indexes of blocking queries. */
+  readonly indexes: IndexTable;
+  private readonly indexExchange: IndexExchange;
   private readonly seams: RegistrySeams;
   private readonly timing: Required<RegistryTiming>;
   private readonly limits: RegistryLimits;
@@ -204,6 +214,9 @@ export class RegistryNode {
     const { removalsMax, probesMax } = limits;
     this.book = new RecordBook({ self: links.self, wallNow, removalsMax, journal });
     this.directory = this.book.directory;
+    this.indexes = this.book.indexes;
+    const { requestTimeoutMs } = timing;
+    this.indexExchange = new IndexExchange({ table: this.indexes, links, clock, requestTimeoutMs });
     this.awake = new AwakeTime(clock, gapMs);
     this.liveness = new Liveness({
       links,
@@ -566,6 +579,9 @@ export class RegistryNode {
         return encodeMessage({ isKnown: this.obey(question.key, question.order) });
       case "release":
         return encodeMessage({ released: this.caretaker.release(question.namespace, question.service) });
+      case "indexes":
+        this.indexExchange.receive(peer, question);
+        return encodeMessage({});
       case "hears":
         return encodeMessage({ heardAgoMs: this.heardAgoMs(question.member) });
       case "probe":
@@ -582,6 +598,7 @@ export class RegistryNode {
     this.cancelTick();
     await this.spread.flush();
     this.spread.stop();
+    this.indexExchange.stop();
     this.beats.stop();
   }
 
@@ -597,6 +614,7 @@ export class RegistryNode {
     this.reclaim();
     this.noteCompany();
     this.spread.tick((peer) => this.liveness.isHeard(peer));
+    this.indexExchange.tick((peer) => this.liveness.isHeard(peer));
     this.caretaker.tick();
     if (nowMs - this.tookOverAtMs >= takeOverMs) {
       this.tookOverAtMs = nowMs;
@@ -676,10 +694,11 @@ export class RegistryNode {
     }
   }
 
-  private restore({ records, savedMs }: NonNullable<RegistrySettings["restored"]>): void {
+  private restore({ records, savedMs, reservedIndex = 0 }: NonNullable<RegistrySettings["restored"]>): void {
     const known = [...records];
     // The clock may have been set back since.
     const latestMs = known.reduce((latest, { changedUs }) => Math.max(latest, changedUs / 1000), savedMs);
+    if (reservedIndex > 0) this.indexes.observe(reservedIndex);
     this.directory.continueAbove(Math.round(latestMs * 1000));
     for (const record of known) {
       this.book.restore(record);

@@ -28,6 +28,7 @@ export class TestMember {
   private readonly delayed: (() => void)[] = [];
   private readonly settings: RegistrySettings;
   private journal = new Map<string, RegistryRecord>();
+  private reservedIndex = 0;
   private life = 0;
 
   constructor(cluster: RegistryCluster, id: number, settings: RegistrySettings) {
@@ -48,7 +49,10 @@ export class TestMember {
 
   /** A process more on the same disk; `isEmpty`: the disk is new. */
   restart(isEmpty = false): void {
-    if (isEmpty) this.journal = new Map();
+    if (isEmpty) {
+      this.journal = new Map();
+      this.reservedIndex = 0;
+    }
     this.node = this.begin();
   }
 
@@ -103,6 +107,9 @@ export class TestMember {
         },
         journal: {
           sync: () => (this.syncMs === 0 ? Promise.resolve() : cluster.delay(this.syncMs)),
+          reserveIndex: (index) => {
+            if (isLive()) this.reservedIndex = index;
+          },
           append: (records) => {
             for (const record of records) this.journal.set(`${record.namespace}\n${record.id}`, record);
           },
@@ -110,7 +117,11 @@ export class TestMember {
       },
       {
         ...this.settings,
-        restored: { records: [...this.journal.values()], savedMs: this.wallNow() },
+        restored: {
+          records: [...this.journal.values()],
+          savedMs: this.wallNow(),
+          reservedIndex: this.reservedIndex,
+        },
         onEvent: (event) => this.events.push(event),
       },
     );

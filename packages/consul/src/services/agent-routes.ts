@@ -170,14 +170,14 @@ function oneService(
     const definition = JSON.stringify({ ...service, CreateIndex: 0, ModifyIndex: 0 });
     return { service, hash: createHash("sha256").update(definition).digest("hex").slice(0, 16) };
   };
-  const index = (): number => catalog.index;
-  const isKnown = describe().hash === request.text("hash");
+  const known = request.text("hash");
+  const after = describe().hash === known ? catalog.index : 0;
   return {
-    shape: `${request.path} ${String(request.isPretty)} ${caller.address}`,
-    after: isKnown ? index() : 0,
-    version: index,
+    shape: `${request.path} ${String(request.isPretty)} ${caller.address} ${after}`,
+    after,
+    version: () => catalog.index,
     look: () => ({
-      index: index(),
+      index: after !== 0 && describe().hash === known ? after : catalog.index,
       answer: () => {
         const { service, hash } = describe();
         const answer = jsonAnswer({ ...service, ContentHash: hash }, request.isPretty);

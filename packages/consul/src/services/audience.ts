@@ -1,23 +1,31 @@
 /**
- * Who looks at one service through this front: for the registry a single follower, however many clients there are.
+ * The clients that follow one service through this front end. The directory counts them as one follower.
  *
- * A client that waits for changes is told of one by an answer, and comes back with the index of that. So it is known how many
- * clients have been told up to which index, without knowing which they are, and a drain can wait until all have heard of it.
+ * A client gets a response and comes back with its index. So it is known how many clients have seen which index, without
+ * knowing who they are, and a drain can wait until all of them have seen it.
  */
 
 import type { MemberClock } from "@quorate/member";
 import type { Directory, Following } from "@quorate/registry";
-import { Bell } from "./bell.ts";
 
-/** What an {@link Audience} stands on. */
+/** What an {@link Audience} needs. */
 export type AudienceParts = {
-  readonly clock: Pick<MemberClock, "now" | "setTimer" | "defer">;
+  readonly clock: Pick<MemberClock, "now" | "setTimer">;
   readonly directory: Directory;
   readonly namespace: string;
+  /** In any case of letters. */
   readonly service: string;
-  /** Nobody looks any more. */
+  /** The index that a response would have now. */
+  readonly index: () => number;
+  /** Called when the last client has gone. */
   readonly onEmpty: () => void;
 };
+
+/** A response with `index` or a greater one shows everything up to `directoryIndex`, which the directory counts for itself. */
+type Change = { readonly index: number; readonly directoryIndex: number };
+
+/** Changes that are remembered while a client has not seen them. */
+const changesMax = 1000;
 
 /** Clients that have been told up to the same index. */
 type Told = {
@@ -36,21 +44,14 @@ const awayMs = 2000;
 export class Audience {
   private readonly parts: AudienceParts;
   private readonly told = new Map<number, Told>();
-  private readonly bell: Bell;
-  private readonly following: Following;
+  /** By spelling of the service's name. */
+  private readonly followings = new Map<string, Following>();
+  private readonly changes: Change[] = [];
   private isSweeping = false;
 
   constructor(parts: AudienceParts) {
     this.parts = parts;
-    this.bell = new Bell(parts.clock);
-    const { directory, namespace, service } = parts;
-    const describe = (): string => `${this.size} of Consul's clients`;
-    this.following = directory.follow(namespace, service, {
-      get name() {
-        return describe();
-      },
-      onChange: () => this.bell.ring(),
-    });
+    for (const name of parts.directory.spellings(parts.namespace, parts.service)) this.noteChange(name);
   }
 
   /** Clients that are known of. */
@@ -60,27 +61,39 @@ export class Audience {
     return size;
   }
 
-  /** Something about the service has changed that its index in the registry does not tell. */
-  ring(): void {
-    this.bell.ring();
+  /** An instance with this spelling of the name has changed, and the index already covers that. */
+  noteChange(service: string): void {
+    const { directory, namespace, index } = this.parts;
+    if (!this.followings.has(service)) {
+      const describe = (): string => `${this.size} of Consul's clients`;
+      const follower = {
+        get name() {
+          return describe();
+        },
+        onChange: () => undefined,
+      };
+      this.followings.set(service, directory.follow(namespace, service, follower));
+    }
+    // Forgetting a change only delays its confirmation until the next one is confirmed.
+    if (this.changes.length === changesMax) this.changes.pop();
+    this.changes.push({ index: index(), directoryIndex: directory.drawIndex() });
+    this.confirm();
   }
 
-  /** A client waits, which knows what there was at an index. Returns how to end that. */
-  hold(index: number, wake: () => void): () => void {
+  /** A client that has seen this index waits. Returns a function that ends the wait. */
+  hold(index: number): () => void {
     const told = this.at(index);
     told.held++;
     // It is one of those that were told so.
     if (told.away > 0) told.away--;
     this.confirm();
-    const unlisten = this.bell.listen(wake);
     return () => {
-      unlisten();
       told.held--;
       this.expect(told);
     };
   }
 
-  /** A client has an answer; `former` is the index with which it had asked, 0: none. */
+  /** A client has a response; `former` is the index with which it had asked, 0: none. */
   answered(former: number, index: number): void {
     const known = this.told.get(former);
     if (known !== undefined && known.away > 0) known.away--;
@@ -110,7 +123,12 @@ export class Audience {
       if (held + away === 0) this.told.delete(index);
       else if (index < lowest) lowest = index;
     }
-    if (lowest !== Number.POSITIVE_INFINITY) this.following.confirm(lowest);
+    if (lowest === Number.POSITIVE_INFINITY) return;
+    const seen = this.changes
+      .splice(0, this.changes.findLastIndex(({ index }) => index <= lowest) + 1)
+      .at(-1);
+    if (seen === undefined) return;
+    for (const following of this.followings.values()) following.confirm(seen.directoryIndex);
   }
 
   private sweepLater(): void {
@@ -122,7 +140,7 @@ export class Audience {
       for (const told of this.told.values()) if (told.untilMs <= nowMs) told.away = 0;
       this.confirm();
       if (this.told.size === 0) {
-        this.following.end();
+        for (const following of this.followings.values()) following.end();
         this.parts.onEmpty();
       } else if ([...this.told.values()].some(({ away }) => away > 0)) {
         this.sweepLater();

@@ -14,6 +14,11 @@ export class Bell {
     this.clock = clock;
   }
 
+  /** Whether nobody listens. */
+  get isIdle(): boolean {
+    return this.wakes.size === 0;
+  }
+
   /** Has a function called after changes; returns how to end that. */
   listen(wake: () => void): () => void {
     this.wakes.add(wake);

@@ -3,14 +3,16 @@
  */
 
 import type { Instance } from "@quorate/registry";
-import type { AnswerStanding, RegistryCaller } from "@quorate/server";
+import { type AnswerStanding, type RegistryCaller, RpcError } from "@quorate/server";
 import type { Shape } from "../filter/filter.ts";
 import { badRequest, ConsulError, jsonAnswer } from "../http/answer.ts";
 import type { Resource } from "../http/blocking.ts";
 import { Fields, parseBody } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import type { Route } from "../http/routes.ts";
-import type { ServiceCatalog } from "./catalog.ts";
+import type { Audience } from "./audience.ts";
+import { clusterService, type ServiceCatalog } from "./catalog.ts";
+import { topics } from "./catalog-indexes.ts";
 import { readReportedCheck, textOf } from "./check-definition.ts";
 import {
   type AgentService,
@@ -21,6 +23,7 @@ import {
   type HealthCheck,
   shapes,
 } from "./description.ts";
+import { type MemberNode, nodeNamespace } from "./nodes.ts";
 import { hasNodeMeta, hasTags, keep } from "./queries.ts";
 import type { Registrar, ServiceDesk } from "./registrar.ts";
 import { readAddress, readCatalogService, readMeta, serviceNamespace } from "./service-definition.ts";
@@ -35,8 +38,18 @@ export type CatalogRoutesParts = {
   readonly callerOf: (request: ConsulRequest) => Promise<RegistryCaller>;
 };
 
-/** Something of the catalog that has an index of its own. */
-type Topic = Pick<Resource, "watch"> & Partial<Pick<Resource, "answered">> & { readonly index: () => number };
+/** One read of the catalog. */
+type Read = {
+  /** The topics that the response depends on; only one if it asks for a service. */
+  readonly topics: readonly [string, ...string[]];
+  /** The service that it asks for. Without one, the caller must be allowed to read all. */
+  readonly service?: string;
+  /** `spellings`: the names of that service which the caller may read. */
+  readonly value: (spellings: readonly string[]) => unknown;
+};
+
+/** A client that is further ahead of this member has its index from another cluster, or from an earlier release. */
+const lagMax = 100_000;
 
 /** Checks in one `catalog/register`: each one that belongs to another service is a registration of its own. */
 const checksMax = 256;
@@ -46,49 +59,22 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
   const { catalog, registrar, desk, callerOf } = parts;
   const { nodes } = catalog;
 
-  const everything: Topic = { index: () => catalog.index, watch: (wake) => catalog.watch(wake) };
-  const ofHosts: Topic = { ...everything, index: () => Math.max(catalog.hostsIndex, nodes.index) };
-  const ofHost = (name: string): Topic => ({ ...everything, index: () => catalog.hostIndex(name) });
-  const ofService = (name: string, after: number): Topic => ({
-    index: () => catalog.serviceIndex(name),
-    watch: (wake) => catalog.audience(name).hold(after, wake),
-    answered: (index) => catalog.audience(name).answered(after, index),
-  });
-
-  /** A read of something in the catalog; `service`: what the caller must be allowed to see, null: everything. */
-  const get = (
-    path: string,
-    read: (request: ConsulRequest) => {
-      readonly service?: string;
-      readonly topic: Topic;
-      readonly value: () => unknown;
-    },
-  ): Route => ({
+  const get = (path: string, read: (request: ConsulRequest) => Read): Route => ({
     method: "GET",
     path,
-    handle: async (request): Promise<Resource> => {
-      const { service = null, topic, value } = read(request);
-      desk.demandService(serviceNamespace, service, await callerOf(request));
-      const { index, ...rest } = topic;
-      return {
-        ...rest,
-        shape: shapeOf(request),
-        version: index,
-        look: () => ({
-          index: index(),
-          answer: () => {
-            const answer = jsonAnswer(value(), request.isPretty);
-            return {
-              ...answer,
-              headers: { ...answer.headers, ...worth(request, desk.standing(serviceNamespace)) },
-            };
-          },
-        }),
-        // Every member answers from what it knows, whatever was asked for.
-        effective: "stale",
-      };
-    },
+    handle: async (request) => resourceOf(parts, request, read(request), await callerOf(request)),
   });
+  /** Checks that are selected by their nodes' metadata depend on the nodes, too. */
+  const ofChecks = (request: ConsulRequest, topic: string): Read["topics"] =>
+    request.has("node-meta") ? [topic, topics.nodes] : [topic];
+  const instancesOf = (spellings: readonly string[]): readonly Instance[] =>
+    spellings.flatMap((name) => catalog.instances(name));
+  /** The node with this name, or else with one that differs only in case. */
+  const findNode = (name: string): CatalogNode | null => {
+    const isAlike = ({ node }: MemberNode): boolean => node.Node.toLowerCase() === name.toLowerCase();
+    const [other = nodes.ofCluster.find(isAlike)?.node.Node] = desk.directory.spellings(nodeNamespace, name);
+    return nodes.find(name) ?? (other === undefined ? null : nodes.find(other));
+  };
 
   const serviceChecks = (instance: Instance): readonly HealthCheck[] =>
     describeServiceChecks(instance, nodes.of(instance).Node);
@@ -103,8 +89,11 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
     ];
   };
   /** Instances of a service that are on the right hosts and have the right tags. */
-  const wanted = (request: ConsulRequest): readonly (readonly [Instance, CatalogNode])[] => {
-    const found = catalog.instances(request.name).filter((instance) => hasTags(request, instance));
+  const wanted = (
+    request: ConsulRequest,
+    spellings: readonly string[],
+  ): readonly (readonly [Instance, CatalogNode])[] => {
+    const found = instancesOf(spellings).filter((instance) => hasTags(request, instance));
     const placed = found.map((instance) => [instance, nodes.of(instance)] as const);
     return nearest(
       catalog,
@@ -124,7 +113,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
   const hostServices = (
     request: ConsulRequest,
   ): { readonly node: CatalogNode; readonly services: readonly AgentService[] } | null => {
-    const node = nodes.find(request.name);
+    const node = findNode(request.name);
     if (node === null) return null;
     const services = catalog.on(node).map((instance) => describeService(instance, node));
     return { node, services: keep(request, shapes.service, services) };
@@ -135,9 +124,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       const isPlain = !request.has("node-meta") && (request.text("filter") ?? "") === "";
       checkFilter(request, shapes.catalogService);
       return {
-        topic: isPlain
-          ? { index: () => catalog.listIndex, watch: (wake) => catalog.watchList(wake) }
-          : everything,
+        topics: [isPlain ? topics.serviceNames : topics.definitions],
         value: () => {
           const names = catalog.serviceNames();
           if (isPlain) return Object.fromEntries(names);
@@ -164,19 +151,19 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       checkFilter(request, shapes.catalogService);
       return {
         service: nameOf(request),
-        topic: ofService(request.name, request.blocking.after),
-        value: () =>
+        topics: [topics.service(request.name)],
+        value: (spellings) =>
           keep(
             request,
             shapes.catalogService,
-            wanted(request).map(([instance, node]) => describeCatalogService(instance, node)),
+            wanted(request, spellings).map(([instance, node]) => describeCatalogService(instance, node)),
           ),
       };
     }),
     get("/v1/catalog/nodes", (request) => {
       checkFilter(request, shapes.node);
       return {
-        topic: ofHosts,
+        topics: [topics.nodes],
         value: () =>
           keep(
             request,
@@ -188,7 +175,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
     get("/v1/catalog/node/:name", (request) => {
       checkFilter(request, shapes.service);
       return {
-        topic: ofHost(request.name),
+        topics: [topics.node(request.name)],
         value: () => {
           const found = hostServices(request);
           if (found === null) return null;
@@ -202,7 +189,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
     get("/v1/catalog/node-services/:name", (request) => {
       checkFilter(request, shapes.service);
       return {
-        topic: ofHost(request.name),
+        topics: [topics.node(request.name)],
         value: () => {
           const found = hostServices(request);
           return found === null ? null : { Node: found.node, Services: found.services };
@@ -214,9 +201,9 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       const isPassing = passingOf(request);
       return {
         service: nameOf(request),
-        topic: ofService(request.name, request.blocking.after),
-        value: () => {
-          const all = wanted(request).map(([instance, node]) => ({
+        topics: [topics.serviceHealth(request.name)],
+        value: (spellings) => {
+          const all = wanted(request, spellings).map(([instance, node]) => ({
             Node: node,
             Service: describeService(instance, node),
             Checks: [...nodes.checksOf(instance), ...describeServiceChecks(instance, node.Node, isPassing)],
@@ -231,29 +218,29 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       checkFilter(request, shapes.check);
       return {
         service: nameOf(request),
-        topic: ofService(request.name, request.blocking.after),
-        value: () => checksOf(request, catalog.instances(request.name).flatMap(serviceChecks)),
+        topics: [(request.has("node-meta") ? topics.serviceHealth : topics.serviceChecks)(request.name)],
+        value: (spellings) => checksOf(request, instancesOf(spellings).flatMap(serviceChecks)),
       };
     }),
     get("/v1/health/node/:node", (request) => {
       checkFilter(request, shapes.check);
       return {
-        topic: ofHost(request.name),
+        topics: ofChecks(request, topics.nodeChecks(request.name)),
         value: () => {
-          const node = nodes.find(request.name);
+          const node = findNode(request.name);
           return node === null ? [] : checksOf(request, hostChecks(node));
         },
       };
     }),
     get("/v1/health/state/:state", (request) => {
       checkFilter(request, shapes.check);
-      const state = request.name;
+      const state = request.name.toLowerCase();
       if (!/^(any|passing|warning|critical)$/.test(state))
         throw badRequest(
-          `Invalid check state: ${JSON.stringify(state)} must be any, passing, warning or critical`,
+          `Invalid check state: ${JSON.stringify(request.name)} must be any, passing, warning or critical`,
         );
       return {
-        topic: everything,
+        topics: ofChecks(request, topics.state(state)),
         value: () => {
           const checks = nodes.all().flatMap(hostChecks);
           return checksOf(
@@ -285,6 +272,70 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       },
     },
   ];
+}
+
+/** A read as something that blocking queries can wait for. @throws RpcError if the caller may not read it */
+function resourceOf(
+  { catalog: { indexes }, desk }: CatalogRoutesParts,
+  request: ConsulRequest,
+  { topics: watched, service, value }: Read,
+  caller: RegistryCaller,
+): Resource {
+  const spellings = (): readonly string[] =>
+    service === undefined ? [] : readableSpellings(desk, service, caller);
+  if (spellings().length === 0) desk.demandService(serviceNamespace, service ?? null, caller);
+  // Unlike the greatest index, the sum rises whenever one of the topics does.
+  const index = (): number => watched.reduce((sum, topic) => sum + indexes.get(topic), 0);
+  const audience = (): Audience | null =>
+    service === undefined ? null : indexes.audience(watched[0], service);
+  const shape = shapeOf(request);
+  let seen = request.blocking.after;
+  return {
+    // Callers share a response only if they may read the same spellings.
+    get shape() {
+      return [shape, ...spellings()].join("\n");
+    },
+    version: index,
+    look: () => ({
+      index: index(),
+      newest: indexes.latest * watched.length + lagMax,
+      answer: () => {
+        const answer = jsonAnswer(value(spellings()), request.isPretty);
+        const headers = { ...answer.headers, ...worth(request, desk.standing(serviceNamespace)) };
+        return { ...answer, headers };
+      },
+    }),
+    watch: (wake) => {
+      // An index from a member that is ahead says nothing about the changes that follow here.
+      seen = Math.min(seen, index());
+      const endings = [audience()?.hold(seen), ...watched.map((topic) => indexes.watch(topic, wake))];
+      return () => {
+        for (const end of endings) end?.();
+      };
+    },
+    answered: (sent) => audience()?.answered(seen, sent),
+    isEventuallyConsistent: true,
+    // Every member responds from its own copy, whatever the request asks for.
+    effective: "stale",
+  };
+}
+
+/**
+ * The registered names that equal `service` but for case, and that the caller may read. Permissions are ranges of keys, in which
+ * case matters, so each spelling is checked by itself.
+ */
+function readableSpellings(desk: ServiceDesk, service: string, caller: RegistryCaller): readonly string[] {
+  const known = desk.directory.spellings(serviceNamespace, service);
+  const names = service.toLowerCase() === clusterService ? [...new Set([clusterService, ...known])] : known;
+  return names.filter((name) => {
+    try {
+      desk.demandService(serviceNamespace, name, caller);
+      return true;
+    } catch (error) {
+      if (error instanceof RpcError) return false;
+      throw error;
+    }
+  });
 }
 
 /** A host that is no member, a service of it, and checks of either, which somebody else runs. */

@@ -13,11 +13,12 @@ import {
   type Instance,
   isLocalhost,
   keyOf,
+  lastIndexOf,
   originOf,
   type RegistryNode,
 } from "@quorate/registry";
-import { Audience } from "./audience.ts";
 import { Bell } from "./bell.ts";
+import { CatalogIndexes } from "./catalog-indexes.ts";
 import { type CatalogNode, consulIdOf, withoutAddress } from "./description.ts";
 import { type ClusterView, Nodes, nodeNamespace } from "./nodes.ts";
 import { attributeNames, serviceNamespace } from "./service-definition.ts";
@@ -32,47 +33,22 @@ export type CatalogParts = {
 /** The service that the members themselves are. */
 export const clusterService = "consul";
 
-/** Services and hosts whose last change is remembered; beyond that all count as changed. */
-const marksMax = 100_000;
-
 /** Hosts that are remembered for one name; beyond that the oldest is forgotten. */
 const formerOriginsMax = 10_000;
-
-/** When things have changed that have no index in the registry. */
-class Marks {
-  private readonly marks = new Map<string, number>();
-  private lowest = 0;
-
-  get(name: string): number {
-    return this.marks.get(name) ?? this.lowest;
-  }
-
-  set(name: string, index: number): void {
-    if (this.marks.size >= marksMax && !this.marks.has(name)) {
-      this.marks.clear();
-      this.lowest = index;
-    }
-    this.marks.set(name, index);
-  }
-}
 
 /** The catalog of one front. */
 export class ServiceCatalog {
   readonly nodes: Nodes;
   readonly directory: Directory;
+  readonly indexes: CatalogIndexes;
   private readonly parts: CatalogParts;
   /** Instances' keys by what else they are called. */
   private readonly keys = new Map<string, Set<string>>();
   /** For each name in use, the hosts whose instances had it beside another host's and are gone. */
   private readonly formerOrigins = new Map<string, Set<string>>();
-  private readonly audiences = new Map<string, Audience>();
   private readonly bell: Bell;
-  private readonly listBell: Bell;
-  /** Services whose hosts have changed. */
-  private readonly services = new Marks();
-  private readonly hosts = new Marks();
-  private lastIndex: number;
-  private lastHostsIndex: number;
+  private changeCount = 1;
+  private hostChangeCount = 1;
   private readonly endings: readonly (() => void)[];
 
   constructor(parts: CatalogParts) {
@@ -83,19 +59,18 @@ export class ServiceCatalog {
     for (const namespace of [serviceNamespace, nodeNamespace])
       for (const service of this.directory.services(namespace))
         for (const instance of this.directory.instances(namespace, service)) this.rename(null, instance);
-    this.lastIndex = this.directory.drawIndex();
-    this.lastHostsIndex = this.lastIndex;
-    this.bell = new Bell(parts.clock);
-    this.listBell = new Bell(parts.clock);
-    for (const { Node } of this.nodes.all()) this.hosts.set(Node, this.lastIndex);
-    const ofList = this.directory.follow(serviceNamespace, null, {
-      name: "Consul's clients",
-      onChange: () => this.listBell.ring(),
+    const { clock } = parts;
+    this.bell = new Bell(clock);
+    this.indexes = new CatalogIndexes({
+      clock,
+      directory: this.directory,
+      table: registry.indexes,
+      nodes: this.nodes,
     });
     this.endings = [
-      this.directory.subscribe((former, present) => this.note(former, present)),
-      cluster.watchMembers(() => this.refresh()),
-      () => ofList.end(),
+      this.directory.subscribe((former, present, index) => this.note(former, present, index)),
+      cluster.watchMembers(() => this.refresh(0)),
+      () => this.indexes.stop(),
     ];
   }
 
@@ -140,95 +115,58 @@ export class ServiceCatalog {
 
   // --- what has changed
 
-  /** Rises with every change of what {@link instances} gives, their hosts included. */
-  serviceIndex(service: string): number {
-    const own = this.directory.serviceIndex(serviceNamespace, service);
-    return Math.max(own, this.services.get(service), service === clusterService ? this.nodes.index : 0);
-  }
-
-  /** Rises with every change of the services' names and tags. */
-  get listIndex(): number {
-    return this.directory.listIndex(serviceNamespace);
-  }
-
-  /** Rises with every change of a host and what runs on it. */
-  hostIndex(node: string): number {
-    return Math.max(1, this.hosts.get(node));
-  }
-
-  /** Rises with every change of what is said of hosts. */
+  /** Rises with every change of a node. Only for this process; clients get {@link indexes}. */
   get hostsIndex(): number {
-    return Math.max(this.lastHostsIndex, this.nodes.index);
+    return this.hostChangeCount;
   }
 
-  /** Rises with every change. */
+  /** Rises with every change. Only for this process. */
   get index(): number {
-    return this.lastIndex;
+    return this.changeCount;
   }
 
-  /** Who looks at a service. */
-  audience(service: string): Audience {
-    let audience = this.audiences.get(service);
-    if (audience === undefined) {
-      const { clock } = this.parts;
-      const onEmpty = (): void => void this.audiences.delete(service);
-      audience = new Audience({
-        clock,
-        directory: this.directory,
-        namespace: serviceNamespace,
-        service,
-        onEmpty,
-      });
-      this.audiences.set(service, audience);
-    }
-    return audience;
-  }
-
-  /** Calls back when {@link index} has risen; returns how to end that. */
+  /** Calls back when {@link index} has risen; returns a function that ends the watch. */
   watch(wake: () => void): () => void {
     return this.bell.listen(wake);
   }
 
-  /** The same for {@link listIndex}. */
-  watchList(wake: () => void): () => void {
-    return this.listBell.listen(wake);
-  }
-
-  private note(former: Instance | null, present: Instance | null): void {
+  private note(former: Instance | null, present: Instance | null, removalIndex: number): void {
     const instance = present ?? former;
     if (instance?.namespace !== serviceNamespace && instance?.namespace !== nodeNamespace) return;
     this.rename(former, present);
-    this.lastIndex = this.directory.drawIndex();
+    const index = present === null ? removalIndex : lastIndexOf(present);
     if (instance.namespace === nodeNamespace) {
-      this.lastHostsIndex = this.lastIndex;
-      if (present !== null && this.nodes.note(present)) this.refresh();
+      this.hostChangeCount++;
+      // `catalog/register` may write the record of a member that has none of its own.
+      const namesake = this.nodes.ofCluster.find(({ node }) => node.Node === instance.id);
+      const member = Number(instance.attributes[attributeNames.member] ?? namesake?.id ?? 0);
+      if (present !== null) this.nodes.note(present);
+      if (member !== 0) this.refresh(index);
       if (present === null) this.parts.clock.defer(() => this.nodes.restoreSelf());
-      this.noteHost(instance.id);
+      this.indexes.noteNode(instance.id, index, () => this.dependentsOf(instance.id, member));
     } else {
-      for (const each of [former, present])
-        if (each !== null) this.hosts.set(this.nodes.of(each).Node, this.lastIndex);
+      this.indexes.noteInstance(former, present, index);
     }
+    this.changeCount++;
     this.bell.ring();
   }
 
-  /** A host has changed, and with it everything on it. */
-  private noteHost(name: string): void {
-    this.hosts.set(name, this.lastIndex);
-    const node = this.nodes.find(name);
-    const services = new Set(node === null ? [] : this.on(node).map(({ service }) => service));
-    for (const service of services) {
-      this.services.set(service, this.lastIndex);
-      this.audiences.get(service)?.ring();
-    }
-  }
-
-  private refresh(): void {
+  /** `index`: that of the record that has changed a member; 0: there is none. */
+  private refresh(index: number): void {
     const changed = this.nodes.refresh();
     if (changed.length === 0) return;
-    this.lastIndex = this.nodes.index;
-    for (const name of changed) this.noteHost(name);
-    this.audiences.get(clusterService)?.ring();
+    for (const { id, names } of changed)
+      for (const name of names) this.indexes.noteNode(name, index, () => this.dependentsOf(name, id));
+    this.hostChangeCount++;
+    this.changeCount++;
     this.bell.ring();
+  }
+
+  /** The instances whose responses show a node, also if the node has gone. `member`: its member's ID, or 0. */
+  private dependentsOf(name: string, member: number): readonly Instance[] {
+    const named = this.named(`host ${name}`);
+    if (member === 0) return named;
+    return [clusterInstance, ...this.named(`bound ${member}`), ...this.named(`owner ${member}`), ...named];
   }
 
   // --- names
@@ -268,8 +206,6 @@ export class ServiceCatalog {
       address: Address,
       port,
       owner: id,
-      fence: this.nodes.index,
-      changedUs: this.nodes.index,
     }));
   }
 }

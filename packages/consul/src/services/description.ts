@@ -8,6 +8,7 @@ import {
   type Endpoint,
   type Health,
   type Instance,
+  indexesOf,
   type Probe,
   reportedStatusOf,
 } from "@quorate/registry";
@@ -103,8 +104,7 @@ export function describeService(instance: Instance, { Address, Datacenter }: Cat
     ...(connect === undefined ? {} : { Connect: JSON.parse(connect) as unknown }),
     ...(region + zone === "" ? {} : { Locality: { Region: region, Zone: zone } }),
     Datacenter,
-    CreateIndex: instance.fence,
-    ModifyIndex: instance.changedUs,
+    ...definitionIndexes(instance),
   };
 }
 
@@ -165,7 +165,7 @@ export function describeServiceChecks(
     const { changes, untilMs } = instance.flapping;
     const reason = `it fell ${changes} times within minutes; if it stays up, it is back at ${new Date(untilMs).toISOString()}`;
     held.push({
-      ...sign(`_service_flapping:${id}`, "Service is held back", reason, "flapping", instance),
+      ...sign(`_service_flapping:${id}`, "Service is held back", reason, "flapping", healthIndexes(instance)),
       ...of,
     });
   }
@@ -192,7 +192,7 @@ export function describeMemberCheck(
   status: Health,
   output: string,
 ): HealthCheck {
-  const indexes = { fence: CreateIndex, changedUs: ModifyIndex };
+  const indexes = { CreateIndex, ModifyIndex };
   return {
     ...sign("serfHealth", "Serf Health Status", "", "", indexes),
     Node,
@@ -209,7 +209,18 @@ export function aggregatedStatus(checks: readonly HealthCheck[]): Health | "main
   return "passing";
 }
 
-type Indexes = Pick<Instance, "fence" | "changedUs">;
+type Indexes = Pick<CatalogNode, "CreateIndex" | "ModifyIndex">;
+
+/** The indexes of a service or a node, which do not move with its checks. */
+export function definitionIndexes(record: Instance): Indexes {
+  const { create, definition } = indexesOf(record);
+  return { CreateIndex: create, ModifyIndex: definition };
+}
+
+function healthIndexes(record: Instance): Indexes {
+  const { create, health } = indexesOf(record);
+  return { CreateIndex: create, ModifyIndex: health };
+}
 
 function describeCheck(check: Check, instance: Instance, failsOpen = false): HealthCheck {
   const { intervalMs, timeoutMs, probe } = check;
@@ -230,8 +241,7 @@ function describeCheck(check: Check, instance: Instance, failsOpen = false): Hea
     Timeout: isRun ? duration(timeoutMs) : "",
     ExposedPort: 0,
     Definition: isRun ? define(check) : {},
-    CreateIndex: instance.fence,
-    ModifyIndex: instance.changedUs,
+    ...healthIndexes(instance),
   };
 }
 
@@ -265,18 +275,12 @@ function defineProbe(probe: Probe): object {
   }
 }
 
-function maintenanceCheck(id: string, name: string, reason: string, indexes: Indexes): HealthCheck {
-  return sign(id, name, reason, "maintenance", indexes);
+function maintenanceCheck(id: string, name: string, reason: string, record: Instance): HealthCheck {
+  return sign(id, name, reason, "maintenance", healthIndexes(record));
 }
 
 /** A critical check that nobody has registered. */
-function sign(
-  id: string,
-  name: string,
-  reason: string,
-  type: string,
-  { fence, changedUs }: Indexes,
-): HealthCheck {
+function sign(id: string, name: string, reason: string, type: string, indexes: Indexes): HealthCheck {
   return {
     Node: "",
     CheckID: id,
@@ -292,8 +296,7 @@ function sign(
     Timeout: "",
     ExposedPort: 0,
     Definition: {},
-    CreateIndex: fence,
-    ModifyIndex: changedUs,
+    ...indexes,
   };
 }
 

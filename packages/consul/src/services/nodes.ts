@@ -18,6 +18,7 @@ import {
 } from "@quorate/registry";
 import {
   type CatalogNode,
+  definitionIndexes,
   describeMemberCheck,
   describeNodeChecks,
   type HealthCheck,
@@ -65,10 +66,14 @@ type Member = MemberNode & {
   readonly facts: string;
 };
 
+/** A member that has joined, changed or left, with the names that its node has and had. */
+export type MemberChange = { readonly id: number; readonly names: readonly string[] };
+
+/** For a node without a record. */
+const firstIndexes = { CreateIndex: 1, ModifyIndex: 1 } as const;
+
 /** All hosts. */
 export class Nodes {
-  /** Rises when something is another way with the members. */
-  index: number;
   /** This member's ID in the cluster. */
   readonly selfId: number;
   private readonly parts: NodesParts;
@@ -81,12 +86,11 @@ export class Nodes {
   constructor(parts: NodesParts) {
     this.parts = parts;
     this.directory = parts.registry.directory;
-    this.index = this.directory.drawIndex();
     this.selfId = parts.cluster.members().find(({ health }) => health === "self")?.id ?? 0;
+    this.describeSelf();
     for (const name of this.directory.services(nodeNamespace))
       for (const record of this.directory.instances(nodeNamespace, name)) this.note(record);
     this.refresh();
-    this.describeSelf();
   }
 
   /** This member's host. */
@@ -111,18 +115,17 @@ export class Nodes {
     if (this.isMember && this.record(this.self.Node) === null) this.describeSelf();
   }
 
-  /** A host's record has changed. True: it is a member's, whose facts have changed with it. */
-  note(record: Instance): boolean {
+  /** A node's record has changed. */
+  note(record: Instance): void {
     const member = Number(record.attributes[attributeNames.member] ?? 0);
     if (member !== 0) this.records.set(member, record.id);
-    return member !== 0;
   }
 
-  /** Looks at the members anew. Gives the names of those that are another way than before. */
-  refresh(): readonly string[] {
+  /** Reads the members again, and returns those that have changed. */
+  refresh(): readonly MemberChange[] {
     const former = this.members;
     const present = this.parts.cluster.members();
-    const changed: string[] = [];
+    const changed: MemberChange[] = [];
     this.members = new Map();
     this.names.clear();
     for (const member of present) {
@@ -130,19 +133,17 @@ export class Nodes {
       const isLost = member.health === "failed";
       const facts = JSON.stringify([node, isLost, member.port]);
       const known = former.get(member.id);
-      const index = known?.facts === facts ? known.node.ModifyIndex : this.directory.drawIndex();
-      const indexes = { CreateIndex: known?.node.CreateIndex ?? index, ModifyIndex: index };
-      const complete = { ...member, facts, isLost, node: { ...node, ...indexes } };
+      const complete = { ...member, facts, isLost, node };
       this.members.set(member.id, complete);
       this.names.set(node.Node, complete);
-      if (known?.facts !== facts) changed.push(node.Node);
+      if (known?.facts !== facts)
+        changed.push({ id: member.id, names: [node.Node, known?.node.Node ?? node.Node] });
     }
     for (const [id, { node }] of former) {
       if (this.members.has(id)) continue;
-      changed.push(node.Node);
+      changed.push({ id, names: [node.Node] });
       this.forget(id);
     }
-    if (changed.length > 0) this.index = this.directory.drawIndex();
     return changed;
   }
 
@@ -207,22 +208,15 @@ export class Nodes {
     ];
   }
 
-  private complete({ id, node }: MemberNode): MemberNode["node"] {
+  private complete({ id, node }: MemberNode): CatalogNode {
     const record = this.record(this.records.get(id) ?? "");
-    if (record === null) return node;
+    if (record === null) return { ...node, ...firstIndexes };
     const ID = record.attributes[attributeNames.nodeId] ?? node.ID;
-    return { ...node, ID, Node: record.id, Meta: record.meta };
+    return { ...node, ID, Node: record.id, Meta: record.meta, ...definitionIndexes(record) };
   }
 
-  private describe({
-    id,
-    address,
-    meta,
-    taggedAddresses,
-    attributes,
-    fence,
-    changedUs,
-  }: Instance): CatalogNode {
+  private describe(record: Instance): CatalogNode {
+    const { id, address, meta, taggedAddresses, attributes } = record;
     const tagged = Object.entries(taggedAddresses).map(([name, endpoint]) => [name, endpoint.address]);
     return {
       ID: attributes[attributeNames.nodeId] ?? "",
@@ -231,8 +225,7 @@ export class Nodes {
       Datacenter: this.parts.cluster.datacenter,
       TaggedAddresses: Object.fromEntries(tagged) as Record<string, string>,
       Meta: meta,
-      CreateIndex: fence,
-      ModifyIndex: changedUs,
+      ...definitionIndexes(record),
     };
   }
 
@@ -240,7 +233,7 @@ export class Nodes {
     const { datacenter } = this.parts.cluster;
     return {
       ...{ ID: "", Node: name, Address: address, Datacenter: datacenter, TaggedAddresses: {}, Meta: {} },
-      ...{ CreateIndex: this.index, ModifyIndex: this.index },
+      ...firstIndexes,
     };
   }
 

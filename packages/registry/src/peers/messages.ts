@@ -4,6 +4,7 @@
 
 import { decodeText, encodeText } from "@quorate/bytes";
 import type { NodeId } from "@quorate/raft";
+import { topicCharsMax } from "../indexes/index-table.ts";
 import { bucketCount, digestLength } from "../records/digest.ts";
 import { FieldReader, RegistryFormatError } from "../records/field-reader.ts";
 import type { Health, RegistryRecord } from "../records/instance.ts";
@@ -16,6 +17,8 @@ export const recordsPerMessageMax = 100;
 const textCharsPerMessageMax = 512 * 1024;
 /** Marks after which an answer ends with the bucket at hand. */
 export const marksPerAnswerMax = 5000;
+/** Indexes in one message. */
+export const topicsPerMessageMax = 1000;
 /** Heartbeats in one message. */
 export const beatsPerMessageMax = 2000;
 
@@ -43,8 +46,17 @@ export type Order = {
   readonly fence?: number;
 };
 
+/** Indexes of the sender, who asks for all of the receiver's after it has started. Release cbdfdf0 rejects it. */
+export type IndexesQuestion = {
+  readonly kind: "indexes";
+  readonly floor: number;
+  readonly topics: readonly (readonly [string, number])[];
+  readonly wantsTable: boolean;
+};
+
 /** A question of one member to another. */
 export type PeerQuestion =
+  | IndexesQuestion
   /** Records that changed, or that a comparison found missing; `unreached` could not be told by the sender. */
   | {
       readonly kind: "push";
@@ -133,6 +145,13 @@ export function readQuestion(bytes: Uint8Array): PeerQuestion | null {
         namespace: fields.text("namespace", nameCharsMax),
         service: fields.text("service", nameCharsMax),
       };
+    case "indexes":
+      return {
+        kind,
+        floor: fields.count("floor"),
+        topics: fields.list("topics", topicsPerMessageMax, readTopic),
+        wantsTable: fields.flag("wantsTable"),
+      };
     case "hears":
       return { kind, member: fields.count("member") };
     case "probe":
@@ -211,6 +230,12 @@ function readOrder(value: unknown): Order {
 
 function readCount(value: unknown, path: string): number {
   return new FieldReader({ value }, path).count("value");
+}
+
+function readTopic(value: unknown, path: string): readonly [string, number] {
+  const [topic, index] = Array.isArray(value) ? (value as readonly unknown[]) : [];
+  const fields = new FieldReader({ topic, index }, path);
+  return [fields.text("topic", topicCharsMax), fields.count("index")];
 }
 
 function readKey(value: unknown, path: string): string {

@@ -117,6 +117,17 @@ export type Version = {
    * A repeated registration that changes nothing keeps it.
    */
   readonly changedUs: number;
+  /** No part of the order. Absent if a release without indexes wrote the record or passed it on; see `indexesOf`. */
+  readonly indexes?: RecordIndexes;
+};
+
+/** The values of the cluster's index (indexes/index-table.ts) at an instance's registration and last changes. */
+export type RecordIndexes = {
+  readonly create: number;
+  /** The last change of anything but its health. */
+  readonly definition: number;
+  /** The last change of its checks or of its maintenance. */
+  readonly health: number;
 };
 
 /** When the explicit operations that a record contains were made, in microseconds since 1970; see `later-wins.ts`. */

@@ -10,6 +10,7 @@
  * member knew the other.
  */
 
+import { joinedIndexes } from "../indexes/record-indexes.ts";
 import { hashText } from "./digest.ts";
 import type { Instance, RegistryRecord, Stamps } from "./instance.ts";
 import { isFinal } from "./version.ts";
@@ -115,5 +116,6 @@ function above(
 ): RegistryRecord {
   const pair = [winner, loser].map((one) => `${one.fence} ${one.seq} ${one.owner} ${one.changedUs}`).join();
   const changedUs = Math.max(winner.changedUs, loser.changedUs) + 1 + (hashText(pair, 0) % 100_000);
-  return { ...content, stamps, fence, seq: winner.seq + registrationSteps, changedUs };
+  const indexes = joinedIndexes(content, winner, loser);
+  return { ...content, stamps, fence, seq: winner.seq + registrationSteps, changedUs, indexes };
 }

@@ -13,6 +13,7 @@ import type {
   Probe,
   ProbeTls,
   Protection,
+  RecordIndexes,
   Registration,
   RegistryRecord,
   RemovalReason,
@@ -164,12 +165,23 @@ function readName(fields: FieldReader, name: string): string {
   return text;
 }
 
+function readIndexes(value: unknown, path: string): RecordIndexes {
+  const fields = new FieldReader(value, path);
+  return {
+    create: fields.count("create"),
+    definition: fields.count("definition"),
+    health: fields.count("health"),
+  };
+}
+
 function readVersion(fields: FieldReader): Version {
+  const indexes = fields.optional("indexes", readIndexes);
   return {
     fence: fields.count("fence"),
     seq: fields.count("seq"),
     owner: fields.count("owner"),
     changedUs: fields.count("changedUs"),
+    ...(indexes === null ? {} : { indexes }),
   };
 }
 

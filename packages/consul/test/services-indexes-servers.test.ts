@@ -1,0 +1,98 @@
+/**
+ * Indexes and names at real servers: the journal, CP namespaces and permissions.
+ */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ConsulServer } from "@quorate/consul";
+import { until } from "@quorate/member/test/until";
+import type { Server, ServerSettings } from "@quorate/server";
+import { closeLater } from "@quorate/server/test/front-fixture";
+import { clusterSettings, startTestServer } from "@quorate/server/test/front-server-fixture";
+
+type Member = { readonly server: Server; readonly consul: ConsulServer };
+type Response = { readonly status: number; readonly index: number; readonly text: string };
+
+const timeout = 60_000;
+
+async function start(settings: ServerSettings): Promise<Member> {
+  const consul = await ConsulServer.listen({ urls: ["http://127.0.0.1:0"] });
+  const server = await startTestServer(settings);
+  closeLater(() => consul.stop());
+  await consul.open(server);
+  return { server, consul };
+}
+
+async function send({ consul }: Member, line: string, body?: object, token = ""): Promise<Response> {
+  const [method = "", path = ""] = line.split(" ");
+  const init = { method, headers: { "X-Consul-Token": token }, body: body ? JSON.stringify(body) : null };
+  const response = await fetch(`${consul.urls[0]}/v1/${path}`, init);
+  const index = Number(response.headers.get("X-Consul-Index"));
+  return { status: response.status, index, text: await response.text() };
+}
+
+test("members agree on the index of a CP service, and a restart of all does not lower it", {
+  timeout,
+}, async () => {
+  const settings = await clusterSettings(["a", "b"]);
+  let members = await Promise.all(settings.map(start));
+  const agreed = (pattern: RegExp): Promise<Response> =>
+    until(async () => {
+      const [one, other] = await Promise.all(members.map((each) => send(each, "GET catalog/service/web")));
+      return one?.index === other?.index && one?.text === other?.text && pattern.test(one?.text ?? "") && one;
+    });
+  const [first] = members as [Member];
+  const caller = await first.server.callers.admit({ what: "a test", credentials: null, peer: "127.0.0.1:1" });
+  await first.server.registry.setMode("default", "cp", caller.registry);
+  const empty = await agreed(/^\[\]$/);
+  await send(first, "PUT agent/service/register", { Name: "web", ID: "w1", Address: "10.9.0.1" });
+  const full = await agreed(/"w1".*"ModifyIndex":\d{1,4}\}/);
+  await send(first, "PUT agent/service/deregister/w1");
+  const gone = await agreed(/^\[\]$/);
+  assert.ok(empty.index < full.index && full.index < gone.index && gone.index < 10_000);
+  await Promise.all(members.map(({ consul }) => consul.stop()));
+  await Promise.all(members.map(({ server }) => server.stop()));
+  members = await Promise.all(settings.map(start));
+  for (const member of members)
+    assert.ok((await send(member, "GET catalog/service/web")).index >= gone.index);
+  await agreed(/^\[\]$/);
+});
+
+test("another spelling of a service's name grants no access to it", { timeout }, async () => {
+  const [settings] = (await clusterSettings(["a"])) as [ServerSettings];
+  const member = await start(settings);
+  for (const Name of ["Order", "order"])
+    await send(member, "PUT agent/service/register", { Name, ID: `id-${Name}`, Check: { TTL: "1h" } });
+  const auth = async (path: string, body: object): Promise<void> => {
+    const url = `${settings.advertiseClientUrls[0]}/v3/auth/${path}`;
+    const response = await fetch(url, { method: "POST", body: JSON.stringify(body) });
+    assert.equal(response.status, 200, await response.text());
+  };
+  for (const [name, service] of [
+    ["root", ""],
+    ["rita", "order"],
+    ["nora", "ORDER"],
+    ["olga", "db"],
+  ] as const) {
+    await auth("user/add", { name, password: "secret" });
+    await auth("role/add", { name });
+    const perm = {
+      permType: "READ",
+      key: btoa(`default/${service}/`),
+      range_end: btoa(`default/${service}0`),
+    };
+    await auth("role/grant", { name, perm });
+    await auth("user/grant", { user: name, role: name });
+  }
+  await auth("enable", {});
+  for (const route of ["health/service", "health/checks", "catalog/service"]) {
+    // At once, so that they could share a response.
+    const seen = await Promise.all(
+      ["root", "rita", "nora", "olga"].map(async (user) => {
+        const { status, text } = await send(member, `GET ${route}/ORDER`, undefined, `${user}:secret`);
+        return [status, ...new Set(text.match(/id-\w+/g))].join(" ");
+      }),
+    );
+    assert.deepEqual(seen, ["200 id-Order id-order", "200 id-order", "200", "403"], route);
+  }
+});
