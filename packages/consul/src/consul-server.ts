@@ -32,6 +32,7 @@ import { admit, kvRoutes } from "./routes/kv-routes.ts";
 import { prometheusRoutes } from "./routes/prometheus-routes.ts";
 import { sessionRoutes } from "./routes/session-routes.ts";
 import { txnRoutes } from "./routes/txn-routes.ts";
+import { countOwn } from "./services/agent-routes.ts";
 import { openServices, type Services } from "./services/services.ts";
 import { CatalogHealth } from "./services/session-health.ts";
 import { ConsulKeys } from "./store/consul-keys.ts";
@@ -180,7 +181,7 @@ export class ConsulServer {
     ];
     const own = [
       welcome,
-      ...clusterRoutes(agent),
+      ...clusterRoutes(agent, () => countOwn(services.catalog)),
       ...services.routes,
       ...prometheusRoutes({ catalog: services.catalog, desk: registry, callerOf }),
     ];

@@ -11,6 +11,7 @@ import {
   type StoreClusterOptions,
 } from "@quorate/store-member/test/virtual-store";
 import { Agent } from "../src/agent.ts";
+import { clusterRoutes } from "../src/routes/cluster-routes.ts";
 import type { Asking } from "../src/routes/kv-routes.ts";
 import { kvRoutes } from "../src/routes/kv-routes.ts";
 import { sessionRoutes } from "../src/routes/session-routes.ts";
@@ -80,6 +81,7 @@ export class ConsulCluster {
       throw error;
     });
     const routes = [
+      ...clusterRoutes(agent, () => ({ services: 0, checks: 0 })),
       ...kvRoutes(keys.kv, anybody),
       ...txnRoutes(keys.kv, anybody),
       ...sessionRoutes(keys, anybody),

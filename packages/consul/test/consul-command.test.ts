@@ -8,10 +8,12 @@ import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { ConsulServer } from "@quorate/consul";
 import { until } from "@quorate/member/test/until";
+import type { VirtualHost } from "@quorate/member/test/virtual-host";
 import type { Server } from "@quorate/server";
 import { closeLater } from "@quorate/server/test/front-fixture";
 import { clusterSettings, startTestServer } from "@quorate/server/test/front-server-fixture";
 import { startGuardedServer } from "@quorate/server/test/guarded-server";
+import { ConsulCluster } from "./consul-cluster.ts";
 import { consulEnv, consulProgram, skipWithoutConsul } from "./real-consul.ts";
 
 /** Opens Consul's API in front of a member; returns its URL. */
@@ -36,7 +38,7 @@ async function startCluster() {
       const server = await startTestServer(settings);
       const { member } = server.storeMember;
       const address = new URL(settings.advertisePeerUrls[0] as string).host;
-      return { name: settings.name, server, member, address, url: await serve(server) };
+      return { name: settings.name, member, address, url: await serve(server) };
     }),
   );
   const roles = () => {
@@ -48,48 +50,50 @@ async function startCluster() {
 }
 
 describe("a cluster's state", { timeout: 150_000 }, () => {
-  test("is the member's own, and is returned without a quorum only if it may be stale", async (context) => {
-    const roles = await startCluster();
-    type Self = { readonly Stats: { readonly raft: Readonly<Record<string, string>> } };
-    // Polled, because a busy machine may hold an election at any time.
-    await until(async () => {
-      const { follower } = await roles();
-      const { raft } = ((await (await fetch(`${follower.url}/v1/agent/self`)).json()) as Self).Stats;
-      const { commit, term } = follower.member.status();
-      const shown = ["state", "commit_index", "term", "num_peers"].map((name) => raft[name]);
-      return shown.join() === `Follower,${commit},${term},1`;
-    });
-
-    await context.test("consul info and list-peers show it", { skip: skipWithoutConsul }, async () => {
-      let output = "";
-      const isShown = async (): Promise<boolean> => {
-        const { leader, follower } = await roles();
-        const commands = ["info", "operator raft list-peers"];
-        output = (await Promise.all(commands.map((words) => consul(follower.url, words).catch(String)))).join(
-          "",
-        );
-        const lines = output.replace(/ +(?:[\da-f-]{36} +)?/g, " ");
-        return [
-          "\tleader = false\n",
-          `\tleader_addr = ${leader.address}\n`,
-          "\tmembers = 2\n",
-          `\n${leader.name} ${leader.address} leader true`,
-          `\n${follower.name} ${follower.address} follower true`,
-        ].every((line) => lines.includes(line));
-      };
-      await until(isShown, () => `the cluster's state in ${output}`);
-    });
-
-    const { leader, follower } = await roles();
-    await follower.server.stop();
-    await until(() => leader.member.health().hasLostQuorum);
-    const path = `${leader.url}/v1/operator/raft/configuration`;
-    assert.equal(await (await fetch(path)).text(), "No cluster leader");
-    const { Servers } = (await (await fetch(`${path}?stale`)).json()) as { Servers: { Leader: boolean }[] };
+  test("is the member's own, and is returned without a quorum only if it may be stale", async () => {
+    const cluster = await ConsulCluster.started();
+    const { member } = cluster.all.on(cluster.hosts[0] as VirtualHost);
+    const read = async <Value>(path: string): Promise<Value> =>
+      JSON.parse((await cluster.send(`GET /v1/${path}`)).text) as Value;
+    type Raft = { readonly Servers: readonly { readonly Leader: boolean; readonly Voter: boolean }[] };
+    const counts = ({ Servers }: Raft): readonly number[] =>
+      (["Leader", "Voter"] as const).map((field) => Servers.filter((server) => server[field]).length);
+    await cluster.told("PUT /v1/kv/a", "1");
+    assert.deepEqual(counts(await read("operator/raft/configuration")), [1, 3]);
+    const { Stats } = await read<{ readonly Stats: { readonly raft: Record<string, string> } }>("agent/self");
+    const { commit, term, role } = member.status();
     assert.deepEqual(
-      Servers.map(({ Leader }) => Leader),
-      [false, false],
+      ["state", "commit_index", "term", "num_peers"].map((name) => Stats.raft[name]),
+      [role === "leader" ? "Leader" : "Follower", `${commit}`, `${term}`, "2"],
     );
+    for (const host of cluster.hosts.slice(1)) cluster.kill(host);
+    assert.match(await cluster.told("GET /v1/operator/raft/configuration"), /^500 No cluster leader/);
+    assert.deepEqual(counts(await read("operator/raft/configuration?stale")), [0, 3]);
+  });
+
+  test("is shown by consul info and list-peers", { skip: skipWithoutConsul }, async () => {
+    const roles = await startCluster();
+    let output = "";
+    const isShown = async (): Promise<boolean> => {
+      const { leader, follower } = await roles();
+      const body = '{"Name":"web","Checks":[{"TTL":"1h"},{"TTL":"1h"}]}';
+      await fetch(`${follower.url}/v1/agent/service/register`, { method: "PUT", body });
+      const outputs = ["info", "operator raft list-peers"].map((words) =>
+        consul(follower.url, words).catch(String),
+      );
+      output = (await Promise.all(outputs)).join("");
+      const lines = output.replace(/ +(?:[\da-f-]{36} +)?/g, " ");
+      return [
+        "\tchecks = 2\n\tservices = 1\n",
+        "\tleader = false\n",
+        `\tleader_addr = ${leader.address}\n`,
+        "\tmembers = 2\n",
+        `\n${leader.name} ${leader.address} leader true`,
+        `\n${follower.name} ${follower.address} follower true`,
+      ].every((line) => lines.includes(line));
+    };
+    // Polled, because a busy machine may hold an election at any time.
+    await until(isShown, () => `the cluster's state in ${output}`);
   });
 
   test("needs a user while authentication is enabled", { skip: skipWithoutConsul }, async () => {

@@ -4,8 +4,10 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { bare } from "@quorate/registry/test/registry-cluster";
 import { Answerer } from "../src/dns/answer.ts";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
+import { nodeNamespace, nodeRegistration } from "../src/services/nodes.ts";
 import { DnsKit, stated } from "./dns-kit.ts";
 
 const soa = "consul 0 SOA ns.consul hostmaster.consul 1767225600 3600 600 86400 0";
@@ -34,6 +36,28 @@ describe("a service", () => {
       "web.service.consul 0 AAAA fd00:0000:0000:0000:0000:0000:0000:0009",
     ]);
     assert.equal(kit.ask("web.service.consul", "ANY").length, 5);
+  });
+
+  test("has both addresses of a dual-stack instance or node", () => {
+    const kit = new DnsKit();
+    const at = (address: string) => ({ address, port: 80 });
+    kit.register("a", {
+      address: "fd00::9",
+      taggedAddresses: { lan_ipv4: at("10.0.0.9"), wan_ipv4: at("10.1.0.9") },
+    });
+    kit.register("b", { address: "fd00::8", taggedAddresses: { lan_ipv4: at("not an address") } });
+    assert.deepEqual(kit.ask("web.service.consul"), ["NOERROR", "web.service.consul 0 A 10.0.0.9"]);
+    const node = {
+      ID: "",
+      Node: "m8",
+      Address: "fd00::7",
+      TaggedAddresses: { lan_ipv4: "10.0.0.8" },
+      Meta: {},
+    };
+    kit.registry.register(nodeRegistration(node));
+    kit.register("c", { service: "db", node: "m8" });
+    for (const name of ["m8.node.consul", "db.service.consul"])
+      assert.deepEqual(kit.ask(name), ["NOERROR", `${name} 0 A 10.0.0.8`]);
   });
 
   test("has ports, with names that can be asked for, and their addresses", () => {
@@ -157,6 +181,15 @@ describe("health", () => {
     assert.deepEqual(kit.ask("web.service.consul", "SRV").slice(1), [
       "web.service.consul 0 SRV 1 2 80 a.example.com",
     ]);
+    // A warning of the node counts too.
+    kit.registry.register({
+      ...bare("m8"),
+      namespace: nodeNamespace,
+      service: "m8",
+      checks: [stated("warning")],
+    });
+    kit.register("a", { address: "a.example.com", weights, node: "m8", checks: [stated("passing")] });
+    assert.match(kit.ask("web.service.consul", "SRV").join(), /SRV 1 2 80/);
   });
 });
 

@@ -117,6 +117,15 @@ it("a session ends with a check that it names, whoever renews it", async () => {
   assert.equal(refused, "500 Missing check 'web:alive' registration");
 });
 
+it("a new session ends with its check also at a member that has just started", async () => {
+  const cluster = await ConsulCluster.started();
+  cluster.setCheck("disk", true);
+  await cluster.session({ NodeChecks: ["disk"] });
+  cluster.setCheck("disk", false);
+  await cluster.all.cluster.advance(500);
+  assert.equal(await cluster.told("GET /v1/session/list"), "200 []");
+});
+
 describe("a lock", () => {
   it("has one holder, and counts how often it was acquired", async () => {
     const cluster = await ConsulCluster.started();

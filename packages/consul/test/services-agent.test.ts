@@ -61,7 +61,11 @@ describe("a registration", () => {
       Port: 80,
       Address: "10.0.0.7",
       SocketPath: "/run/web",
-      TaggedAddresses: { wan: { Address: "198.18.0.1", Port: 8080 } },
+      TaggedAddresses: {
+        lan_ipv4: { Address: "10.0.0.7", Port: 80 },
+        wan_ipv4: { Address: "10.0.0.7", Port: 80 },
+        wan: { Address: "198.18.0.1", Port: 8080 },
+      },
       Weights: { Passing: 5, Warning: 1 },
       EnableTagOverride: true,
       Locality: { Region: "eu", Zone: "eu-1" },
@@ -495,6 +499,8 @@ describe("maintenance", () => {
     await member.value(register, { Name: "late" });
     const reasons = (): readonly (string | null | undefined)[] =>
       ["web", "db", "late"].map((name) => member.node.directory.instances("default", name)[0]?.maintenance);
+    // The end of a service's own maintenance does not end that of its node.
+    await member.value("PUT /v1/agent/service/maintenance/web?enable=false");
     assert.deepEqual(reasons(), ["node maintenance: kernel", "own", "node maintenance: kernel"]);
     assert.match(await statesOf(member), /^_node_maintenance critical, /);
     await member.value("PUT /v1/agent/maintenance?enable=false");

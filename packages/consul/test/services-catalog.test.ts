@@ -115,6 +115,7 @@ describe("the catalog", () => {
       ["web"],
     );
     assert.equal(await member.value("GET /v1/catalog/node/nope"), null);
+    assert.deepEqual(await member.value("GET /v1/catalog/node-services/nope"), { Node: null, Services: [] });
   });
 });
 
@@ -357,6 +358,7 @@ describe("services of other hosts", () => {
       await member.refusal(put, { Node: "h1", Address: "a", Check: { Name: "c", ServiceID: "x" } }),
       /^400 Missing service registration/,
     );
+    assert.equal(await member.value("GET /v1/catalog/node/h1"), null);
     assert.equal(await member.refusal("PUT /v1/catalog/deregister", {}), "400 Must provide node");
   });
 });

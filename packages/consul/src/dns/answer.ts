@@ -7,7 +7,15 @@ import { serviceNamespace } from "../services/service-definition.ts";
 import { Aliases } from "./aliases.ts";
 import { Hosts, type Place } from "./hosts.ts";
 import { type Asked, hexOf, isHostName, readName, type Zone } from "./names.ts";
-import { type Answer, addressRecord, type DnsRecord, recordsFor, textsOf, withTarget } from "./records.ts";
+import {
+  type Answer,
+  addressRecord,
+  type DnsRecord,
+  recordsFor,
+  secondAddress,
+  textsOf,
+  withTarget,
+} from "./records.ts";
 import { ServiceBook, type ServiceSettings, type ServiceSource } from "./service-book.ts";
 
 /** A question of class IN. `name` is without the dot at its end, in the letters in which it was asked. */
@@ -119,8 +127,10 @@ export class Answerer {
       case "node": {
         const node = this.hosts.find(asked.node);
         if (node === undefined) return null;
-        const place = node === null ? null : this.hosts.placeOf(node.Address, node.Node, domain, nodeTtl);
-        return recordsFor(type, place === null ? [] : [place.record]);
+        if (node === null) return [];
+        const place = this.hosts.placeOf(node.Address, node.Node, domain, nodeTtl);
+        const second = secondAddress(node.Address, (name) => node.TaggedAddresses[name], nodeTtl);
+        return recordsFor(type, [place?.record ?? [], second ?? []].flat());
       }
       case "address":
         return recordsFor(type, [addressRecord(asked.address, nodeTtl)]);

@@ -2,8 +2,9 @@
  * Records of DNS, as values, and those that say where a host is.
  */
 
+import { isIP } from "node:net";
 import type { CatalogNode } from "../services/description.ts";
-import { addressOf } from "./names.ts";
+import { addressOf, hexOf } from "./names.ts";
 
 /** A record that says an address or another name. `ttl` is in seconds. */
 export type AddressRecord = {
@@ -43,6 +44,22 @@ export type DnsRecord = { readonly ttl: number } & (
 /** The record of an address in hexadecimal digits. */
 export function addressRecord(hex: string, ttl: number): AddressRecord {
   return { ttl, type: hex.length === 8 ? "A" : "AAAA", data: addressOf(hex) };
+}
+
+/**
+ * The second address of a dual-stack service or node: its tagged address `lan_ipv6` if `address` is IPv4, and `lan_ipv4` if it is
+ * IPv6. Null if it has none.
+ */
+export function secondAddress(
+  address: string,
+  tagged: (name: string) => string | undefined,
+  ttl: number,
+): AddressRecord | null {
+  const family = isIP(address);
+  const other = family === 4 ? 6 : 4;
+  const second = family === 0 ? "" : (tagged(`lan_ipv${other}`) ?? "");
+  const hex = isIP(second) === other ? hexOf(second) : null;
+  return hex === null ? null : addressRecord(hex, ttl);
 }
 
 /** A record of the answer section. Those after a CNAME belong to its target. */

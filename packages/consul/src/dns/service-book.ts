@@ -18,7 +18,7 @@ import { clusterService, type ServiceCatalog } from "../services/catalog.ts";
 import { serviceNamespace } from "../services/service-definition.ts";
 import type { Hosts, Place } from "./hosts.ts";
 import { type Preference, prioritize, shuffle, type Weighted } from "./preference.ts";
-import { type Answer, aliasTypes, withTarget } from "./records.ts";
+import { type AddressRecord, type Answer, aliasTypes, secondAddress, withTarget } from "./records.ts";
 
 /** What is known of services and hosts. */
 export type ServiceSource = {
@@ -48,6 +48,7 @@ type Offer = Preference & {
   readonly address: string;
   /** Made when it is asked for. */
   place?: Place | null;
+  second?: AddressRecord | null;
   answer?: Answer;
 };
 
@@ -123,11 +124,10 @@ export class ServiceBook {
     for (const name of names) {
       const isOurs = namespace === serviceNamespace;
       for (const instance of isOurs ? catalog.instances(name) : directory.instances(namespace, name)) {
-        const own = healthOf(instance);
-        const health = worstOf([own, this.healthOfHost(instance, ofHosts)]);
+        const health = worstOf([healthOf(instance), this.healthOfHost(instance, ofHosts)]);
         if (instance.isDraining || (this.settings.onlyPassing ? health !== "passing" : health === "critical"))
           continue;
-        live.push({ instance, weight: instance.weights[own === "passing" ? "passing" : "warning"] });
+        live.push({ instance, weight: instance.weights[health === "passing" ? "passing" : "warning"] });
       }
     }
     const page: Page = { version, live, tags: null, offers: new Map() };
@@ -180,13 +180,24 @@ export class ServiceBook {
     const hasAddresses = offers.some((offer) => this.placeOf(offer, domain, ttl) !== null && !isAlias(offer));
     const seen = new Set<string>();
     for (const offer of shuffle(offers, this.source.random)) {
-      // Half of all questions are for the other kind of address.
-      if (hasAddresses && type !== "ANY" && offer.address.includes(":") !== (type === "AAAA")) continue;
-      const record = this.placeOf(offer, domain, ttl)?.record;
-      if (record === undefined || (hasAddresses && record.type === "CNAME")) continue;
-      if (seen.size === seen.add(record.data).size) continue;
-      yield { record };
+      for (const record of [this.placeOf(offer, domain, ttl)?.record, this.secondOf(offer, ttl)]) {
+        if (!record || !(record.type === "CNAME" ? !hasAddresses : type === "ANY" || type === record.type))
+          continue;
+        if (seen.size < seen.add(record.data).size) yield { record };
+      }
     }
+  }
+
+  private secondOf(offer: Offer, ttl: number): AddressRecord | null {
+    if (offer.second === undefined) {
+      const { instance, address } = offer;
+      const node = this.source.catalog.nodes.of(instance);
+      const tagged = (name: string): string | undefined =>
+        instance.taggedAddresses[name]?.address ??
+        (address === node.Address ? node.TaggedAddresses[name] : undefined);
+      offer.second = secondAddress(address, tagged, ttl);
+    }
+    return offer.second;
   }
 
   private placeOf(offer: Offer, domain: string, ttl: number): Place | null {

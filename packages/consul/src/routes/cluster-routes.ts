@@ -21,8 +21,11 @@ const serfStatus: Readonly<Record<PeerStatus["health"], number>> = {
 /** The version of Consul's Raft protocol in which servers have UUIDs and may be non-voters, as members do. */
 const raftVersion = "3";
 
+/** How many services and checks the agent has. */
+export type AgentCounts = { readonly services: number; readonly checks: number };
+
 /** `status`, `agent/self`, `agent/members`, `catalog/datacenters` and `operator/raft/configuration`. */
-export function clusterRoutes(agent: Agent): readonly Route[] {
+export function clusterRoutes(agent: Agent, count: () => AgentCounts): readonly Route[] {
   const get = (path: string, value: (request: ConsulRequest) => unknown): Route => ({
     method: "GET",
     path,
@@ -33,7 +36,7 @@ export function clusterRoutes(agent: Agent): readonly Route[] {
     get("/v1/status/peers", () =>
       agent.peers.filter(({ role }) => role === "voter").map((peer) => placeOf(peer).text),
     ),
-    get("/v1/agent/self", () => describeSelf(agent)),
+    get("/v1/agent/self", () => describeSelf(agent, count())),
     get("/v1/agent/members", () => agent.peers.map((peer) => serfMember(agent, peer))),
     get("/v1/catalog/datacenters", () => [agent.datacenter]),
     {
@@ -76,12 +79,13 @@ function describeRaft(agent: Agent): object {
 }
 
 /** What `consul info` shows, all as strings. Statistics that have no counterpart in a member are left out. */
-function describeStats(agent: Agent): object {
+function describeStats(agent: Agent, counts: AgentCounts): object {
   const { member, auth } = agent.storeMember;
   const { id, role, lead, term, commit, applied, lastIndex, peers } = member.status();
   const isLeader = lead === id;
   const { lastContactMs } = agent;
   const sections = {
+    agent: counts,
     build: { version: consulVersion },
     consul: {
       acl: auth.view.enabled ? "enabled" : "disabled",
@@ -116,7 +120,7 @@ function describeStats(agent: Agent): object {
   );
 }
 
-function describeSelf(agent: Agent): object {
+function describeSelf(agent: Agent, counts: AgentCounts): object {
   const self = agent.peers.find(({ health }) => health === "self") as PeerStatus;
   return {
     Config: {
@@ -132,7 +136,7 @@ function describeSelf(agent: Agent): object {
     DebugConfig: {},
     Coord: {},
     Member: serfMember(agent, self),
-    Stats: describeStats(agent),
+    Stats: describeStats(agent, counts),
     Meta: agent.meta,
     xDS: {},
   };

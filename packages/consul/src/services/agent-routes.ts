@@ -131,6 +131,11 @@ export function agentRoutes({ catalog, registrar, desk, callerOf }: AgentRoutesP
   ];
 }
 
+/** The sizes of `agent/services` and `agent/checks`. */
+export function countOwn(catalog: ServiceCatalog): { readonly services: number; readonly checks: number } {
+  return { services: ownServices(catalog).length, checks: ownChecks(catalog).length };
+}
+
 /** The services bound to this host and the floating ones that this member owns, without those of `catalog/register`. */
 function ownServices(catalog: ServiceCatalog): readonly Instance[] {
   return catalog

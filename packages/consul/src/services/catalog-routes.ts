@@ -192,7 +192,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
         topics: [topics.node(request.name)],
         value: () => {
           const found = hostServices(request);
-          return found === null ? null : { Node: found.node, Services: found.services };
+          return { Node: found?.node ?? null, Services: found?.services ?? [] };
         },
       };
     }),
@@ -369,12 +369,14 @@ async function registerExternal(
     TaggedAddresses: fields.pairs("TaggedAddresses") ?? {},
     Meta: readMeta(fields, "NodeMeta", "Node"),
   };
+  const others = checks.filter(
+    (each) => each.service !== "" && (registration === null || each.service !== id),
+  );
+  // A request that is rejected must change nothing.
+  for (const each of others) registrar.serviceAt(host, each.service);
   await registrar.registerHost(node, isKept, of(""), caller);
   if (registration !== null) await registrar.registerAt(host, registration, caller);
-  for (const each of checks) {
-    const isDone = each.service === "" || (registration !== null && each.service === id);
-    if (!isDone) await registrar.reportAt(host, each.service, each.check, caller);
-  }
+  for (const each of others) await registrar.reportAt(host, each.service, each.check, caller);
 }
 
 function checkDatacenter(fields: Fields, datacenter: string): void {

@@ -2,11 +2,13 @@
  * Instances of the registry as Consul's answers describe them, and what filters may ask of those.
  */
 
+import { isIP } from "node:net";
 import { formatDuration } from "@quorate/bytes";
 import {
   type Check,
   type Endpoint,
   type Health,
+  hostMemberOf,
   type Instance,
   indexesOf,
   type Probe,
@@ -14,6 +16,9 @@ import {
 } from "@quorate/registry";
 import type { Shape } from "../filter/filter.ts";
 import { attributeNames } from "./service-definition.ts";
+
+/** Begins the maintenance reason of an instance whose node is in maintenance. */
+export const nodeMaintenancePrefix = "node maintenance: ";
 
 /** A host of the catalog. */
 export type CatalogNode = {
@@ -82,7 +87,8 @@ export function withoutAddress(id: string): string {
 
 /** `nodeAddress`: that of the node on which the answer shows it. */
 export function describeService(instance: Instance, { Address, Datacenter }: CatalogNode): AgentService {
-  const { attributes, taggedAddresses, weights, zone } = instance;
+  const { attributes, weights, zone } = instance;
+  const taggedAddresses = taggedAddressesOf(instance);
   const { socketPath, region = "", kind, proxy, connect } = attributes;
   // An address that nobody gave is left out, for as long as the node has it.
   const isNodes = attributes[attributeNames.addressOf] === "node" && instance.address === Address;
@@ -106,6 +112,21 @@ export function describeService(instance: Instance, { Address, Datacenter }: Cat
     Datacenter,
     ...definitionIndexes(instance),
   };
+}
+
+/** Consul's agent tags the IP address that a service is registered with, unless the registration sets these tags itself. */
+function taggedAddressesOf({
+  address,
+  port,
+  attributes,
+  taggedAddresses,
+}: Instance): Instance["taggedAddresses"] {
+  const { consulId, external, addressOf } = attributeNames;
+  const isGivenToAgent = consulId in attributes && !(external in attributes) && !(addressOf in attributes);
+  const family = isGivenToAgent ? isIP(address) : 0;
+  if (family === 0) return taggedAddresses;
+  const own = { address, port };
+  return { [`lan_ipv${family}`]: own, [`wan_ipv${family}`]: own, ...taggedAddresses };
 }
 
 /** An instance in `catalog/service`: a flat list, where the node's facts stand beside the service's. */
@@ -151,7 +172,9 @@ export function describeServiceChecks(
   const of = { Node: node, ServiceID: id, ServiceName: instance.service, ServiceTags: instance.tags };
   const checks = instance.checks.map((check) => ({ ...describeCheck(check, instance, failsOpen), ...of }));
   const held: HealthCheck[] = [];
-  if (instance.maintenance !== null)
+  // A host-bound service always has its node's checks, and `_node_maintenance` among them.
+  const isOfNode = hostMemberOf(instance) !== null && instance.maintenance?.startsWith(nodeMaintenancePrefix);
+  if (instance.maintenance !== null && !isOfNode)
     held.push({
       ...maintenanceCheck(
         `_service_maintenance:${id}`,

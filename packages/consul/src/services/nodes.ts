@@ -15,6 +15,7 @@ import {
   keyOf,
   type Registration,
   type RegistryNode,
+  registeredAtAttribute,
 } from "@quorate/registry";
 import {
   type CatalogNode,
@@ -27,9 +28,6 @@ import { attributeNames } from "./service-definition.ts";
 
 /** Where hosts are in the registry; service and id are the host's name. */
 export const nodeNamespace = "consul-nodes";
-
-/** Begins the maintenance reason of an instance whose node is in maintenance. */
-export const nodeMaintenancePrefix = "node maintenance: ";
 
 /** A member as a host. */
 export type MemberNode = {
@@ -255,6 +253,7 @@ export class Nodes {
       [attributeNames.nodeId]: node.ID,
       [attributeNames.member]: id,
       [hostMemberAttribute]: id,
+      [registeredAtAttribute]: id,
     };
     registry.register({ ...nodeRegistration(node), attributes }, { replacesChecks: isNew, isNewLife: isNew });
   }

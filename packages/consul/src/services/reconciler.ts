@@ -14,8 +14,8 @@ import {
   registrationOf,
 } from "@quorate/registry";
 import type { CatalogParts, ServiceCatalog } from "./catalog.ts";
-import { consulIdOf, withoutAddress } from "./description.ts";
-import { nodeMaintenancePrefix, nodeNamespace } from "./nodes.ts";
+import { consulIdOf, nodeMaintenancePrefix, withoutAddress } from "./description.ts";
+import { nodeNamespace } from "./nodes.ts";
 import { serviceNamespace } from "./service-definition.ts";
 
 /** Follows the instances of Consul's API until it is stopped. */

@@ -21,8 +21,9 @@ import { type RegistryCaller, type RegistryDesk, RpcCode, RpcError } from "@quor
 import { badRequest, ConsulError } from "../http/answer.ts";
 import type { CatalogParts, ServiceCatalog } from "./catalog.ts";
 import type { DefinedCheck } from "./check-definition.ts";
+import { nodeMaintenancePrefix } from "./description.ts";
 import { hasNodeAddress, Identities } from "./identity.ts";
-import { isTakenOver, nodeMaintenancePrefix, nodeNamespace, nodeRegistration } from "./nodes.ts";
+import { isTakenOver, nodeNamespace, nodeRegistration } from "./nodes.ts";
 import { attributeNames, checked, serviceNamespace } from "./service-definition.ts";
 
 /** The registry, for whoever may be somebody that may do something. */
@@ -181,7 +182,17 @@ export class Registrar {
 
   /** Takes a service out of service for a reason, or (null) back. @throws ConsulError 404 */
   async setMaintenance(id: string, reason: string | null, caller: RegistryCaller): Promise<void> {
-    await this.maintain(this.find(id, caller), reason, caller);
+    const instance = this.find(id, caller);
+    const { nodes } = this.catalog;
+    // The maintenance of its node goes on.
+    const ofNode = isTakenOver(instance)
+      ? null
+      : (nodes.record(nodes.of(instance).Node)?.maintenance ?? null);
+    await this.maintain(
+      instance,
+      reason ?? (ofNode === null ? null : nodeMaintenancePrefix + ofNode),
+      caller,
+    );
   }
 
   /** The same for this node. Its services are marked too, because the registry's other clients know no nodes. */
@@ -245,10 +256,14 @@ export class Registrar {
 
   /** Takes the state of a check of a service that a host has. @throws ConsulError 400 */
   async reportAt(host: string, service: string, check: DefinedCheck, caller: RegistryCaller): Promise<void> {
+    await this.change(this.serviceAt(host, service), [check], caller);
+  }
+
+  /** A node's service by its ID. @throws ConsulError 400 */
+  serviceAt(host: string, service: string): Instance {
     const instance = this.at(host, service);
-    if (instance === null)
-      throw badRequest(`Missing service registration: ${host} has no service ${JSON.stringify(service)}`);
-    await this.change(instance, [check], caller);
+    if (instance !== null) return instance;
+    throw badRequest(`Missing service registration: ${host} has no service ${JSON.stringify(service)}`);
   }
 
   /** Removes a check, a service, or (neither is named) a host with all that it has. What is not there is removed. */

@@ -87,6 +87,8 @@ export class Sessions {
   private readonly reader: EntryReader;
   /** Sessions that this front keeps. */
   private readonly kept = new Map<string, { readonly session: Session; readonly lease: bigint }>();
+  /** Sessions that were created here during the grace period: this member had their checks then. */
+  private readonly verified = new Set<string>();
   private readonly endings: readonly (() => void)[];
   private readonly beganAtMs: number;
   private isStopped = false;
@@ -120,6 +122,7 @@ export class Sessions {
     demandLeader(storeMember);
     const keeper = health.hasMember(wanted.node) ? wanted.node : health.name;
     const session: Session = { id: randomUUID(), ...wanted, keeper };
+    if (this.isInGrace) this.verified.add(session.id);
     const unrenewed = hasChecks(session) ? nodeLeaseSeconds : 0;
     const seconds = ttlMs > 0 ? Math.ceil((ttlMs * ttlShare) / 1000) : unrenewed;
     let lease = 0n;
@@ -129,6 +132,9 @@ export class Sessions {
     }
     const command = putRequest({ key: sessionAt(session.id).key, value: encodeSession(session), lease });
     await caller.ask((options) => storeMember.execute(command, options));
+    // A check may have failed while the session was being written.
+    this.parts.changes.catchUp();
+    if (this.kept.has(session.id)) this.endIfFailed(session);
     return session.id;
   }
 
@@ -189,6 +195,10 @@ export class Sessions {
 
   // --- sessions that this front keeps
 
+  private get isInGrace(): boolean {
+    return this.parts.clock.now() - this.beganAtMs < graceMs;
+  }
+
   private survey(): void {
     this.kept.clear();
     for (const row of rowsOf(this.parts.storeMember.store.range(rangeRequest(allSessions)))) this.note(row);
@@ -203,13 +213,17 @@ export class Sessions {
 
   /** Ends the sessions whose checks are critical, or gone. */
   private examine(): void {
-    const { storeMember, health, clock } = this.parts;
-    if (clock.now() - this.beganAtMs < graceMs) return;
-    for (const { session } of this.kept.values()) {
-      if (isForMember(session) || health.trouble(session) === null) continue;
-      // Without a leader it stays, and is looked at again.
-      storeMember.execute(deleteRangeRequest(sessionAt(session.id)), asCluster).catch(() => undefined);
-    }
+    const { isInGrace } = this;
+    if (!isInGrace) this.verified.clear();
+    for (const { session } of this.kept.values())
+      if (!isInGrace || this.verified.has(session.id)) this.endIfFailed(session);
+  }
+
+  private endIfFailed(session: Session): void {
+    const { storeMember, health } = this.parts;
+    if (isForMember(session) || health.trouble(session) === null) return;
+    // Without a leader it stays, and is examined again.
+    storeMember.execute(deleteRangeRequest(sessionAt(session.id)), asCluster).catch(() => undefined);
   }
 
   private renewLater(): void {

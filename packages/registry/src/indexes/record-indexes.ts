@@ -17,7 +17,6 @@ const definitionFields = [
   "weights",
   "zone",
   "node",
-  "attributes",
   "isDraining",
 ] as const;
 const healthFields = ["checks", "maintenance", "protection", "flapping"] as const;
@@ -49,7 +48,14 @@ export function nextIndexes(
 ): RecordIndexes {
   if (former?.kind !== "instance") return freshIndexes(next());
   const known = indexesOf(former);
-  const isSameDefinition = definitionFields.every((name) => isEqual(draft[name], former[name]));
+  // The address of the last caller is not part of what was registered.
+  const [attributes, formerAttributes] = [draft, former].map((each) => ({
+    ...each.attributes,
+    registeredFrom: "",
+  }));
+  const isSameDefinition =
+    isEqual(attributes, formerAttributes) &&
+    definitionFields.every((name) => isEqual(draft[name], former[name]));
   const isSameHealth = healthFields.every((name) => isEqual(draft[name], former[name]));
   if (isSameDefinition && isSameHealth) return known;
   const index = next();
