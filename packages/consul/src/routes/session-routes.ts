@@ -33,7 +33,9 @@ export function sessionRoutes({ sessions, kv, health }: ConsulKeys, callers: Ask
         version: () => kv.version,
         look: async () => {
           const { index, newest, entries } = await sessions.entries(caller, id);
-          const wanted = entries.filter(({ session }) => node === null || session.node === node);
+          const wanted = entries.filter(
+            ({ session }) => node === null || session.node.toLowerCase() === node,
+          );
           return { index, newest, answer: () => jsonAnswer(wanted.map(describe), request.isPretty) };
         },
         watch: (wake) => sessions.watch(id, wake),
@@ -76,7 +78,7 @@ export function sessionRoutes({ sessions, kv, health }: ConsulKeys, callers: Ask
     {
       method: "GET",
       path: "/v1/session/node/:node",
-      handle: read((request) => ({ id: null, node: named(request, "node name") })),
+      handle: read((request) => ({ id: null, node: named(request, "node name").toLowerCase() })),
     },
     { method: "GET", path: "/v1/session/list", handle: read(() => ({ id: null, node: null })) },
   ];
