@@ -26,8 +26,9 @@ export function runChild(
     readonly env: Readonly<Record<string, string>>;
     readonly stdin: "inherit" | "ignore";
     readonly signal?: AbortSignal;
-    /** Starts it in a session and process group of its own, except on Windows, and passes it to this function. */
-    readonly onDetached?: (child: ChildProcess) => void;
+    /** Starts it in a session and process group of its own, except on Windows. */
+    readonly isDetached?: boolean;
+    readonly onStarted?: (child: ChildProcess) => void;
   },
 ): Promise<ChildResult> {
   const [file = "", ...args] = command;
@@ -36,13 +37,13 @@ export function runChild(
   const stdin = inherits ? options.stdin : "ignore";
   let child: ChildProcess;
   try {
-    const detached = options.onDetached !== undefined && process.platform !== "win32";
+    const detached = options.isDetached === true && process.platform !== "win32";
     child = spawn(file, args, { env: { ...io.env, ...options.env }, stdio: [stdin, out, out], detached });
   } catch (error) {
     // Node throws some failures instead of emitting them: ENOTDIR, E2BIG, and on Windows EINVAL for a batch file.
     return Promise.resolve({ ok: false, reason: (error as Error).message, exitCode: notStarted });
   }
-  options.onDetached?.(child);
+  options.onStarted?.(child);
   child.stdout?.pipe(io.stdout, { end: false });
   child.stderr?.pipe(io.stderr, { end: false });
   const stop = (): void => void child.kill("SIGTERM");

@@ -2,6 +2,8 @@
  * `lock`: holds a lock until it is interrupted, or for as long as a command runs.
  */
 
+import type { ChildProcess } from "node:child_process";
+import { setTimeout as wait } from "node:timers/promises";
 import type { Lock } from "@quorate/client";
 import { kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
 import type { Command } from "commander";
@@ -16,11 +18,19 @@ import { printKeyValueFields } from "../keys/kv-output.ts";
 import { toGoJson } from "../output/go-json.ts";
 import { printHeaderFields } from "../output/header-output.ts";
 import { runChild } from "./child-command.ts";
+import { ProcessTree } from "./process-tree.ts";
+
+/** Between SIGTERM and SIGKILL after the lock is lost. */
+const graceMs = 2000;
+const pollMs = 50;
 
 const details = `Waits for the lock, prints the key that stands for it, and holds it until it is interrupted. Behind '--' stands a command:
 the lock is then held as long as that runs, which finds the key in ETCD_LOCK_KEY, the revision in ETCD_LOCK_REV and the
 fencing token in QUORATE_FENCING_TOKEN. The token grows from holder to holder: whoever is written to should refuse a lower
-one than it has seen, for no lock can keep its holder from being late. With -w json it is printed as "fencing_token".`;
+one than it has seen, for no lock can keep its holder from being late. With -w json it is printed as "fencing_token".
+
+If the lock is lost, the command and its descendants get SIGTERM, and SIGKILL 2s later. After an interrupt the lock is held until
+all of them have exited. A process whose parent exited earlier is not found.`;
 
 /** Adds the command. */
 export function addLockCommand(program: Command, io: CommandIo): void {
@@ -92,11 +102,15 @@ async function runUnderLock(
     ETCD_LOCK_REV: String(lock.fencingToken),
     QUORATE_FENCING_TOKEN: String(lock.fencingToken),
   };
-  // Without the lock the command must not go on.
-  const signal = AbortSignal.any([lock.signal, interrupted]);
-  const result = signal.aborted
-    ? null
-    : await runChild(context.io, command, { env, stdin: "inherit", signal });
+  let supervised = Promise.resolve();
+  const onStarted = (child: ChildProcess): void => {
+    supervised = supervise(child, lock.signal, interrupted);
+  };
+  const result =
+    lock.signal.aborted || interrupted.aborted
+      ? null
+      : await runChild(context.io, command, { env, stdin: "inherit", onStarted });
+  await supervised;
   if (lock.signal.aborted) throw lostError("lock", lock.signal);
   if (result?.ok === true) return;
   if (result === null)
@@ -106,6 +120,24 @@ async function runUnderLock(
     clientExitCode.signalled,
     `interrupted; the command did not finish (${result.reason})`,
   );
+}
+
+/** Stops a command's processes when the lock is lost or this process is interrupted. The command keeps its terminal. */
+async function supervise(child: ChildProcess, lost: AbortSignal, interrupted: AbortSignal): Promise<void> {
+  if (child.pid === undefined) return;
+  const tree = new ProcessTree(child.pid);
+  const exited = new AbortController();
+  child.once("exit", () => exited.abort());
+  await untilOver(exited.signal, lost, interrupted);
+  if (!exited.signal.aborted && !lost.aborted) {
+    // The command may stop its own children in order. Those that it leaves are asked next.
+    tree.refresh();
+    child.kill("SIGTERM");
+    await untilOver(exited.signal, lost);
+    if (!lost.aborted) tree.signal("SIGTERM");
+    while (!lost.aborted && tree.refresh()) await wait(pollMs);
+  }
+  if (lost.aborted) await tree.stop(graceMs);
 }
 
 async function showLock(context: CommandContext, lock: Lock): Promise<void> {

@@ -3,11 +3,10 @@
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { setTimeout as wait } from "node:timers/promises";
 import type { Registration } from "@quorate/discovery";
 import type { CommandIo } from "../command-io.ts";
 import { type ChildResult, runChild } from "../leases/child-command.ts";
-import { ProcessTree } from "./process-tree.ts";
+import { ProcessTree } from "../leases/process-tree.ts";
 
 /** How a command with a role is run. */
 export type RoleCommandOptions = {
@@ -22,16 +21,14 @@ export type RoleCommandOptions = {
 
 /** The part of `stopMs` between SIGTERM and SIGKILL. The rest allows for late timers. */
 const graceShare = 0.75;
-const pollMs = 20;
-/** A process that survives SIGKILL for so long is stuck in the kernel, or belongs to another user. */
-const killWaitMs = 2000;
 
 /**
- * Stops the command's processes if this process is paused or killed. Its input is a line with each new deadline, in milliseconds
- * of the system's monotonic clock.
+ * Stops the command's processes if this process is paused or killed. Each line of its input has the command's process group and
+ * a new deadline, in milliseconds of the system's monotonic clock.
  */
 const watchdogSource = `
-const [group, graceMs] = process.argv.slice(1).map(Number);
+const graceMs = Number(process.argv[1]);
+let group = 0;
 const nowMs = () => Number(process.hrtime.bigint() / 1000000n);
 const pids = new Set();
 const send = (signal) => {
@@ -52,8 +49,8 @@ const arm = (atMs) => {
 };
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 require("node:readline").createInterface({ input: process.stdin })
-  .on("line", (line) => arm(Number(line)))
-  .on("close", () => { send("SIGTERM"); arm(Math.min(deadlineMs, nowMs() + graceMs)); });
+  .on("line", (line) => { const [first, atMs] = line.split(" ").map(Number); group = first; arm(atMs); })
+  .on("close", () => { if (group === 0) return; send("SIGTERM"); arm(Math.min(deadlineMs, nowMs() + graceMs)); });
 `;
 
 /** Runs the command, and resolves when none of its processes is left. Never throws. */
@@ -62,24 +59,32 @@ export async function runRoleCommand(
   command: readonly string[],
   options: RoleCommandOptions,
 ): Promise<ChildResult> {
+  // First, so that it runs already if this process is killed just after it has started the command.
+  const watchdog = startWatchdog(options);
   let supervised = Promise.resolve();
-  const onDetached = (child: ChildProcess): void => {
-    supervised = supervise(child, options);
+  const onStarted = (child: ChildProcess): void => {
+    if (child.pid === undefined) return;
+    watchdog.guard(child.pid);
+    supervised = supervise(child, new ProcessTree(child.pid), options);
   };
-  const result = await runChild(io, command, { env: options.env, stdin: "inherit", onDetached });
+  const result = await runChild(io, command, {
+    env: options.env,
+    stdin: "inherit",
+    isDetached: true,
+    onStarted,
+  });
   await supervised;
+  watchdog.stop();
   return result;
 }
 
-async function supervise(
-  child: ChildProcess,
-  { signal, registration, stopMs }: RoleCommandOptions,
-): Promise<void> {
-  if (child.pid === undefined) return;
-  const tree = new ProcessTree(child.pid);
-  const graceMs = stopMs * graceShare;
-  const leftMs = (): number => registration.expiresInMs - (stopMs - graceMs);
-  const stopWatchdog = startWatchdog(child.pid, graceMs, leftMs);
+/** The time until SIGKILL is due, unless a heartbeat is acknowledged. */
+function killInMs({ registration, stopMs }: RoleCommandOptions): number {
+  return registration.expiresInMs - stopMs * (1 - graceShare);
+}
+
+async function supervise(child: ChildProcess, tree: ProcessTree, options: RoleCommandOptions): Promise<void> {
+  const { signal, registration, stopMs } = options;
   const askToExit = (): void => {
     tree.refresh();
     child.kill("SIGTERM");
@@ -91,23 +96,14 @@ async function supervise(
   });
   signal.removeEventListener("abort", askToExit);
   // The role is lost, or the command has exited and may have left processes behind.
-  const killAtMs = performance.now() + Math.min(graceMs, leftMs());
-  tree.signal("SIGTERM");
-  while (performance.now() < killAtMs && tree.refresh())
-    await wait(Math.min(pollMs, killAtMs - performance.now()));
-  for (
-    const endMs = performance.now() + killWaitMs;
-    performance.now() < endMs && tree.refresh();
-    await wait(pollMs)
-  )
-    tree.signal("SIGKILL");
-  stopWatchdog();
+  await tree.stop(Math.min(stopMs * graceShare, killInMs(options)));
 }
 
-/** Returns the function that stops it. On Windows a child process ends with its parent, and there is no watchdog. */
-function startWatchdog(group: number, graceMs: number, leftMs: () => number): () => void {
-  if (process.platform === "win32") return () => undefined;
-  const watchdog = spawn(process.execPath, ["-e", watchdogSource, String(group), String(graceMs)], {
+/** On Windows a child process ends with its parent, and there is no watchdog. */
+function startWatchdog(options: RoleCommandOptions): { guard(group: number): void; stop(): void } {
+  if (process.platform === "win32") return { guard: () => undefined, stop: () => undefined };
+  const graceMs = options.stopMs * graceShare;
+  const watchdog = spawn(process.execPath, ["-e", watchdogSource, String(graceMs)], {
     env: { ...process.env, NODE_OPTIONS: "" },
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,
@@ -115,13 +111,20 @@ function startWatchdog(group: number, graceMs: number, leftMs: () => number): ()
   // Without a watchdog, this process still stops the command itself.
   watchdog.on("error", () => undefined);
   watchdog.stdin?.on("error", () => undefined);
-  const extend = (): void => {
-    watchdog.stdin?.write(`${Number(process.hrtime.bigint() / 1_000_000n) + leftMs()}\n`);
-  };
-  extend();
-  const timer = setInterval(extend, graceMs / 3);
-  return () => {
-    clearInterval(timer);
-    watchdog.kill("SIGKILL");
+  let timer: NodeJS.Timeout | undefined;
+  return {
+    guard(group) {
+      const extend = (): void => {
+        watchdog.stdin?.write(
+          `${group} ${Number(process.hrtime.bigint() / 1_000_000n) + killInMs(options)}\n`,
+        );
+      };
+      extend();
+      timer = setInterval(extend, graceMs / 3);
+    },
+    stop() {
+      clearInterval(timer);
+      watchdog.kill("SIGKILL");
+    },
   };
 }

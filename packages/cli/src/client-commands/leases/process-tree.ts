@@ -5,6 +5,11 @@
 
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
+import { setTimeout as wait } from "node:timers/promises";
+
+const pollMs = 20;
+/** A process that survives SIGKILL for so long is stuck in the kernel, or belongs to another user. */
+const killWaitMs = 2000;
 
 /** A running process. `session` is its process group where the system does not report sessions. */
 type ProcessRow = {
@@ -15,7 +20,7 @@ type ProcessRow = {
   readonly started: string;
 };
 
-/** The processes of a command that was started in a session of its own. */
+/** The processes of a command. Unless it has a session of its own, they are found only through their parents. */
 export class ProcessTree {
   private readonly root: number;
   /** Start times by process ID. They are remembered because a process loses its parent when that exits. */
@@ -23,12 +28,24 @@ export class ProcessTree {
 
   constructor(root: number) {
     this.root = root;
+    const started = listProcesses()?.find(({ pid }) => pid === root)?.started;
+    if (started !== undefined) this.members.set(root, started);
+  }
+
+  /** Sends SIGTERM, and after `graceMs` SIGKILL. Resolves when no process is left. */
+  async stop(graceMs: number): Promise<void> {
+    const killAtMs = performance.now() + graceMs;
+    this.signal("SIGTERM");
+    while (performance.now() < killAtMs && this.refresh())
+      await wait(Math.min(pollMs, killAtMs - performance.now()));
+    const endMs = performance.now() + killWaitMs;
+    for (; performance.now() < endMs && this.refresh(); await wait(pollMs)) this.signal("SIGKILL");
   }
 
   /** Finds the processes again, and returns whether any of them runs. */
   refresh(): boolean {
     const rows = listProcesses();
-    if (rows === null) return send(process.platform === "win32" ? this.root : -this.root, 0);
+    if (rows === null) return (process.platform !== "win32" && send(-this.root, 0)) || send(this.root, 0);
     const children = Map.groupBy(rows, ({ parent }) => parent);
     const found = new Set(
       rows.filter(({ pid, session, started }) => session === this.root || this.members.get(pid) === started),
@@ -46,7 +63,8 @@ export class ProcessTree {
       return;
     }
     // The group also has the processes that were forked since the list was read.
-    if (name === "SIGKILL" || this.members.size === 0) send(-this.root, name);
+    const isSent = (name === "SIGKILL" || this.members.size === 0) && send(-this.root, name);
+    if (!isSent && this.members.size === 0) send(this.root, name);
     for (const pid of this.members.keys()) send(pid, name);
   }
 }
