@@ -1,5 +1,5 @@
 /**
- * `quorate registry register --role … -- COMMAND`: no process of the command outlives the role.
+ * `quorate registry register --role … -- COMMAND`: no process of the command outlives the role. The same for `quorate lock`.
  */
 
 import assert from "node:assert/strict";
@@ -26,7 +26,7 @@ function running(line: string): readonly string[] {
 
 const lacksTools = spawnSync("bash", ["-c", "ps -p $$"]).status === 0 ? false : "no bash or ps in the path";
 
-describe("a command with a role", { concurrency: true, skip: lacksTools, timeout: 60_000 }, () => {
+describe("a supervised command", { skip: lacksTools, timeout: 60_000 }, () => {
   let endpoint = "";
   before(async () => {
     [endpoint = ""] = (await startTestServer(await singleSettings())).urls;
@@ -39,51 +39,99 @@ describe("a command with a role", { concurrency: true, skip: lacksTools, timeout
   const takeRole = (service: string): Promise<boolean> =>
     until(async () => (await runCommand(primary(service, "next"))).code === 0);
 
-  test("is stopped before another instance gets the role, when its connection goes silent", async (context) => {
-    const proxy = new Proxy(endpoint);
-    await proxy.start();
-    context.after(() => proxy.stop());
-    const first = startCommand([...primary("silent", "first", proxy.url), "--", ...stubborn]);
-    let pids = "";
-    await first.printed((text) => (pids = text).endsWith("\n"));
-    assert.equal(running(pids).length, 3);
-    proxy.isSilent = true;
-    await takeRole("silent");
-    assert.deepEqual(running(pids), []);
-    proxy.isSilent = false;
-    await proxy.stop();
-    await proxy.start();
-    const { code, stderr } = await first.result;
-    assert.equal(code, 1);
-    assert.match(stderr, /Error: silent-first was lost, and somebody else may be primary now\n$/);
-  });
-
-  test("leaves no process behind when it exits", async () => {
-    const script = "sleep 300 & echo $!; exit 7";
-    const { stdout, code } = await runCommand([
-      ...primary("exits", "first", endpoint, "1m"),
-      "--",
-      "sh",
-      "-c",
-      script,
-    ]);
-    assert.deepEqual([code, running(stdout)], [7, []]);
-    assert.equal((await runCommand(primary("exits", "next"))).code, 0);
-  });
-
-  for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
-    test(`is stopped when quorate itself gets ${signal}`, async (context) => {
-      const main = join(import.meta.dirname, "../src/main.ts");
-      const service = signal.toLowerCase();
-      const child = spawn(process.execPath, [main, ...primary(service, "first"), "--", ...stubborn], {
-        stdio: ["ignore", "pipe", "ignore"],
-      });
-      context.after(() => child.kill("SIGKILL"));
-      const [pids] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
-      child.kill(signal);
-      await takeRole(service);
-      // The watchdog may still be starting on a busy machine.
-      await until(() => running(pids).length === 0);
+  describe("with a role", { concurrency: true }, () => {
+    test("is stopped before another instance gets the role, when its connection goes silent", async (context) => {
+      const proxy = new Proxy(endpoint);
+      await proxy.start();
+      context.after(() => proxy.stop());
+      const first = startCommand([...primary("silent", "first", proxy.url), "--", ...stubborn]);
+      let pids = "";
+      await first.printed((text) => (pids = text).endsWith("\n"));
+      assert.equal(running(pids).length, 3);
+      proxy.isSilent = true;
+      await takeRole("silent");
+      assert.deepEqual(running(pids), []);
+      proxy.isSilent = false;
+      await proxy.stop();
+      await proxy.start();
+      const { code, stderr } = await first.result;
+      assert.equal(code, 1);
+      assert.match(stderr, /Error: silent-first was lost, and somebody else may be primary now\n$/);
     });
-  }
+
+    test("leaves no process behind when it exits", async () => {
+      const script = "sleep 300 & echo $!; exit 7";
+      const { stdout, code } = await runCommand([
+        ...primary("exits", "first", endpoint, "1m"),
+        "--",
+        "sh",
+        "-c",
+        script,
+      ]);
+      assert.deepEqual([code, running(stdout)], [7, []]);
+      assert.equal((await runCommand(primary("exits", "next"))).code, 0);
+    });
+
+    for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
+      test(`is stopped when quorate itself gets ${signal}`, async (context) => {
+        const main = join(import.meta.dirname, "../src/main.ts");
+        const service = signal.toLowerCase();
+        const child = spawn(process.execPath, [main, ...primary(service, "first"), "--", ...stubborn], {
+          stdio: ["ignore", "pipe", "ignore"],
+        });
+        context.after(() => child.kill("SIGKILL"));
+        const [pids] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+        child.kill(signal);
+        await takeRole(service);
+        // The watchdog may still be starting on a busy machine.
+        await until(() => running(pids).length === 0);
+      });
+    }
+  });
+
+  // Apart from the tests above, whose short TTLs suffer from a busy event loop.
+  describe("with a long TTL", { concurrency: true }, () => {
+    test("does not start beside another with the same ID, but after it", async () => {
+      const words = [
+        ...primary("twins", "same", endpoint, "1m"),
+        "--",
+        "sh",
+        "-c",
+        "echo $$; exec sleep 300",
+      ];
+      const first = startCommand(words);
+      let pid = "";
+      await first.printed((text) => (pid = text).endsWith("\n"));
+      const second = startCommand(words);
+      const started = second.printed((text) => text.endsWith("\n")).then(() => running(pid));
+      await second.reported((text) => text.endsWith("\n"));
+      first.interrupt();
+      assert.deepEqual(await started, []);
+      assert.equal((await first.result).code, 0);
+      second.interrupt();
+      assert.equal((await second.result).code, 0);
+    });
+
+    for (const event of ["lost", "interrupted"]) {
+      test(`leaves no process behind when its lock is ${event}`, async () => {
+        const command = event === "lost" ? stubborn : ["sh", "-c", "sleep 300 >&- 2>&- & echo $$ $!; wait"];
+        const holder = startCommand([
+          "lock",
+          event,
+          "--ttl",
+          "60",
+          "--endpoints",
+          endpoint,
+          "--",
+          ...command,
+        ]);
+        let pids = "";
+        await holder.printed((text) => (pids = text).endsWith("\n"));
+        if (event === "lost") await runCommand(["del", "lost/", "--prefix", "--endpoints", endpoint]);
+        else holder.interrupt();
+        await until(() => running(pids).length === 0);
+        assert.match((await holder.result).stderr, new RegExp(event));
+      });
+    }
+  });
 });

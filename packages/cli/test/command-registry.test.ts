@@ -175,6 +175,7 @@ describe("the registry of one member", () => {
     await client.rpc(registryService.methods.deregister, DeregisterRequest.create({ id: "kept-1" }));
     let second = 0;
     while (second <= first) second = await fence();
+    await kept.reported((text) => text.includes("is registered again"));
     kept.interrupt();
     const { code, stderr } = await kept.result;
     assert.equal(code, 0);

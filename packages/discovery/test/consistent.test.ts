@@ -14,10 +14,11 @@ import {
   RegisterRequest,
   Registration,
   registryService,
+  SetNamespaceRequest,
 } from "@quorate/etcd-api";
 import { until } from "@quorate/member/test/until";
 import { roleKey } from "@quorate/registry";
-import { makeConsistent, startMembers, urlsOf } from "./registry-fixture.ts";
+import { makeConsistent, open, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const { methods } = registryService;
 
@@ -61,6 +62,60 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     assert.ok(fence > former);
     assert.equal((await client.get(roleKey("core", "web", "primary")))?.text(), winner);
     await until(() => members[0]?.lists("web", "core") === "a b c d");
+  });
+
+  test("is consistent at every reachable member at once, and keeps what a partitioned member acknowledged", async (context) => {
+    const members = await startMembers(3);
+    await until(() => members.some(({ server }) => server.storeMember.member.isLeader));
+    const leader = members.find(({ server }) => server.storeMember.member.isLeader) ?? assert.fail();
+    const apart = members.find((member) => member !== leader) ?? assert.fail();
+    await using client = await connect({ endpoints: [leader.url] });
+    for (const mode of ["cp", "ap", "cp", "ap"]) {
+      await client.rpc(methods.setNamespace, SetNamespaceRequest.create({ name: "core", mode }));
+      for (const { server } of members) assert.equal(server.registry.modeOf("core"), mode);
+    }
+
+    const { registry } = open(context, [apart.url], { namespace: "core" });
+    await using alone = await connect({ endpoints: [apart.url] });
+    apart.isolate(true);
+    await client.rpc(methods.setNamespace, SetNamespaceRequest.create({ name: "core", mode: "cp" }));
+    const fence = await register(client, "both", { role: "primary" });
+    const [kept] = await Promise.all([
+      registry.register({ service: "web", id: "kept", address: "127.0.0.1", port: 0 }),
+      ...["both", "moved", "removed"].map((id) => register(alone, id)),
+    ]);
+    apart.isolate(false);
+    await until(() =>
+      members.every(
+        ({ server: { registry } }) =>
+          registry.node.counts.instances === 4 &&
+          registry.directory.instances("core", "web")[0]?.fence === fence,
+      ),
+    );
+    await kept.update({ tags: ["updated"] });
+    assert.equal(leader.server.registry.directory.instances("core", "web")[1]?.fence, kept.fence);
+    await register(client, "moved");
+    assert.notEqual(await client.get("core/web/moved"), null);
+    assert.ok(await deregister(client, "removed"));
+    await until(() => members.every((member) => member.lists("web", "core") === "both kept moved"));
+    await kept.deregister();
+    for (const id of ["both", "moved"]) assert.ok(await deregister(client, id));
+    await until(() => members.every((member) => member.lists("web", "core") === ""));
+  });
+
+  test("tells a primary of its loss while its onRegistered still runs", async (context) => {
+    const members = await startMembers(1);
+    await makeConsistent(members, "core");
+    const { registry } = open(context, urlsOf(members), { namespace: "core" });
+    const stopped = Promise.withResolvers<void>();
+    const registration = await registry.register({
+      ...{ service: "web", id: "a", address: "127.0.0.1", port: 0, role: "primary", stopMs: 1000 },
+      onRegistered: () => stopped.promise,
+      onLost: () => stopped.resolve(),
+    });
+    await deregister(registry.client, "a");
+    registration.report("passing");
+    await stopped.promise;
   });
 
   for (const [name, code] of [

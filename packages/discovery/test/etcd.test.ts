@@ -102,6 +102,11 @@ describe("an etcd of others", { skip: noEtcd }, () => {
       stopMs: 900,
     });
     const { fence } = registration;
+    const twin = open(context, etcd.endpoints, { mode: "cp", namespace: "five" }).registry;
+    await assert.rejects(
+      twin.register({ ...web, id: "a", role: "primary", stopMs: 900 }),
+      /a is primary of web in another process/,
+    );
     await registry.client.delete("five/web/a");
     await until(() => registration.fence > fence && registration.isRegistered);
     proxy.isSilent = true;

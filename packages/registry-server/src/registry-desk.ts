@@ -55,6 +55,8 @@ export type RegistrationOptions = {
   readonly formerFence?: number | null;
   /** Changes only the live incarnation that has `formerFence`, and keeps its drain. Default false. */
   readonly isUpdate?: boolean;
+  /** In a consistent namespace: fails while another incarnation of the ID holds a role and has not expired. Default false. */
+  readonly keepsRoleHolder?: boolean;
   /** Binds the instance to this member's host. Default null: it is floating, whatever its attributes say. */
   readonly hostMember?: number | null;
 };
@@ -138,8 +140,11 @@ export class RegistryDesk {
     if (hostMember === null) delete attributes[hostMemberAttribute];
     else attributes[hostMemberAttribute] = String(hostMember);
     const complete = { ...registration, attributes };
-    if (this.modeOf(namespace) === "cp")
-      return asRpc(() => this.parts.consistent.register(complete, options, caller.ask));
+    if ((options.isUpdate === true ? this.modeOfInstance(namespace, id) : this.modeOf(namespace)) === "cp") {
+      const instance = await asRpc(() => this.parts.consistent.register(complete, options, caller.ask));
+      await this.removeStray(namespace, id, { by: caller.address }, caller);
+      return instance;
+    }
     if (options.role !== undefined && options.role !== "") {
       const remedy = `quorate registry namespace ${shellWord(namespace)} --mode cp`;
       throw new RpcError(
@@ -163,7 +168,8 @@ export class RegistryDesk {
     const known = this.demandKnown("write", namespace, id, caller);
     if (this.modeOf(namespace) === "cp") {
       const byHand = reason === "operator" ? by : null;
-      return this.parts.consistent.deregister(namespace, id, fence, byHand, caller.ask);
+      const isStray = await this.removeStray(namespace, id, { fence, reason, by }, caller);
+      return (await this.parts.consistent.deregister(namespace, id, fence, byHand, caller.ask)) || isStray;
     }
     const isKnown = known !== null && this.node.deregister(namespace, id, reason, by, fence);
     // A retry finds nothing to remove, and must not return before the first attempt's removal is durable.
@@ -173,7 +179,7 @@ export class RegistryDesk {
 
   /** Takes signs of life and states that clients report. Verdicts are in the order of the beats. @throws RpcError, MemberError */
   async report(beats: readonly NamedBeat[], caller: RegistryCaller): Promise<readonly BeatVerdict[]> {
-    const modes = beats.map(({ namespace }) => this.modeOf(namespace));
+    const modes = beats.map(({ namespace, id }) => this.modeOfInstance(namespace, id));
     const available: Beat[] = [];
     const consistent: Promise<BeatVerdict>[] = [];
     for (const [place, { namespace, id, ...beat }] of beats.entries()) {
@@ -201,7 +207,8 @@ export class RegistryDesk {
   ): Promise<boolean> {
     this.demandKnown("write", namespace, id, caller);
     const reason = givenReason === null ? null : clipText(givenReason, "textChars");
-    if (this.modeOf(namespace) === "ap") return durably(this.node.setMaintenance(namespace, id, reason));
+    if (this.modeOfInstance(namespace, id) === "ap")
+      return durably(this.node.setMaintenance(namespace, id, reason));
     return this.parts.consistent.edit(
       namespace,
       id,
@@ -222,7 +229,8 @@ export class RegistryDesk {
     fence: number | null = null,
   ): Promise<DrainReport> {
     this.demandKnown("write", namespace, id, caller);
-    if (this.modeOf(namespace) === "ap") return durably(this.node.drain(namespace, id, limitMs, fence));
+    if (this.modeOfInstance(namespace, id) === "ap")
+      return durably(this.node.drain(namespace, id, limitMs, fence));
     let service = "";
     const hide = (instance: Instance): Instance => {
       ({ service } = instance);
@@ -233,9 +241,14 @@ export class RegistryDesk {
     return { isKnown, unconfirmed };
   }
 
-  /** Chooses the mode of a namespace that has no instances. @throws RpcError, MemberError */
+  /** Chooses the mode of a namespace that has no instances, and waits until the reachable members use it. @throws RpcError, MemberError */
   async setMode(namespace: string, mode: NamespaceMode, caller: RegistryCaller): Promise<void> {
-    if (this.modeOf(namespace) === mode) return;
+    if (this.modeOf(namespace) !== mode) await this.parts.consistent.catchUp(namespace);
+    if (this.modeOf(namespace) !== mode) await this.changeMode(namespace, mode, caller);
+    await this.node.announceModes();
+  }
+
+  private async changeMode(namespace: string, mode: NamespaceMode, caller: RegistryCaller): Promise<void> {
     const services = this.directory.services(namespace);
     if (services.length > 0) {
       throw new RpcError(
@@ -250,6 +263,31 @@ export class RegistryDesk {
   demandService(namespace: string, service: string | null, caller: RegistryCaller): void {
     const prefix = Buffer.from(`${namespacePrefix(namespace)}${service === null ? "" : `${service}/`}`);
     caller.demand("read", prefix, prefixEnd(prefix) ?? everyKey);
+  }
+
+  /**
+   * A member that had not heard that a namespace became consistent may have acknowledged a registration in it. Such a *stray* instance
+   * works as in an AP namespace until it is removed or registered again. An instance of the store with the same ID hides it.
+   */
+  private modeOfInstance(namespace: string, id: string): NamespaceMode {
+    const isStray =
+      this.node.instance(namespace, id) !== null && !this.parts.consistent.hasInstance(namespace, id);
+    return isStray ? "ap" : this.modeOf(namespace);
+  }
+
+  /** False: there is none. */
+  private async removeStray(
+    namespace: string,
+    id: string,
+    { fence = null, reason = "client", by }: DeregisterOptions,
+    caller: RegistryCaller,
+  ): Promise<boolean> {
+    const stray = this.node.instance(namespace, id);
+    if (stray === null) return false;
+    this.demandInstance("write", namespace, stray.service, id, caller);
+    const isRemoved = this.node.deregister(namespace, id, reason, by, fence);
+    await durably(this.node.commit(namespace, id));
+    return isRemoved;
   }
 
   private demandKnown(

@@ -105,6 +105,7 @@ export function routeRegistry(router: RegistryRouter, deps: RegistryHandlerDeps)
       isAutomatic,
       isUpdate,
       role,
+      keepsRoleHolder: request.keepRoleHolder,
       formerFence: formerFence === 0 ? null : formerFence,
     };
     const instance = await desk.register(read, options, call);

@@ -58,7 +58,8 @@ export function assembleRegistry({
   };
   const settings = { ...given, onEvent: note, ...(restored === undefined ? {} : { restored }) };
   const prober = metrics?.measured(seams.prober) ?? seams.prober;
-  const node = new RegistryNode({ ...seams, prober, links }, settings);
+  const catchUp = (): Promise<void> => consistent.catchUp();
+  const node = new RegistryNode({ ...seams, prober, links, catchUp }, settings);
   metrics?.attach(node);
   storeMember.serveNeighbours((peer, bytes) => node.answer(peer, bytes));
   const { clock, wallNow } = seams;

@@ -60,6 +60,8 @@ const nobody: readonly Instance[] = [];
 export class Directory {
   private readonly spaces = new Map<string, Space>();
   private readonly shown = new Map<string, Instance>();
+  /** For each key that is overridden: what would be shown otherwise. */
+  private readonly hidden = new Map<string, Instance | null>();
   private readonly lowestIndex: () => number;
   private readonly listeners = new Set<DirectoryListener>();
   private lastIndex = 0;
@@ -182,6 +184,19 @@ export class Directory {
 
   /** Shows an instance as it is now, or no longer. */
   replace(key: string, present: Instance | null, removalIndex = 0): void {
+    if (this.hidden.has(key)) this.hidden.set(key, present);
+    else this.show(key, present, removalIndex);
+  }
+
+  /** Shows an instance of the store in place of whatever {@link replace} says about its key; null ends that. */
+  override(key: string, present: Instance | null): void {
+    const hidden = this.hidden.has(key) ? (this.hidden.get(key) ?? null) : this.instance(key);
+    if (present === null) this.hidden.delete(key);
+    else this.hidden.set(key, hidden);
+    this.show(key, present ?? hidden, 0);
+  }
+
+  private show(key: string, present: Instance | null, removalIndex: number): void {
     const former = this.instance(key);
     if (present === null) this.shown.delete(key);
     else this.shown.set(key, present);

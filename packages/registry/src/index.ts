@@ -20,6 +20,7 @@ export {
   readEndpoint,
   removalKey,
   removalsPrefix,
+  roleHeldText,
   roleKey,
   rolesPrefix,
   splitInstanceKey,

@@ -50,6 +50,12 @@ export function roleKey(namespace: string, service: string, role: string): strin
   return `${rolesPrefix}${namespace}/${service}/${role}`;
 }
 
+/** Why an ID cannot be registered: another incarnation of it has the role with this key. */
+export function roleHeldText(id: string, key: string): string {
+  const [, service, ...role] = key.slice(rolesPrefix.length).split("/");
+  return `${id} is ${role.join("/")} of ${service} in another process; stop that process, or wait for its TTL if it has died`;
+}
+
 /** The key that keeps an instance from coming back by itself after it was removed by hand; its value says by whom. */
 export function removalKey(namespace: string, id: string): string {
   return `${removalsPrefix}${namespace}/${id}`;

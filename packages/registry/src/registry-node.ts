@@ -561,6 +561,16 @@ export class RegistryNode {
 
   // --- the other members
 
+  /** Waits until the members that respond in time know the mode of every namespace. Never rejects. */
+  async announceModes(): Promise<void> {
+    const { links } = this.seams;
+    const question = encodeMessage({ kind: "catch-up" });
+    const peers = links.peers().filter((peer) => !this.liveness.isLost(peer));
+    await Promise.allSettled(
+      peers.map((peer) => links.request(peer, question, this.timing.requestTimeoutMs)),
+    );
+  }
+
   /** Answers another member. @throws RegistryFormatError; RangeError: a question of a newer member */
   async answer(peer: NodeId, bytes: Uint8Array): Promise<Uint8Array> {
     const question = readQuestion(bytes);
@@ -573,6 +583,9 @@ export class RegistryNode {
       case "compare":
       case "fetch":
         return encodeMessage(this.spread.answer(peer, question));
+      case "catch-up":
+        await this.seams.catchUp?.();
+        return encodeMessage({});
       case "beats":
         return encodeMessage({ verdicts: question.beats.map((beat) => this.caretaker.beat(beat)) });
       case "order":

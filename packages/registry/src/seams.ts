@@ -50,4 +50,6 @@ export type RegistrySeams = {
   readonly links: RegistryLinks;
   readonly prober: Prober;
   readonly journal: RegistryJournal;
+  /** Resolves when this member knows the mode of every namespace as the cluster has committed it. */
+  readonly catchUp?: () => Promise<void>;
 };

@@ -14,6 +14,7 @@ import {
   readEndpoint,
   readRegistration,
   removalKey,
+  roleHeldText,
   roleKey,
   rolesPrefix,
   splitInstanceKey,
@@ -41,7 +42,7 @@ export class KeyBackend implements Backend {
 
   async register(application: Application): Promise<Life> {
     const { client, namespace } = this.context;
-    const { registration, ttlMs, stopMs, formerFence } = application;
+    const { registration, ttlMs, stopMs, role, formerFence } = application;
     const { service, id, checks } = registration;
     const record = toRecord(namespace, application);
     const [looked] = checks;
@@ -58,6 +59,10 @@ export class KeyBackend implements Backend {
       !this.uncertain.has(kv.lease);
     if (formerFence !== 0 && formers.some(isTaken))
       throw new ClientError("already-exists", `${id} was registered anew by somebody else`);
+    const keepsHolder = role !== "" && stopMs > 0;
+    const held = formers.find((kv) => kv.keyText().startsWith(rolesPrefix) && kv.lease !== 0n && isTaken(kv));
+    if (keepsHolder && held !== undefined)
+      throw new ClientError("already-exists", roleHeldText(id, held.keyText()));
     const lease = await client.lease({ ttlSeconds: Math.ceil(ttlMs / 1000) });
     try {
       const fence = await this.replace(application, formers, encodeEndpoint(record), lease.id);
@@ -147,7 +152,7 @@ export class KeyBackend implements Backend {
 
   /** Writes a new incarnation in place of the former ones, and returns its fence. If the role is taken, nothing changes. */
   private async replace(
-    { registration: { service, id }, role }: Application,
+    { registration: { service, id }, role, stopMs }: Application,
     formers: readonly KeyValue[],
     value: string,
     lease: bigint,
@@ -158,6 +163,9 @@ export class KeyBackend implements Backend {
     const holder = role === "" ? null : await client.get(roleName);
     if (holder !== null && holder.text() !== id)
       throw new ClientError("already-exists", `${holder.text()} is ${role} of ${service}`);
+    // A process with the same ID has taken the role since `formers` was read.
+    if (stopMs > 0 && holder !== null && !formers.some((kv) => kv.modRevision === holder.modRevision))
+      throw new ClientError("already-exists", roleHeldText(id, roleName));
     const takeRole = role === "" ? [] : [op.put(roleName, id, { lease })];
     const roleIsAt = (revision: number) =>
       role === "" ? [] : [compare.modRevision(roleName).equals(revision)];

@@ -111,7 +111,7 @@ export class RegistryBackend implements Backend {
     { newLife }: { readonly newLife: boolean },
     endpoint?: string,
   ): Promise<RegisterResponse> {
-    const { registration, role, formerFence } = application;
+    const { registration, role, formerFence, stopMs } = application;
     const request = RegisterRequest.create({
       registration: { ...registration, checks: this.checksOf(application) },
       newLife,
@@ -119,6 +119,7 @@ export class RegistryBackend implements Backend {
       automatic: formerFence !== 0,
       role,
       formerFence,
+      keepRoleHolder: role !== "" && stopMs > 0,
     });
     const options = { endpoint, once: endpoint !== undefined, requiresLeader: this.mode === "cp" };
     return this.context.client.rpc(methods.register, request, options);

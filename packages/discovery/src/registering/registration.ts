@@ -46,6 +46,9 @@ export type RegisterOptions = InstanceDescription & {
   /**
    * The time that the process needs to stop its work: `signal` is aborted and `onLost` runs this long before the registration can
    * expire, so that the work has stopped when another instance gets the role. At most half of the TTL; default 0.
+   *
+   * With it, `onLost` does not wait for `onRegistered` to finish, and a registration with a role does not replace another process
+   * that has the same ID and a role: it fails with `already-exists` until that one has deregistered or expired.
    */
   readonly stopMs?: number;
   /**
@@ -248,12 +251,15 @@ export class Registration implements AsyncDisposable {
     for (let life = first; ; ) {
       life ??= await this.claimAgain();
       if (life === null) return;
-      await this.tell("onRegistered", () => this.options.onRegistered?.(this));
+      const started = this.tell("onRegistered", () => this.options.onRegistered?.(this));
+      // The time to stop is short, and work that is still starting must stop too.
+      if ((this.options.stopMs ?? 0) === 0) await started;
       await untilAborted(life.signal, ended);
       if (ended.aborted) return;
       const error = life.signal.reason as Error;
       emit({ type: "registration-lost", id: this.id, error });
       await this.tell("onLost", () => this.options.onLost?.(error));
+      await started;
       await pause(clock, this.ttlMs * returnShare * random(), ended);
       life = null;
     }

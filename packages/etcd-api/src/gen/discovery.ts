@@ -1142,6 +1142,11 @@ export type RegisterRequest = {
    * another has the ID, otherwise NOT_FOUND.
    */
   readonly update: boolean;
+  /**
+   * ALREADY_EXISTS while an incarnation of this ID other than former_fence holds a role and has a TTL: its process may still be
+   * at work. Without this field that incarnation is replaced at once.
+   */
+  readonly keepRoleHolder: boolean;
 };
 
 /** Codec of {@link RegisterRequest}. */
@@ -1154,6 +1159,7 @@ export const RegisterRequest: MessageType<RegisterRequest> = {
     { name: "role", jsonName: "role", property: "role", number: 4, kind: "string", repeated: false, oneof: null, long: null, values: null, message: null },
     { name: "former_fence", jsonName: "formerFence", property: "formerFence", number: 5, kind: "int64", repeated: false, oneof: null, long: "exact", values: null, message: null },
     { name: "update", jsonName: "update", property: "update", number: 6, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
+    { name: "keep_role_holder", jsonName: "keepRoleHolder", property: "keepRoleHolder", number: 7, kind: "bool", repeated: false, oneof: null, long: null, values: null, message: null },
   ],
   create: createRegisterRequest,
   size: sizeRegisterRequest,
@@ -1171,6 +1177,7 @@ export function createRegisterRequest(init?: Partial<RegisterRequest>): Register
       role: "",
       formerFence: 0,
       update: false,
+      keepRoleHolder: false,
     };
   }
   return {
@@ -1180,6 +1187,7 @@ export function createRegisterRequest(init?: Partial<RegisterRequest>): Register
     role: init.role ?? "",
     formerFence: init.formerFence ?? 0,
     update: init.update ?? false,
+    keepRoleHolder: init.keepRoleHolder ?? false,
   };
 }
 
@@ -1191,11 +1199,16 @@ export function sizeRegisterRequest(message: RegisterRequest): number {
   if (message.role !== "") size += 1 + stringSize(message.role);
   if (message.formerFence !== 0) size += 1 + int64NumberSize(message.formerFence);
   if (message.update) size += 1 + 1;
+  if (message.keepRoleHolder) size += 1 + 1;
   return size;
 }
 
 export function writeRegisterRequest(message: RegisterRequest, target: Uint8Array, end: number): number {
   let at = end;
+  if (message.keepRoleHolder) {
+    target[--at] = 1;
+    target[--at] = 56;
+  }
   if (message.update) {
     target[--at] = 1;
     target[--at] = 48;
@@ -1254,6 +1267,10 @@ export function readRegisterRequest(reader: WireReader, message: RegisterRequest
       }
       case 48: {
         target.update = reader.bool();
+        break;
+      }
+      case 56: {
+        target.keepRoleHolder = reader.bool();
         break;
       }
       default:

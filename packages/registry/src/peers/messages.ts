@@ -64,6 +64,8 @@ export type PeerQuestion =
       readonly unreached: readonly NodeId[];
       readonly wereMissed: boolean;
     }
+  /** The mode of a namespace has changed: respond when you have applied that. */
+  | { readonly kind: "catch-up" }
   /** What is your digest? */
   | { readonly kind: "digest" }
   /** What do you have that differs, in buckets from `from` to below `to`, of those named? The answer says how far it got. */
@@ -119,6 +121,7 @@ export function readQuestion(bytes: Uint8Array): PeerQuestion | null {
         unreached: fields.list("unreached", 100, readCount),
         wereMissed: fields.flag("wereMissed"),
       };
+    case "catch-up":
     case "digest":
       return { kind };
     case "compare":

@@ -22,6 +22,7 @@ import {
   readEndpoint,
   readRegistration,
   removalKey,
+  roleHeldText,
   roleKey,
 } from "@quorate/registry";
 import {
@@ -82,6 +83,8 @@ export type ConsistentRegistration = {
   readonly role?: string;
   /** Whoever has the id with a higher fence keeps it; null: nobody does. */
   readonly formerFence?: number | null;
+  /** Fails while an incarnation of the ID other than `formerFence` holds a role on a lease. Default false. */
+  readonly keepsRoleHolder?: boolean;
 };
 
 /** What the namespaces stand on. */
@@ -128,6 +131,18 @@ export class ConsistentNamespaces {
 
   has(namespace: string): boolean {
     return this.mirrors.has(namespace);
+  }
+
+  /** Whether this member's copy of the store has an instance with this ID. */
+  hasInstance(namespace: string, id: string): boolean {
+    return (this.mirrors.get(namespace)?.find(id) ?? null) !== null;
+  }
+
+  /** Resolves when this member shows all committed modes, and the committed instances of `namespace`. @throws MemberError */
+  async catchUp(namespace?: string): Promise<void> {
+    await this.parts.storeMember.confirm();
+    await this.settings.caughtUp();
+    if (namespace !== undefined) await this.caughtUp(namespace);
   }
 
   stop(): void {
@@ -258,6 +273,10 @@ export class ConsistentNamespaces {
     const kept = options.isNewLife === true && !isUpdate ? null : (former?.instance ?? null);
     const isSameService = kept?.service === service;
     const roles = former === null ? [] : await this.rolesOf(former.instance);
+    if (options.keepsRoleHolder === true && former !== null && former.instance.fence !== formerFence) {
+      const leased = roles.find(({ lease }) => lease !== 0n);
+      if (leased !== undefined) throw new NamespaceError("taken", roleHeldText(id, textOf(leased.key)));
+    }
     const held = roles.find(({ modRevision }) => isSameService && modRevision >= kept.fence);
     const heldRole = held === undefined ? "" : textOf(held.key).slice(roleKey(namespace, service, "").length);
     const role = isUpdate ? options.role || heldRole : (options.role ?? heldRole);

@@ -51,6 +51,6 @@ export class NamespaceMirror {
     if (entries.length === 0) this.entries.delete(id);
     else this.entries.set(id, entries);
     const shown = this.find(id);
-    if (shown !== former) this.directory.replace(keyOf({ namespace, id }), shown?.instance ?? null);
+    if (shown !== former) this.directory.override(keyOf({ namespace, id }), shown?.instance ?? null);
   }
 }

@@ -10,6 +10,7 @@ import {
   openRegistry,
   type RegisterOptions,
   type Registration,
+  type Registry,
 } from "@quorate/discovery";
 import { type Registration as RegistrationMessage, RegistryCheck } from "@quorate/etcd-api";
 import type { CommandContext } from "../command-context.ts";
@@ -44,6 +45,9 @@ const defaultCheck = RegistryCheck.create({
 /** A closed port is probed so often, so that a process that starts gets calls as soon as it accepts them. */
 const closedPortProbeMs = 250;
 const stopMsMax = 10_000;
+/** A registration can outlast its TTL by this much: leases count whole seconds, and an election extends them. */
+const expirySlackMs = 5000;
+const holderPollMs = 250;
 
 /** Keeps an instance registered until a signal, the exit of its command or the loss of its role. Throws CommandFailure, ClientError. */
 export async function keep(
@@ -76,14 +80,15 @@ export async function keep(
   const over = new AbortController();
   try {
     const initialReport = await probePort(message, ttlMs);
-    const registration = await registry.register({
+    const registerOptions: RegisterOptions = {
       ...{ service, id, address, port, tags, zone, weight, role, checks, stopMs, initialReport },
       meta: Object.fromEntries(message.meta.map(({ key, value }) => [key, value])),
       usesOwnTtlChecks: true,
       timeoutMs: clientOptions.requestTimeoutMs ?? 0,
       // A lost role is not taken again: the next registration waits for this callback.
       onLost: () => (role === "" ? undefined : untilOver(over.signal)),
-    });
+    };
+    const registration = await registerAfterHolder(io, registry, registerOptions, ttlMs, interrupt.signal);
     const [shown] = shownInstances(registration.record === null ? [] : [registration.record]);
     if (shown === undefined) throw new Error("a registration was answered without an instance");
     // Standard output belongs to the command.
@@ -128,6 +133,28 @@ export async function keep(
     await registry.close();
     over.abort();
     interrupt.dispose();
+  }
+}
+
+/** Registers. If another process has the ID and the role, it may have died a moment ago, so this waits one TTL for it to expire. */
+async function registerAfterHolder(
+  io: CommandIo,
+  registry: Registry,
+  options: RegisterOptions,
+  ttlMs: number,
+  signal: AbortSignal,
+): Promise<Registration> {
+  const held = `${options.id} is ${options.role} of ${options.service} in another process`;
+  const endMs = performance.now() + ttlMs + expirySlackMs;
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      return await registry.register(options);
+    } catch (cause) {
+      if (!messageOf(cause).includes(held) || performance.now() >= endMs) throw cause;
+      if (isFirst) io.stderr.write(`${plain(held)}; waiting for it to stop or expire\n`);
+      await wait(holderPollMs, undefined, { signal }).catch(() => undefined);
+      if (signal.aborted) throw cause;
+    }
   }
 }
 

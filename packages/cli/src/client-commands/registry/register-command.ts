@@ -25,7 +25,8 @@ With --keep this process stays, reports whether the port takes connections, and 
 QUORATE_FENCING_TOKEN, and its exit code is passed on.
 
 With --role, the command and the processes that it started are stopped before the role can expire: SIGTERM when a quarter of the TTL
-(at most 10s) is left without a renewal, then SIGKILL. This process then exits with 1.
+(at most 10s) is left without a renewal, then SIGKILL. This process then exits with 1. If another process has the same ID and
+the role, this one waits about one TTL for it to stop or expire, and fails if it does not.
 
 At SIGTERM or Ctrl-C the instance is drained, then the command gets SIGTERM, and at its end the instance is removed: no call is
 lost. A second signal ends this process at once. Ctrl-C in a terminal reaches the command at the same time, unless it has a role.`;
