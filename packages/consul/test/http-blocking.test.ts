@@ -214,3 +214,17 @@ it("ten thousand who wait are answered in portions, with one look and one text",
   assert.ok(turns >= 100);
   assert.deepEqual([thing.looks, thing.answers], [1, 1]);
 });
+
+it("queries that wake together share one response, however long it takes to send them all", async () => {
+  const thing = new Thing();
+  const { time } = thing.kit;
+  // Sending one response takes 5 ms.
+  const answers = Array.from({ length: 200 }, async () => {
+    await thing.kit.begin("GET /v1/thing?index=7");
+    time.nowMs += 5;
+  });
+  await time.advance(1000);
+  thing.set("second");
+  await time.run(Promise.all(answers));
+  assert.equal(thing.answers, 1);
+});
