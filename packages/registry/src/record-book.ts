@@ -145,6 +145,18 @@ export class RecordBook {
     if (isNew) this.show(keyOf(record), record);
   }
 
+  /** Takes the indexes from a peer's copy of a record that this member holds without them. */
+  addIndexes(copy: RegistryRecord): void {
+    const key = keyOf(copy);
+    const held = this.catalog.instance(key);
+    if (held === null || held.indexes !== undefined || copy.indexes === undefined) return;
+    if (compareMarks(markOf(held), markOf(copy)) !== 0) return;
+    const record = { ...held, indexes: copy.indexes };
+    this.catalog.forget(key);
+    this.restore(record);
+    this.parts.journal.append([record], () => this.catalog.all());
+  }
+
   /** Forgets a record without a removal: others may bring it back. */
   forget(key: string): void {
     this.catalog.forget(key);

@@ -11,6 +11,7 @@ import { Signs } from "./care/signs.ts";
 import type { Directory } from "./directory.ts";
 import type { RegistryEventSink } from "./event.ts";
 import { IndexExchange } from "./indexes/index-exchange.ts";
+import { IndexRepair } from "./indexes/index-repair.ts";
 import type { IndexTable } from "./indexes/index-table.ts";
 import { BeatDesk } from "./peers/beat-desk.ts";
 import { GroupCommit } from "./peers/group-commit.ts";
@@ -171,6 +172,7 @@ export class RegistryNode {
   /** The indexes of blocking queries. */
   readonly indexes: IndexTable;
   private readonly indexExchange: IndexExchange;
+  private indexRepair: IndexRepair | null = null;
   private readonly seams: RegistrySeams;
   private readonly timing: Required<RegistryTiming>;
   private readonly limits: RegistryLimits;
@@ -627,6 +629,7 @@ export class RegistryNode {
     this.reclaim();
     this.noteCompany();
     this.spread.tick((peer) => this.liveness.isHeard(peer));
+    this.indexRepair?.tick((peer) => this.liveness.isHeard(peer));
     this.indexExchange.tick((peer) => this.liveness.isHeard(peer));
     this.caretaker.tick();
     if (nowMs - this.tookOverAtMs >= takeOverMs) {
@@ -712,6 +715,8 @@ export class RegistryNode {
     // The clock may have been set back since.
     const latestMs = known.reduce((latest, { changedUs }) => Math.max(latest, changedUs / 1000), savedMs);
     if (reservedIndex > 0) this.indexes.observe(reservedIndex);
+    else if (known.length > 0)
+      this.indexRepair = new IndexRepair(this.book, this.spread, this.seams.links.peers());
     this.directory.continueAbove(Math.round(latestMs * 1000));
     for (const record of known) {
       this.book.restore(record);

@@ -51,6 +51,18 @@ describe("the indexes of a record", () => {
   });
 });
 
+test("an upgraded member fetches the indexes that it dropped from records", async () => {
+  const cluster = new RegistryCluster(2);
+  cluster.node(1).register(reporting("a"));
+  await cluster.clock.advance(500);
+  cluster.member(2).kill();
+  cluster.member(2).dropIndexes();
+  cluster.member(2).restart();
+  assert.equal(cluster.node(2).instance("default", "a")?.indexes, undefined);
+  await cluster.clock.advance(500);
+  assert.deepEqual(cluster.node(2).instance("default", "a"), cluster.node(1).instance("default", "a"));
+});
+
 describe("the exchange of indexes", () => {
   test("passes a large table on through a member that reaches both others", async () => {
     const cluster = new RegistryCluster(3);

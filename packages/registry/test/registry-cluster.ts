@@ -56,6 +56,12 @@ export class TestMember {
     this.node = this.begin();
   }
 
+  /** Leaves the journal as a release without indexes would have written it. */
+  dropIndexes(): void {
+    this.reservedIndex = 0;
+    for (const [key, { indexes: _dropped, ...record }] of this.journal) this.journal.set(key, record);
+  }
+
   /** The process sleeps: it does nothing, and what would have happened happens when it wakes. */
   sleep(): void {
     this.isAsleep = true;

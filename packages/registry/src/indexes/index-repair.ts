@@ -1,0 +1,53 @@
+/**
+ * Fetches the indexes that this member dropped from other members' records while it ran a release without indexes.
+ *
+ * Anti-entropy does not find them, because the records' versions are equal.
+ */
+
+import type { NodeId } from "@quorate/raft";
+import { recordsPerMessageMax } from "../peers/messages.ts";
+import type { Spread } from "../peers/spread.ts";
+import type { RecordBook } from "../record-book.ts";
+import { keyOf } from "../records/instance.ts";
+
+/** Attempts per peer. After that, an instance shows the first index here until it changes. */
+const attemptsMax = 10;
+
+/** The repair after the first start of an upgraded member. */
+export class IndexRepair {
+  private readonly book: RecordBook;
+  private readonly spread: Spread;
+  /** The attempts that are left for each peer. */
+  private readonly attempts: Map<NodeId, number>;
+  private isRunning = false;
+
+  constructor(book: RecordBook, spread: Spread, peers: readonly NodeId[]) {
+    this.book = book;
+    this.spread = spread;
+    this.attempts = new Map(peers.map((peer) => [peer, attemptsMax]));
+  }
+
+  /** Goes on with a peer that can be reached. */
+  tick(isHeard: (peer: NodeId) => boolean): void {
+    const peer = [...this.attempts.keys()].find(isHeard);
+    if (peer !== undefined && !this.isRunning) void this.repair(peer);
+  }
+
+  private async repair(peer: NodeId): Promise<void> {
+    const { book, spread, attempts } = this;
+    const keys = [...book.catalog.all()]
+      .filter(({ kind, indexes }) => kind === "instance" && indexes === undefined)
+      .map(keyOf);
+    const left = (attempts.get(peer) ?? 0) - 1;
+    attempts.delete(peer);
+    this.isRunning = true;
+    try {
+      for (let at = 0; at < keys.length; at += recordsPerMessageMax)
+        for (const record of await spread.fetch(peer, keys.slice(at, at + recordsPerMessageMax)))
+          book.addIndexes(record);
+    } catch {
+      if (left > 0) attempts.set(peer, left);
+    }
+    this.isRunning = false;
+  }
+}
