@@ -24,6 +24,8 @@ type Operation = {
   readonly calledAtUs: number;
   /** The position, in its member's history of the instance, of the record that was held at the call; -1: none. */
   readonly heldAt: number;
+  /** Registrations and deregistrations whose member held the record of this one when they were called. */
+  readonly successors: Operation[];
   /** Infinity while it runs. */
   endedAtUs: number;
   /** `unknown`: it may have taken effect. `none`: it did not. */
@@ -83,7 +85,7 @@ class OperationHistory {
     this.lowestOffsetUs = Math.min(this.lowestOffsetUs, wallUs - atUs);
     this.highestOffsetUs = Math.max(this.highestOffsetUs, wallUs - atUs);
     if (phase === "called") {
-      const begun = { node, key, change, calledAtUs: atUs, heldAt: records.length - 1 };
+      const begun = { node, key, change, calledAtUs: atUs, heldAt: records.length - 1, successors: [] };
       const operation: Operation = {
         ...begun,
         endedAtUs: Number.POSITIVE_INFINITY,
@@ -105,6 +107,17 @@ class OperationHistory {
     const record = records[at];
     if (record !== undefined) operation.result = { record, at };
     this.acknowledged = operation;
+    if (change.what !== "maintenance") this.notePredecessors(operation);
+  }
+
+  private notePredecessors(operation: Operation): void {
+    const held = this.recordsOf(operation.node, operation.key)[operation.heldAt];
+    for (const earlier of this.byKey.get(operation.key) ?? []) {
+      if (earlier.outcome !== "acknowledged" || earlier.change.what === "maintenance") continue;
+      // Its member applied it at once.
+      const made = this.recordsOf(earlier.node, earlier.key)[earlier.heldAt + 1];
+      if (made !== undefined && isSameRecord(made, held)) earlier.successors.push(operation);
+    }
   }
 
   private endAll(node: NodeId, atUs: number): void {
@@ -212,8 +225,8 @@ const resolutionUs = 2000;
 
 /**
  * G15: once all members can talk again, each instance is as its last operation left it. An operation is out of the question when
- * an acknowledged one began after it had ended, by more than the clocks differ. No heartbeat changes that. Only instances without
- * a process are judged: they never expire, and nothing registers them automatically.
+ * an acknowledged one began after it had ended, by more than the clocks differ, or at a member that had its record. No heartbeat
+ * changes that. Only instances without a process are judged: they never expire, and nothing registers them automatically.
  */
 export function makeG15(): Checker {
   return {
@@ -257,7 +270,9 @@ function brokenPromise(
   ): Operation | undefined => {
     const last = some.findLast(({ outcome }) => outcome === "acknowledged");
     const fromUs = (last?.calledAtUs ?? 0) - marginUs;
-    return operations.some((one) => one.endedAtUs >= fromUs && explains(one)) ? undefined : last;
+    const mayBeLast = ({ endedAtUs, successors }: Operation): boolean =>
+      endedAtUs >= fromUs && !successors.some(({ outcome }) => outcome === "acknowledged");
+    return operations.some((one) => mayBeLast(one) && explains(one)) ? undefined : last;
   };
   const isMaintenance = ({ change }: Operation): boolean => change.what === "maintenance";
   // A member that missed a later operation accepts maintenance for the instance as it knows it, and that is the latest operation then.
