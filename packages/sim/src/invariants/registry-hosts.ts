@@ -20,7 +20,8 @@ const withinUs = 5_000_000;
 
 /**
  * G16: only the member of its host runs a host-bound instance's health checks or finds it dead. It is not offered 5 s after that
- * member has died, and is back 5 s after the member is.
+ * member has died, and is back 5 s after the member is. An instance whose heartbeat reached another member meanwhile is adopted,
+ * and is left out.
  */
 export function makeG16(): Checker {
   const hosts = new Map<string, NodeId>();
@@ -32,7 +33,7 @@ export function makeG16(): Checker {
     atUs: number,
   ): string | null => {
     const host = hosts.get(keyOf(instance));
-    if (host === undefined) return null;
+    if (host === undefined || instance.isAdopted === true) return null;
     const linkedUs = ledger.linkedSince(host, node);
     if (linkedUs !== null && atUs - linkedUs > withinUs && instance.isHostLost === true)
       return `${node} shows the host of ${instance.id} as lost, and has been able to talk with ${host} for ${seconds(atUs - linkedUs)}`;
@@ -65,6 +66,8 @@ export function makeG16(): Checker {
         }
         case "registry-kept": {
           const { record } = observation;
+          const former = ledger.former?.record;
+          if (former?.kind === "instance" && former.isAdopted === true) return null;
           const host = hosts.get(keyOf(record)) ?? node;
           return host !== node && ledger.verdict !== null && record.kind === "removal" && !isFinal(record)
             ? `${node} made ${describeRecord(record)} for ${record.id}, which is bound to the host of ${host}`

@@ -22,8 +22,10 @@ type Operation = {
   readonly key: string;
   readonly change: RegistryChange;
   readonly calledAtUs: number;
-  /** The position, in its member's history of the instance, of the record that was held at the call; -1: none. */
+  /** The position, in its member's history of the instance, of the last record before the call; -1: none. */
   readonly heldAt: number;
+  /** Whether the member still held that record: it may have lost it in a crash since. */
+  readonly wasHeld: boolean;
   /** Registrations and deregistrations whose member held the record of this one when they were called. */
   readonly successors: Operation[];
   /** Infinity while it runs. */
@@ -41,6 +43,8 @@ class OperationHistory {
   acknowledged: Operation | null = null;
   private readonly running = new Map<string, Operation>();
   private readonly records = new Map<string, RegistryRecord[]>();
+  /** By member: the instances of which it has taken a record since it started. */
+  private readonly fresh = new Map<NodeId, Set<string>>();
   private lowestOffsetUs = Number.POSITIVE_INFINITY;
   private highestOffsetUs = Number.NEGATIVE_INFINITY;
 
@@ -61,6 +65,7 @@ class OperationHistory {
     switch (observation.kind) {
       case "registry-kept":
         this.recordsOf(node, keyOf(observation.record)).push(observation.record);
+        this.fresh.set(node, (this.fresh.get(node) ?? new Set<string>()).add(keyOf(observation.record)));
         break;
       case "registry-operation":
         this.takeOperation(observation);
@@ -85,7 +90,16 @@ class OperationHistory {
     this.lowestOffsetUs = Math.min(this.lowestOffsetUs, wallUs - atUs);
     this.highestOffsetUs = Math.max(this.highestOffsetUs, wallUs - atUs);
     if (phase === "called") {
-      const begun = { node, key, change, calledAtUs: atUs, heldAt: records.length - 1, successors: [] };
+      const wasHeld = this.fresh.get(node)?.has(key) === true;
+      const begun = {
+        wasHeld,
+        node,
+        key,
+        change,
+        calledAtUs: atUs,
+        heldAt: records.length - 1,
+        successors: [],
+      };
       const operation: Operation = {
         ...begun,
         endedAtUs: Number.POSITIVE_INFINITY,
@@ -103,11 +117,12 @@ class OperationHistory {
     if (phase === "unknown-instance") operation.outcome = "none";
     if (phase !== "acknowledged") return;
     operation.outcome = "acknowledged";
-    const at = records.findIndex((record, place) => place >= operation.heldAt && shows(record, change));
+    const from = operation.heldAt + (operation.wasHeld ? 0 : 1);
+    const at = records.findIndex((record, place) => place >= from && shows(record, change));
     const record = records[at];
     if (record !== undefined) operation.result = { record, at };
     this.acknowledged = operation;
-    if (change.what !== "maintenance") this.notePredecessors(operation);
+    if (change.what !== "maintenance" && operation.wasHeld) this.notePredecessors(operation);
   }
 
   private notePredecessors(operation: Operation): void {
@@ -121,6 +136,7 @@ class OperationHistory {
   }
 
   private endAll(node: NodeId, atUs: number): void {
+    this.fresh.delete(node);
     for (const [name, operation] of this.running) {
       if (operation.node !== node) continue;
       operation.endedAtUs = atUs;

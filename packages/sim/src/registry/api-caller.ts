@@ -38,8 +38,9 @@ export function makeApiCaller(process: ClientProcess): User {
         const checks = { ttlMs: number % 2 === 0 ? 3000 : 0, lookMs: 0, removeAfterMs: null };
         const address = addressOfProcess("operator", 1000 + number);
         const registration = registrationOf({ namespace: apNamespace, service, id, address }, checks);
-        // Few versions, so that some registrations change nothing.
-        return desk.register({ ...registration, meta: { version: `${random.below(3)}` } }, {}, caller);
+        // Half of them never change, as with an agent that registers periodically.
+        const version = number <= instanceCount / 2 ? 0 : random.below(3);
+        return desk.register({ ...registration, meta: { version: `${version}` } }, {}, caller);
       }
       case "deregister":
         return desk.deregister(apNamespace, id, { by: "a script" }, caller);

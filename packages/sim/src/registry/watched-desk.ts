@@ -128,11 +128,16 @@ function watchOrders(desk: RegistryDesk, { see }: Observer, track: Track): void 
     return track({ namespace, id }, { what: "maintenance", reason }, run, Boolean);
   };
   const drain = desk.drain.bind(desk);
-  desk.drain = async (namespace, id, ...rest) => {
-    const key = keyOf({ namespace, id });
-    const fence = desk.directory.instance(key)?.fence ?? 0;
-    const report = await drain(namespace, id, ...rest);
-    if (report.isKnown) see({ kind: "instance-drained", key, fence, unconfirmed: report.unconfirmed });
+  desk.drain = async (namespace, id, limitMs, caller, fence) => {
+    const report = await drain(namespace, id, limitMs, caller, fence);
+    // A successor without a fence continues the incarnation, and rightly ends its drain.
+    if (report.isKnown && typeof fence === "number")
+      see({
+        kind: "instance-drained",
+        key: keyOf({ namespace, id }),
+        fence,
+        unconfirmed: report.unconfirmed,
+      });
     return report;
   };
 }
