@@ -434,6 +434,17 @@ describe("a heartbeat", () => {
 });
 
 describe("checks apart from services", () => {
+  it("wake nobody when they and their service are registered again in turn", async () => {
+    const member = one();
+    const round = async (): Promise<string> => {
+      await member.value(register, { Name: "web", Check: { TTL: "1h" } });
+      for (const Name of ["a", "b"])
+        await member.value("PUT /v1/agent/check/register", { Name, ServiceID: "web", TTL: "1h" });
+      return (await member.send("GET /v1/health/service/web")).text;
+    };
+    assert.equal(await round(), await round());
+  });
+
   it("belong to the host, and take everything on it out of service", async () => {
     const member = one();
     await member.value(register, { Name: "web" });

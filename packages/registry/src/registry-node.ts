@@ -905,7 +905,8 @@ function mergedChecks(
     return { ...check, status, output, sinceMs, isSilent };
   });
   if (replaces || former === null) return merged;
-  return [...merged, ...former.checks.filter(({ id }) => !merged.some((check) => check.id === id))];
+  // Checks keep their places, or a repeated registration would be a change.
+  return [...new Map([...former.checks, ...merged].map((check) => [check.id, check])).values()];
 }
 
 function changesStatus(beat: Beat, instance: Instance | null): boolean {

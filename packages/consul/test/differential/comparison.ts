@@ -31,6 +31,7 @@ type Outcome = {
 class Client {
   readonly side: Side;
   private readonly sessions: string[] = [];
+  private readonly released = new Set<string>();
   private readonly watches = new Map<string, Watch>();
 
   constructor(side: Side) {
@@ -43,6 +44,16 @@ class Client {
     if (path === "/v1/session/create" && response.status === 200)
       this.sessions.push((JSON.parse(response.text) as { readonly ID: string }).ID);
     return this.normalize(path, response);
+  }
+
+  /** A member releases the locks of an ended session in a write of its own. Destroying the session again waits for that. */
+  async awaitReleases(): Promise<void> {
+    const { text } = await this.side.send("GET", "/v1/session/list");
+    for (const id of this.sessions) {
+      if (text.includes(id) || this.released.has(id)) continue;
+      this.released.add(id);
+      await this.side.send("PUT", `/v1/session/destroy/${id}`);
+    }
   }
 
   /** Reads a path, finds out whether the query that waits on it has woken, and leaves one waiting. */
@@ -137,6 +148,7 @@ export class Comparison {
       const count = ({ text }: Response): number => (JSON.parse(text) as unknown[]).length;
       return count(quorate) <= count(consul) || performance.now() - startMs > wakeMsMax;
     });
+    await this.clients[1].awaitReleases();
   }
 
   private both<Value>(act: (client: Client) => Promise<Value>): Promise<[Value, Value]> {
