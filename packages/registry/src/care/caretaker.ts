@@ -1,8 +1,8 @@
 /**
- * Looks after the instances that this member owns: runs their checks, waits for their heartbeats, and draws the consequences.
+ * Runs the health checks of the instances that this member checks, and waits for their heartbeats.
  *
- * A member judges only what it owns. Heartbeats change nothing that others must know, so they cost no message; a change of state
- * is a new record. Times are those in which this member was awake.
+ * A heartbeat that changes nothing costs no message; a change of state is a new record. Time during which this member was paused
+ * does not count. `protector.ts` decides about silent instances, and `flap-damping.ts` about flapping ones.
  */
 
 import type { NodeId, Random } from "@quorate/raft";
@@ -33,41 +33,41 @@ import { ServiceCensus, serviceKeyOf } from "./service-census.ts";
 import type { Signs } from "./signs.ts";
 
 /** Times in milliseconds. */
-export type CareTiming = {
-  /** Longest time until the first look at an instance. */
+export type HealthCheckTiming = {
+  /** Longest delay before the first probe of an instance. */
   readonly firstLookMs: number;
-  /** Between two looks at an instance that is protected. */
+  /** Interval between probes of a protected instance. */
   readonly verifyMs: number;
-  /** An instance is protected for so long at most. */
+  /** Longest duration of a protection. */
   readonly protectionMs: number;
-  /** An output that changes while the state does not is passed on so often at most. */
+  /** Shortest interval between records that change only a check's output. */
   readonly outputMs: number;
 };
 
-/** What a {@link Caretaker} stands on. */
-export type CareParts = {
+/** What a {@link Caretaker} needs. */
+export type HealthCheckerDeps = {
   readonly self: NodeId;
   readonly book: RecordBook;
   readonly awake: AwakeTime;
   readonly signs: Signs;
   readonly random: Random;
   readonly prober: Prober;
-  readonly timing: CareTiming;
+  readonly timing: HealthCheckTiming;
   readonly probesMax: number;
   readonly emit: RegistryEventSink;
-  /** Whether another member, too, finds that an instance does not answer; true if there is nobody to ask. */
+  /** Whether a second member gets no response from an instance either; true if there is no member to ask. */
   readonly isSilentElsewhere: (instance: Instance) => Promise<boolean>;
   /** Whether this member hears fewer than a majority of the members. */
   readonly isInMinority: () => boolean;
-  /** Where instances of a service were that fell silent: for the reason of a protection. */
+  /** The reason that a protected instance shows. */
   readonly describeLosses: (excess: Excess) => string;
 };
 
-/** What is remembered of one check. */
-type CheckCare = {
-  /** Between two looks, or reports. */
+/** The local state of one check. */
+type CheckState = {
+  /** The probe interval, or the TTL. */
   readonly everyMs: number;
-  /** When its heartbeat is late, or the next look is due. */
+  /** When its heartbeat is late, or the next probe is due. */
   dueMs: number;
   /** Results of the same kind in a row. */
   successes: number;
@@ -75,15 +75,15 @@ type CheckCare = {
   isRunning: boolean;
   /** Since when it is critical. */
   criticalSinceMs: number | null;
-  /** An output that waits to be passed on. */
+  /** An output that has not been written to the record yet. */
   output: string | null;
 };
 
-/** What is remembered of one instance. */
-type Care = {
-  readonly checks: Map<string, CheckCare>;
+/** The local state of one instance. */
+type InstanceState = {
+  readonly checks: Map<string, CheckState>;
   readonly penalty: FlapPenalty;
-  /** When something good was heard of it here. */
+  /** When it last reported or responded to this member. */
   heardAtMs: number;
   changedAtMs: number;
   /** When flap damping ends. */
@@ -91,13 +91,13 @@ type Care = {
 };
 
 const stepMs = 100;
-/** Instances that are looked at in one turn. */
-const looksPerTurnMax = 2000;
+/** Instances that are processed in one tick. */
+const instancesPerTickMax = 2000;
 
-/** Cares for the instances of one member. */
+/** Checks the instances of one member. */
 export class Caretaker {
-  private readonly parts: CareParts;
-  private readonly cares = new Map<string, Care>();
+  private readonly deps: HealthCheckerDeps;
+  private readonly states = new Map<string, InstanceState>();
   private readonly due: DueTimes;
   private readonly census: ServiceCensus;
   private readonly protector: Protector;
@@ -106,13 +106,13 @@ export class Caretaker {
   private readonly damped = new KeysByService();
   private running = 0;
 
-  constructor(parts: CareParts) {
-    this.parts = parts;
-    this.due = new DueTimes(stepMs, parts.awake.now);
-    this.heartbeats = new HeartbeatWatch(parts.awake.now);
-    this.census = new ServiceCensus(parts.book.directory);
+  constructor(deps: HealthCheckerDeps) {
+    this.deps = deps;
+    this.due = new DueTimes(stepMs, deps.awake.now);
+    this.heartbeats = new HeartbeatWatch(deps.awake.now);
+    this.census = new ServiceCensus(deps.book.directory);
     this.protector = new Protector({
-      ...parts,
+      ...deps,
       census: this.census,
       // An instance without an address runs on the host that registered it.
       probe: (instance) =>
@@ -122,18 +122,18 @@ export class Caretaker {
         }),
       commit: (instance, output) => this.commit(instance, output),
     });
-    parts.book.subscribe((change) => this.note(change));
+    deps.book.subscribe((change) => this.note(change));
   }
 
-  /** Instances that are looked after here. */
+  /** The number of instances that this member checks. */
   get size(): number {
-    return this.cares.size;
+    return this.states.size;
   }
 
-  /** Begins to look after everything that this member owns, after a start. */
+  /** Starts checking the instances that were restored from the journal. */
   resume(): void {
-    for (const record of this.parts.book.catalog.all()) {
-      if (record.kind !== "instance" || checkerOf(record) !== this.parts.self) continue;
+    for (const record of this.deps.book.catalog.all()) {
+      if (record.kind !== "instance" || checkerOf(record) !== this.deps.self) continue;
       this.protector.track(record);
       this.begin(record, 1);
     }
@@ -141,18 +141,18 @@ export class Caretaker {
 
   /** To be called often. */
   tick(): void {
-    const nowMs = this.parts.awake.now;
-    for (const key of this.due.take(nowMs, looksPerTurnMax)) this.look(key);
+    const nowMs = this.deps.awake.now;
+    for (const key of this.due.take(nowMs, instancesPerTickMax)) this.runDue(key);
     const changedServices = this.census.takeChanged();
     for (const service of changedServices) this.reviewDamping(service);
     this.protector.tick(changedServices);
   }
 
-  /** Takes a report about an instance that this member owns. */
+  /** Applies a heartbeat for an instance that this member checks. */
   beat(beat: Beat): BeatVerdict {
-    const { book, awake } = this.parts;
+    const { book, awake } = this.deps;
     const record = book.catalog.get(beat.key);
-    // Of a life that has not been heard of here yet.
+    // The record of this incarnation has not arrived here yet.
     if (record === undefined || (beat.fence !== null && beat.fence > record.fence)) return "unknown-instance";
     if (record.kind === "removal" || (beat.fence !== null && beat.fence !== record.fence)) return "gone";
     const checks = record.checks.filter(({ id, probe }) =>
@@ -168,67 +168,67 @@ export class Caretaker {
     return "taken";
   }
 
-  /** An instance that this member owns was registered: whoever waits for its reports waits for as long as ever. */
+  /** An instance that this member checks was registered: its TTLs start over. */
   hear(key: string): void {
-    const care = this.cares.get(key);
-    const instance = this.parts.book.instance(key);
-    if (care === undefined || instance === null) return;
+    const state = this.states.get(key);
+    const instance = this.deps.book.instance(key);
+    if (state === undefined || instance === null) return;
     for (const { id, probe } of instance.checks) {
-      const known = care.checks.get(id);
+      const known = state.checks.get(id);
       if (probe.kind === "ttl" && known !== undefined)
-        known.dueMs = Math.max(known.dueMs, this.parts.awake.now + probe.ttlMs);
+        known.dueMs = Math.max(known.dueMs, this.deps.awake.now + probe.ttlMs);
     }
-    this.schedule(key, care, instance);
-    if (instance.protection !== null && !hasSilentCheck(instance)) this.reinstate(care, instance);
+    this.schedule(key, state, instance);
+    if (instance.protection !== null && !hasSilentCheck(instance)) this.reinstate(state, instance);
   }
 
   /** A protected instance registered again. Its removal starts over, as if the instance had been removed on time. */
-  private reinstate(care: Care, instance: Instance): void {
-    for (const known of care.checks.values()) known.criticalSinceMs = null;
+  private reinstate(state: InstanceState, instance: Instance): void {
+    for (const known of state.checks.values()) known.criticalSinceMs = null;
     const checks = instance.checks.map((check): Check => {
       const isExpired = expiresAtOnce(check) && check.status === "critical";
       return isExpired ? { ...check, status: "passing", output: "", sinceMs: this.wallMs() } : check;
     });
-    this.parts.book.write({ ...instance, checks, protection: null });
+    this.deps.book.write({ ...instance, checks, protection: null });
   }
 
-  /** Somebody has reason to think that an instance is dead: it is looked at now. */
+  /** Probes an instance at once, because it may be dead. */
   async doubt(key: string): Promise<void> {
-    const { book, awake } = this.parts;
+    const { book, awake } = this.deps;
     const instance = book.instance(key);
-    if (instance === null || !this.cares.has(key)) return;
+    if (instance === null || !this.states.has(key)) return;
     const doubtedAtMs = awake.now;
     const result = await this.probe(instance);
     // Its client may have found another member meanwhile.
-    const isHeard = (this.cares.get(key)?.heardAtMs ?? doubtedAtMs) > doubtedAtMs;
+    const isHeard = (this.states.get(key)?.heardAtMs ?? doubtedAtMs) > doubtedAtMs;
     const present = book.instance(key);
     if (result?.isSilent !== true || isHeard || present?.fence !== instance.fence) return;
     const reported = present.checks.filter(({ probe }) => probe.kind === "ttl");
-    const silent = reported.length > 0 ? reported : present.checks.filter(isLookedAt);
+    const silent = reported.length > 0 ? reported : present.checks.filter(isProbed);
     this.fallSilent(present, silent, `its connection closed, and ${result.output}`, result);
   }
 
-  /** How an instance looks from here: whether nothing answers. False if there is no way to look. */
+  /** Whether an instance does not respond to this member. False if it cannot be probed. */
   async isSilent(key: string): Promise<boolean> {
-    const instance = this.parts.book.instance(key);
+    const instance = this.deps.book.instance(key);
     if (instance === null) return false;
-    const { signs } = this.parts;
+    const { signs } = this.deps;
     if (signs.within(key, instance.fence, this.patienceMs(instance)) !== null) return false;
     return (await this.probe(instance))?.isSilent === true;
   }
 
-  /** Lets protected instances of a service go. Gives how many there were. */
+  /** Ends the protection of a service's instances. Returns how many there were. */
   release(namespace: string, service: string): number {
-    const held = this.parts.book.directory
+    const held = this.deps.book.directory
       .instances(namespace, service)
-      .filter((instance) => instance.protection !== null && checkerOf(instance) === this.parts.self);
+      .filter((instance) => instance.protection !== null && checkerOf(instance) === this.deps.self);
     // Each release may change other records of the service.
     for (const instance of held)
-      this.protector.end(this.parts.book.instance(keyOf(instance)) ?? instance, "released by an operator");
+      this.protector.end(this.deps.book.instance(keyOf(instance)) ?? instance, "released by an operator");
     return held.length;
   }
 
-  // --- what changes
+  // --- changes of records
 
   private note(change: RecordChange): void {
     this.protector.note(change);
@@ -240,21 +240,21 @@ export class Caretaker {
   private follow(change: RecordChange): void {
     const { key, record, former, from } = change;
     if (from !== null && this.contradicts(change)) return;
-    const { self, awake, book } = this.parts;
-    const care = this.cares.get(key);
+    const { self, awake, book } = this.deps;
+    const state = this.states.get(key);
     if (record.kind === "removal" || checkerOf(record) !== self) {
-      if (care === undefined) return;
-      const isHeard = awake.now - care.heardAtMs < this.patienceMs(former);
+      if (state === undefined) return;
+      const isHeard = awake.now - state.heardAtMs < this.patienceMs(former);
       const isSilent =
         record.kind === "removal" ||
         (record.maintenance === null && record.checks.some((check) => check.isSilent));
-      const isSameLife = former?.kind === "instance" && former.fence === record.fence;
-      // Somebody who did not hear the instance judged it; here it was heard.
+      const isSameIncarnation = former?.kind === "instance" && former.fence === record.fence;
+      // Another member found the instance silent, but this member has heard it.
       if (
         from !== null &&
         isHeard &&
         isSilent &&
-        isSameLife &&
+        isSameIncarnation &&
         !isFinal(record) &&
         former.protection === null &&
         reportedHealthOf(former) !== "critical"
@@ -264,23 +264,23 @@ export class Caretaker {
       }
       this.end(key);
     } else {
-      const isSameLife = former?.kind === "instance" && former.fence === record.fence;
-      if (!isSameLife) this.end(key);
-      // Whoever reported at another member has twice the time to find this one.
-      this.begin(record, isSameLife && checkerOf(former) !== self ? 2 : 1);
+      const isSameIncarnation = former?.kind === "instance" && former.fence === record.fence;
+      if (!isSameIncarnation) this.end(key);
+      // After a takeover, the instance has twice its TTL to find this member.
+      this.begin(record, isSameIncarnation && checkerOf(former) !== self ? 2 : 1);
     }
   }
 
-  /** Answers a member that took an instance for silent which reported here: it lives, and is looked after here from now on. */
+  /** Overrules a member that found an instance silent which reported here. This member checks it from now on. */
   private contradicts({ key, record, former }: RecordChange): boolean {
     if (former?.kind !== "instance" || isFinal(record)) return false;
     const reported = former.checks.filter(({ probe }) => probe.kind === "ttl");
     const patienceMs = this.patienceMs({ ...former, checks: reported });
     if (former.fence !== record.fence) {
-      // A life that was begun elsewhere, by a call that came late, say, ended without a word, and this one reports here.
+      // Another incarnation, perhaps from a delayed request, has expired, while this one still reports here.
       const isOther = record.kind === "removal" && record.reason === "expired";
-      if (!isOther || this.parts.signs.within(key, former.fence, patienceMs) === null) return false;
-      this.parts.book.begin(former);
+      if (!isOther || this.deps.signs.within(key, former.fence, patienceMs) === null) return false;
+      this.deps.book.begin(former);
       return true;
     }
     const wasSilent = reported.some(({ isSilent }) => isSilent);
@@ -290,16 +290,16 @@ export class Caretaker {
         : (record.protection !== null && former.protection === null) ||
           (record.checks.some(isMissed) && !wasSilent);
     if (!isNews) return false;
-    const sign = this.parts.signs.within(key, record.fence, patienceMs);
+    const sign = this.deps.signs.within(key, record.fence, patienceMs);
     if (sign === null) return false;
-    this.parts.book.write(record.kind === "removal" ? former : withoutSilence(record, former), 2);
+    this.deps.book.write(record.kind === "removal" ? former : withoutSilence(record, former), 2);
     if (sign.beat !== null) this.beat(sign.beat);
-    // The other may have looked, and be right.
+    // The other member may have probed the instance, and be right.
     if (record.kind === "removal") void this.doubt(key);
     return true;
   }
 
-  /** How long ago something good may have been heard that still counts. */
+  /** For how long a heartbeat or a successful probe still counts. */
   private patienceMs(record: RecordChange["former"]): number {
     if (record?.kind !== "instance") return 0;
     const times = record.checks.map(({ probe, intervalMs }) =>
@@ -316,104 +316,104 @@ export class Caretaker {
     // Before any write: each one leads back here.
     for (const key of released) this.damped.delete(key);
     for (const key of released) {
-      const instance = this.parts.book.instance(key);
+      const instance = this.deps.book.instance(key);
       if (instance !== null) this.change({ ...instance, flapping: null });
     }
   }
 
-  /** Begins to care, or takes new checks into account; heartbeats get `lives` times their time. */
-  private begin(instance: Instance, lives: number): void {
-    const { awake, random, timing } = this.parts;
+  /** Starts checking an instance, or picks up its changed checks. The first heartbeat is due after `ttls` times the TTL. */
+  private begin(instance: Instance, ttls: number): void {
+    const { awake, random, timing } = this.deps;
     const key = keyOf(instance);
     const nowMs = awake.now;
-    let care = this.cares.get(key);
-    if (care === undefined) {
-      care = {
+    let state = this.states.get(key);
+    if (state === undefined) {
+      state = {
         checks: new Map(),
         penalty: new FlapPenalty(),
         heardAtMs: Number.NEGATIVE_INFINITY,
         changedAtMs: Number.NEGATIVE_INFINITY,
         reuseAtMs: nowMs,
       };
-      this.cares.set(key, care);
+      this.states.set(key, state);
     }
     const ids = new Set(instance.checks.map(({ id }) => id));
-    for (const id of care.checks.keys()) if (!ids.has(id)) care.checks.delete(id);
+    for (const id of state.checks.keys()) if (!ids.has(id)) state.checks.delete(id);
     for (const check of instance.checks) {
-      const known = care.checks.get(check.id);
+      const known = state.checks.get(check.id);
       const everyMs = check.probe.kind === "ttl" ? check.probe.ttlMs : check.intervalMs;
       if (known === undefined || known.everyMs !== everyMs) {
         const waitMs =
           check.probe.kind === "ttl"
-            ? check.probe.ttlMs * lives
+            ? check.probe.ttlMs * ttls
             : random.below(Math.max(1, Math.min(check.intervalMs, timing.firstLookMs)));
-        care.checks.set(check.id, {
+        state.checks.set(check.id, {
           everyMs,
           dueMs: nowMs + waitMs,
           successes: 0,
           failures: 0,
           isRunning: false,
-          // Whoever can look does so before it draws conclusions from what others saw, or from what nobody did yet.
-          criticalSinceMs: reportedStatusOf(check) === "critical" && !isLookedAt(check) ? nowMs : null,
+          // The time until removal starts with this member's own first failed probe.
+          criticalSinceMs: reportedStatusOf(check) === "critical" && !isProbed(check) ? nowMs : null,
           output: null,
         });
       } else if (reportedStatusOf(check) !== "critical") {
         known.criticalSinceMs = null;
-      } else if (!isLookedAt(check)) {
+      } else if (!isProbed(check)) {
         known.criticalSinceMs ??= nowMs;
       }
     }
-    const ttls = instance.checks.flatMap(({ probe }) => (probe.kind === "ttl" ? [probe.ttlMs] : []));
-    this.heartbeats.expect(key, ttls.length === 0 ? null : Math.min(...ttls));
+    const ttlsMs = instance.checks.flatMap(({ probe }) => (probe.kind === "ttl" ? [probe.ttlMs] : []));
+    this.heartbeats.expect(key, ttlsMs.length === 0 ? null : Math.min(...ttlsMs));
     if (instance.flapping === null) this.damped.delete(key);
     else this.damped.add(key, serviceKeyOf(instance));
-    this.schedule(key, care, instance);
+    this.schedule(key, state, instance);
   }
 
   private end(key: string): void {
-    this.cares.delete(key);
+    this.states.delete(key);
     this.due.delete(key);
     this.heartbeats.expect(key, null);
     this.damped.delete(key);
   }
 
-  // --- what is due
+  // --- scheduling
 
-  private schedule(key: string, care: Care, instance: Instance): void {
+  private schedule(key: string, state: InstanceState, instance: Instance): void {
     let dueMs = Number.POSITIVE_INFINITY;
     for (const check of instance.checks) {
-      const known = care.checks.get(check.id);
+      const known = state.checks.get(check.id);
       if (known === undefined) continue;
       if (!known.isRunning && !isMissed(check) && check.probe.kind !== "none")
         dueMs = Math.min(dueMs, known.dueMs);
       if (known.criticalSinceMs !== null && check.removeAfterMs !== null && !isProtected(instance, check))
         dueMs = Math.min(dueMs, known.criticalSinceMs + check.removeAfterMs);
-      if (known.output !== null) dueMs = Math.min(dueMs, care.changedAtMs + this.parts.timing.outputMs);
+      if (known.output !== null) dueMs = Math.min(dueMs, state.changedAtMs + this.deps.timing.outputMs);
     }
-    if (instance.flapping !== null) dueMs = Math.min(dueMs, care.reuseAtMs);
+    if (instance.flapping !== null) dueMs = Math.min(dueMs, state.reuseAtMs);
     if (dueMs < Number.POSITIVE_INFINITY) this.due.set(key, dueMs);
   }
 
   /** Does what is due for an instance, one thing at a time: each may change or end it. */
-  private look(key: string): void {
-    const { awake, book } = this.parts;
-    for (const { id } of book.instance(key)?.checks ?? []) this.lookAt(key, id);
+  private runDue(key: string): void {
+    const { awake, book } = this.deps;
+    for (const { id } of book.instance(key)?.checks ?? []) this.runDueCheck(key, id);
     const instance = book.instance(key);
-    const care = this.cares.get(key);
-    if (instance === null || care === undefined) return;
-    if (instance.flapping !== null && care.reuseAtMs <= awake.now)
+    const state = this.states.get(key);
+    if (instance === null || state === undefined) return;
+    if (instance.flapping !== null && state.reuseAtMs <= awake.now)
       this.change({ ...instance, flapping: null });
-    else this.schedule(key, care, instance);
+    else this.schedule(key, state, instance);
   }
 
-  private lookAt(key: string, id: string): void {
-    const { awake, book, timing } = this.parts;
+  private runDueCheck(key: string, id: string): void {
+    const { awake, book, timing } = this.deps;
     const nowMs = awake.now;
     const instance = book.instance(key);
     const check = instance?.checks.find((candidate) => candidate.id === id);
-    const care = this.cares.get(key);
-    const known = care?.checks.get(id);
-    if (instance === null || check === undefined || care === undefined || known === undefined) return;
+    const state = this.states.get(key);
+    const known = state?.checks.get(id);
+    if (instance === null || check === undefined || state === undefined || known === undefined) return;
     const { removeAfterMs, probe } = check;
     if (removeAfterMs !== null && known.criticalSinceMs !== null && instance.maintenance === null) {
       if (
@@ -425,7 +425,7 @@ export class Caretaker {
         return;
       }
     }
-    if (known.output !== null && nowMs - care.changedAtMs >= timing.outputMs) {
+    if (known.output !== null && nowMs - state.changedAtMs >= timing.outputMs) {
       const { output } = known;
       known.output = null;
       book.write({ ...instance, checks: replaced(instance.checks, { ...check, output }) });
@@ -445,8 +445,8 @@ export class Caretaker {
     }
   }
 
-  private async run(key: string, instance: Instance, check: Check, known: CheckCare): Promise<void> {
-    const { awake, prober, probesMax } = this.parts;
+  private async run(key: string, instance: Instance, check: Check, known: CheckState): Promise<void> {
+    const { awake, prober, probesMax } = this.deps;
     if (this.running >= probesMax) {
       known.dueMs = awake.now + stepMs;
       return;
@@ -457,33 +457,33 @@ export class Caretaker {
     this.running--;
     known.isRunning = false;
     known.dueMs = awake.now + check.intervalMs;
-    const care = this.cares.get(key);
-    if (care?.checks.get(check.id) !== known) return;
+    const state = this.states.get(key);
+    if (state?.checks.get(check.id) !== known) return;
     this.report(key, check.id, result);
-    const present = this.parts.book.instance(key);
-    if (present !== null && this.cares.has(key)) this.schedule(key, care, present);
+    const present = this.deps.book.instance(key);
+    if (present !== null && this.states.has(key)) this.schedule(key, state, present);
   }
 
   private aliased(instance: Instance, id: string): ProbeResult {
-    const other = this.parts.book.instance(keyOf({ namespace: instance.namespace, id }));
+    const other = this.deps.book.instance(keyOf({ namespace: instance.namespace, id }));
     if (other === null) return { status: "critical", output: `there is no instance ${id}`, isSilent: false };
     const status = reportedHealthOf(other);
     return { status, output: `${id} is ${status}`, isSilent: false };
   }
 
-  // --- what follows
+  // --- results
 
-  /** Takes the result of a look or a report. */
+  /** Applies the result of a probe or a heartbeat. */
   private report(key: string, id: string, result: ProbeResult): void {
-    const { awake, book } = this.parts;
-    const care = this.cares.get(key);
-    const known = care?.checks.get(id);
+    const { awake, book } = this.deps;
+    const state = this.states.get(key);
+    const known = state?.checks.get(id);
     const instance = book.instance(key);
     const check = instance?.checks.find((candidate) => candidate.id === id);
-    if (care === undefined || known === undefined || instance === null || check === undefined) return;
+    if (state === undefined || known === undefined || instance === null || check === undefined) return;
     const nowMs = awake.now;
     if (check.probe.kind === "ttl") known.dueMs = nowMs + check.probe.ttlMs;
-    if (!result.isSilent) care.heardAtMs = nowMs;
+    if (!result.isSilent) state.heardAtMs = nowMs;
     const formerStatus = reportedStatusOf(check);
     const status = settledStatus(check, known, result.status);
     if (status === "critical") known.criticalSinceMs ??= nowMs;
@@ -492,20 +492,20 @@ export class Caretaker {
     const isSilent = status === "critical" && !isFailure && (formerStatus !== "critical" || check.isSilent);
     const isOpenUnprotected = check.status !== formerStatus && instance.protection === null;
     if (status === formerStatus && isSilent === check.isSilent && !isOpenUnprotected) {
-      this.noteOutput(key, care, known, instance, check, result.output);
+      this.noteOutput(key, state, known, instance, check, result.output);
       return;
     }
     known.output = null;
     const sinceMs = status === formerStatus ? check.sinceMs : this.wallMs();
     const checks = replaced(instance.checks, { ...check, status, output: result.output, sinceMs, isSilent });
-    care.changedAtMs = nowMs;
+    state.changedAtMs = nowMs;
     this.change(this.protector.judge(instance, { ...instance, checks }, result));
   }
 
   private noteOutput(
     key: string,
-    care: Care,
-    known: CheckCare,
+    state: InstanceState,
+    known: CheckState,
     instance: Instance,
     check: Check,
     output: string,
@@ -515,7 +515,7 @@ export class Caretaker {
       return;
     }
     known.output = output;
-    this.schedule(key, care, instance);
+    this.schedule(key, state, instance);
   }
 
   /** Marks checks as silent: the instance becomes critical, and is removed at once if a check says so and it is not protected. */
@@ -526,11 +526,11 @@ export class Caretaker {
     result: ProbeResult | null,
     graceMs = 0,
   ): void {
-    const care = this.cares.get(keyOf(instance));
-    if (care === undefined || silent.every(({ isSilent }) => isSilent)) return;
+    const state = this.states.get(keyOf(instance));
+    if (state === undefined || silent.every(({ isSilent }) => isSilent)) return;
     const checks = instance.checks.map((check): Check => {
       if (check.isSilent || !silent.includes(check)) return check;
-      const known = care.checks.get(check.id);
+      const known = state.checks.get(check.id);
       if (known !== undefined) known.output = null;
       return { ...check, status: "critical", output, sinceMs: this.wallMs(), isSilent: true };
     });
@@ -543,36 +543,36 @@ export class Caretaker {
     else this.change(instance);
   }
 
-  /** Looks at an instance in the way that it names, or whether its port is open; null: there is no way. */
+  /** Runs an instance's first active check, or else connects to its port; null: it has neither. */
   private async probe(instance: Instance): Promise<ProbeResult | null> {
-    const look = instance.checks.find(isLookedAt) ?? connectionCheck(instance);
-    return look === null ? null : this.parts.prober(instance, look);
+    const check = instance.checks.find(isProbed) ?? connectionCheck(instance);
+    return check === null ? null : this.deps.prober(instance, check);
   }
 
   private remove(instance: Instance, reason: RemovalReason, by: string): void {
     const { namespace, service, id } = instance;
-    this.parts.signs.forget(keyOf(instance));
-    this.parts.book.write({ kind: "removal", namespace, service, id, reason, by });
-    this.parts.emit({ kind: "removed", namespace, service, id, reason, by });
+    this.deps.signs.forget(keyOf(instance));
+    this.deps.book.write({ kind: "removal", namespace, service, id, reason, by });
+    this.deps.emit({ kind: "removed", namespace, service, id, reason, by });
   }
 
   /** Writes a change of state, and holds the instance back if it is flapping and its service can do without it. */
   private change(instance: Instance): void {
-    const { awake, book, emit } = this.parts;
+    const { awake, book, emit } = this.deps;
     const { namespace, service, id } = instance;
     const former = book.instance(keyOf(instance));
-    const care = this.cares.get(keyOf(instance));
-    if (former === null || care === undefined) return;
+    const state = this.states.get(keyOf(instance));
+    if (former === null || state === undefined) return;
     const isFailure =
       worstCheckOf(former) !== "critical" &&
       worstCheckOf(instance) === "critical" &&
       former.maintenance === null;
     let { flapping } = instance;
-    if (isFailure && care.penalty.fail(awake.now) && allowsDamping(this.census.ofOthers(instance))) {
-      const reuseInMs = care.penalty.reuseInMs(awake.now);
-      care.reuseAtMs = awake.now + reuseInMs;
+    if (isFailure && state.penalty.fail(awake.now) && allowsDamping(this.census.ofOthers(instance))) {
+      const reuseInMs = state.penalty.reuseInMs(awake.now);
+      state.reuseAtMs = awake.now + reuseInMs;
       if (flapping === null) emit({ kind: "flapping", namespace, service, id });
-      flapping = { changes: care.penalty.failures, untilMs: this.wallMs() + reuseInMs };
+      flapping = { changes: state.penalty.failures, untilMs: this.wallMs() + reuseInMs };
     }
     const changed = { ...instance, flapping };
     const health = reportedHealthOf(changed);
@@ -584,7 +584,7 @@ export class Caretaker {
   }
 
   private wallMs(): number {
-    return Math.round(this.parts.book.nowUs() / 1000);
+    return Math.round(this.deps.book.nowUs() / 1000);
   }
 }
 
@@ -611,18 +611,18 @@ function replaced(checks: readonly Check[], changed: Check): readonly Check[] {
   return checks.map((check) => (check.id === changed.id ? changed : check));
 }
 
-/** Whether reports did not come in time. */
+/** Whether a heartbeat is overdue. */
 function isMissed({ probe, isSilent }: Check): boolean {
   return probe.kind === "ttl" && isSilent;
 }
 
-/** Whether this member looks at the instance over the network. */
-function isLookedAt({ probe }: Check): boolean {
+/** Whether a check probes the instance over the network. */
+function isProbed({ probe }: Check): boolean {
   return probe.kind !== "ttl" && probe.kind !== "alias" && probe.kind !== "none";
 }
 
 /** The state after one more result: changes need as many in a row as the check says. */
-function settledStatus(check: Check, known: CheckCare, result: Health): Health {
+function settledStatus(check: Check, known: CheckState, result: Health): Health {
   const status = reportedStatusOf(check);
   if (result !== "critical") {
     known.failures = 0;
@@ -636,7 +636,7 @@ function settledStatus(check: Check, known: CheckCare, result: Health): Health {
   return isWarned && status === "passing" ? "warning" : status;
 }
 
-/** A look at the port of an instance that has no check of its own. */
+/** A TCP check of the port of an instance that has no active check. */
 function connectionCheck(instance: Instance): Check | null {
   if (instance.port === 0 || instance.address === "") return null;
   const host = instance.address.includes(":") ? `[${instance.address}]` : instance.address;

@@ -12,6 +12,7 @@ import {
   type Held,
   idOf,
   isFinal,
+  type LedgerMember,
   type LedgerProcess,
   ledgerMemory,
   ledgerOf,
@@ -256,10 +257,24 @@ function whoKnewBetter(
   const connectedUs = ledger.connectedSince(sign.at, node);
   if (!hasHeard && (connectedUs === null || connectedUs > sign.calledAtUs - agreeUs)) return null;
   if (!hasHeard && atUs - sign.answeredAtUs < newsUs) return null;
-  const awakeUs = ledger.awakeUs(ledger.member(node), sign.calledAtUs, atUs);
+  const member = ledger.member(node);
+  const awakeUs = ledger.awakeUs(member, sign.calledAtUs, atUs) + shortPausesUs(member, sign.calledAtUs);
   if (awakeUs >= process.ttlUs * almost) return null;
   const text = `${node} took ${record.id} for dead; it had reported to ${sign.at} at ${seconds(sign.calledAtUs)}, and may be silent for ${seconds(process.ttlUs)}`;
   return { text, isThroughOthers: !hasHeard && ledger.linkedSince(sign.at, node) === null };
+}
+
+/** A member cannot tell a pause of up to a second from load, and counts that time against its instances. */
+const shortPauseUs = 1_000_000;
+
+/** The time that a member has spent in short pauses since a moment. */
+function shortPausesUs({ awakeBefore, awakeSinceUs }: LedgerMember, fromUs: number): number {
+  let sumUs = 0;
+  for (const [at, { toUs: pausedUs }] of awakeBefore.entries()) {
+    const resumedUs = awakeBefore[at + 1]?.fromUs ?? awakeSinceUs ?? pausedUs;
+    if (resumedUs - pausedUs <= shortPauseUs) sumUs += Math.max(0, resumedUs - Math.max(fromUs, pausedUs));
+  }
+  return sumUs;
 }
 
 /** G5: nobody expires early: not for a member that slept, started again, or took over. */
