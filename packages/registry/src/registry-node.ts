@@ -785,8 +785,9 @@ export class RegistryNode {
     const instance = this.book.instance(key);
     if (!isMeant(instance, order)) return false;
     const { maintenance = instance.maintenance, isDraining = instance.isDraining } = order;
+    const drain = order.fence === undefined ? "drain" : "drain-incarnation";
     const stamps = stampsAfter(
-      order.maintenance === undefined ? "drain" : "maintenance",
+      order.maintenance === undefined ? drain : "maintenance",
       instance,
       this.book.nowUs(),
     );

@@ -175,6 +175,20 @@ describe("across a partition", () => {
     assert.deepEqual([instance?.maintenance, instance?.port, instance?.fence], ["upgrade", 81, fence]);
   });
 
+  test("a drain after a new incarnation holds for that incarnation, unless it has the former one's fence", async () => {
+    for (const isFenced of [false, true]) {
+      const { cluster } = await apart();
+      const former = isFenced ? (cluster.node(1).instance("default", "a")?.fence ?? 0) : null;
+      await deregister(cluster, 2, "a");
+      const fence = await register(cluster, 2, { ...bare("a"), port: 81 });
+      await cluster.clock.advance(10);
+      assert.ok((await cluster.clock.run(cluster.node(1).drain("default", "a", 0, former))).isKnown);
+      await heal(cluster);
+      const instance = agreed(cluster);
+      assert.deepEqual([instance?.isDraining, instance?.port, instance?.fence], [!isFenced, 81, fence]);
+    }
+  });
+
   test("the last acknowledged operation wins in random histories", async () => {
     for (let seed = 1; seed <= 60; seed++) {
       const random = new SeededRandom(seed, "history");

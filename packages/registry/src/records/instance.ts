@@ -140,6 +140,8 @@ export type Stamps = {
   readonly maintenanceUs?: number;
   /** The last drain. */
   readonly drainUs?: number;
+  /** The last drain that named no incarnation. */
+  readonly idDrainUs?: number;
 };
 
 /** Why the removal of a silent instance is delayed. */

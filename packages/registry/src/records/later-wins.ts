@@ -16,8 +16,8 @@ import type { Instance, RegistryRecord, Stamps } from "./instance.ts";
 import { isFinal } from "./version.ts";
 
 /**
- * - `register`, `deregister`: addressed to the ID, whichever incarnation has it.
- * - `update`, `deregister-incarnation`: addressed to one incarnation, by its fence.
+ * - `register`, `deregister`, `maintenance`, `drain`: addressed to the ID, whichever incarnation has it.
+ * - `update`, `deregister-incarnation`, `drain-incarnation`: addressed to one incarnation, by its fence.
  */
 export type Operation =
   | "register"
@@ -25,7 +25,8 @@ export type Operation =
   | "update"
   | "deregister-incarnation"
   | "maintenance"
-  | "drain";
+  | "drain"
+  | "drain-incarnation";
 
 /** How far a registration raises `seq`: above all changes of health that other members made meanwhile, which are one step each. */
 export const registrationSteps = 1000;
@@ -45,6 +46,8 @@ export function stampsAfter(operation: Operation, former: RegistryRecord | undef
     case "maintenance":
       return { ...known, maintenanceUs: atUs };
     case "drain":
+      return { ...known, drainUs: atUs, idDrainUs: atUs };
+    case "drain-incarnation":
       return { ...known, drainUs: atUs };
   }
 }
@@ -66,11 +69,11 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
   }
   if (isFinal(winner) || loser.fence !== winner.fence) {
     if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) {
-      const kept = withLaterMaintenance(winner, loser);
+      const kept = withLaterDrain(withLaterMaintenance(winner, loser), loser);
       return kept === winner ? null : above(winner, loser, kept, kept.stamps ?? won, winner.fence);
     }
     // The loser's incarnation has ended, so its registration begins another.
-    const begun = withLaterMaintenance(loser, winner);
+    const begun = withLaterDrain(withLaterMaintenance(loser, winner), winner);
     return above(winner, loser, begun, begun.stamps ?? lost, Math.max(winner.fence + 1, lost.idUs));
   }
   const stamps = joined(won, lost);
@@ -95,7 +98,16 @@ function withLaterMaintenance(record: RegistryRecord, other: RegistryRecord): Re
   return { ...record, maintenance: other.maintenance, stamps: { ...stamps, maintenanceUs } };
 }
 
-const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs"] as const;
+/** The same for a drain that named no incarnation. */
+function withLaterDrain(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
+  const { stamps } = record;
+  const idDrainUs = other.stamps?.idDrainUs ?? 0;
+  if (record.kind === "removal" || other.kind === "removal" || stamps === undefined) return record;
+  if (idDrainUs <= Math.max(stamps.idUs, stamps.drainUs ?? 0)) return record;
+  return { ...record, isDraining: true, stamps: { ...stamps, drainUs: idDrainUs, idDrainUs } };
+}
+
+const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs", "idDrainUs"] as const;
 
 function joined(one: Stamps, other: Stamps): Stamps {
   const stamps: { -readonly [Name in keyof Stamps]: Stamps[Name] } = { ...one };

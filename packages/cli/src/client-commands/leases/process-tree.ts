@@ -37,7 +37,7 @@ export class ProcessTree {
     const killAtMs = performance.now() + graceMs;
     this.signal("SIGTERM");
     while (performance.now() < killAtMs && this.refresh())
-      await wait(Math.min(pollMs, killAtMs - performance.now()));
+      await wait(Math.max(0, Math.min(pollMs, killAtMs - performance.now())));
     const endMs = performance.now() + killWaitMs;
     for (; performance.now() < endMs && this.refresh(); await wait(pollMs)) this.signal("SIGKILL");
   }
