@@ -74,12 +74,14 @@ export {
   type DrainReport,
   type Registered,
   type RegisterOptions,
-  type RegistryLimits,
   RegistryNode,
+  type Standing,
+} from "./registry-node.ts";
+export type { ProbeResult, Prober, RegistryJournal, RegistryLinks, RegistrySeams } from "./seams.ts";
+export {
+  type RegistryLimits,
   type RegistrySettings,
   type RegistryTiming,
   registryLimitsDefault,
   registryTimingDefault,
-  type Standing,
-} from "./registry-node.ts";
-export type { ProbeResult, Prober, RegistryJournal, RegistryLinks, RegistrySeams } from "./seams.ts";
+} from "./settings.ts";

@@ -1,5 +1,5 @@
 /**
- * One member's part of the registry: whoever can reach it can register, report and discover, whatever else is reachable.
+ * One member's part of the registry. A client that reaches it can register, send heartbeats and discover without any other member.
  */
 
 import type { NodeId } from "@quorate/raft";
@@ -9,13 +9,15 @@ import { Caretaker } from "./care/caretaker.ts";
 import type { Excess } from "./care/losses.ts";
 import { Signs } from "./care/signs.ts";
 import type { Directory } from "./directory.ts";
+import { DrainConfirmation } from "./drain-confirmation.ts";
 import type { RegistryEventSink } from "./event.ts";
 import { IndexExchange } from "./indexes/index-exchange.ts";
 import { IndexRepair } from "./indexes/index-repair.ts";
 import type { IndexTable } from "./indexes/index-table.ts";
+import { Ownership } from "./ownership.ts";
 import { BeatDesk } from "./peers/beat-desk.ts";
 import { GroupCommit } from "./peers/group-commit.ts";
-import { caretakerOf, Liveness } from "./peers/liveness.ts";
+import { Liveness } from "./peers/liveness.ts";
 import {
   type Beat,
   type BeatVerdict,
@@ -25,94 +27,31 @@ import {
   readQuestion,
   recordsPerMessageMax,
 } from "./peers/messages.ts";
+import { PeerWarnings } from "./peers/peer-warnings.ts";
 import { Spread } from "./peers/spread.ts";
 import { RecordBook } from "./record-book.ts";
 import { removalLifeMs } from "./records/catalog.ts";
-import { RegistryFormatError } from "./records/field-reader.ts";
+import { excessOf, isSame, mergedChecks } from "./records/draft.ts";
 import { checkerOf, hostMemberOf } from "./records/host-binding.ts";
 import {
   type Check,
   type Instance,
   keyOf,
-  namespaceOf,
   type Registration,
   type RegistryRecord,
 } from "./records/instance.ts";
 import { registrationSteps, stampsAfter } from "./records/later-wins.ts";
 import { needsPacking } from "./records/packed-tags.ts";
-import { clipText, readRegistration } from "./records/read-record.ts";
+import { clipText } from "./records/read-record.ts";
 import type { Mark } from "./records/version.ts";
 import type { RegistrySeams } from "./seams.ts";
-
-/** Times in milliseconds; the defaults are those of {@link registryTimingDefault}. */
-export type RegistryTiming = {
-  /** How long changes are collected before they are sent to the other members. */
-  readonly gatherMs: number;
-  /** Between two comparisons of this member's records with another's. */
-  readonly compareMs: number;
-  /** For an answer of another member. */
-  readonly requestTimeoutMs: number;
-  /** The longest that an acknowledgement waits for a peer, in each of at most two rounds. */
-  readonly replicateMs?: number;
-  /** The longest that an acknowledgement waits for the disk before it fails, in each of at most two rounds. */
-  readonly syncMs?: number;
-  /** Silence after which a member is doubted. */
-  readonly suspicionMs: number;
-  /** Longest time until a new instance is looked at. */
-  readonly firstLookMs: number;
-  /** Between two looks at a protected instance, and how long protection lasts at most. */
-  readonly verifyMs: number;
-  readonly protectionMs: number;
-  /** How often an output that changes alone is passed on at most. */
-  readonly outputMs: number;
-  /** After a removal by hand, nobody comes back by itself for so long. */
-  readonly banMs: number;
-};
-
-/** The defaults. */
-export const registryTimingDefault: Required<RegistryTiming> = Object.freeze({
-  gatherMs: 50,
-  compareMs: 5000,
-  requestTimeoutMs: 1000,
-  replicateMs: 500,
-  syncMs: 5000,
-  suspicionMs: 4000,
-  firstLookMs: 2000,
-  verifyMs: 5000,
-  protectionMs: 600_000,
-  outputMs: 5000,
-  banMs: 60_000,
-});
-
-/** Bounds of one member's registry. */
-export type RegistryLimits = {
-  readonly instancesMax: number;
-  /** Removals that are remembered. */
-  readonly removalsMax: number;
-  /** Looks at instances at the same time. */
-  readonly probesMax: number;
-};
-
-/** The defaults. */
-export const registryLimitsDefault: RegistryLimits = Object.freeze({
-  instancesMax: 200_000,
-  removalsMax: 250_000,
-  probesMax: 256,
-});
-
-/** What a {@link RegistryNode} is told. */
-export type RegistrySettings = {
-  readonly timing?: Partial<RegistryTiming>;
-  readonly limits?: Partial<RegistryLimits>;
-  readonly onEvent?: RegistryEventSink;
-  /** Records that the journal kept, and when it was written last, in milliseconds since 1970. */
-  readonly restored?: {
-    readonly records: Iterable<RegistryRecord>;
-    readonly savedMs: number;
-    /** The last index that the journal was given to reserve. Default 0. */
-    readonly reservedIndex?: number;
-  };
-};
+import {
+  type RegistryLimits,
+  type RegistrySettings,
+  type RegistryTiming,
+  registryLimitsDefault,
+  registryTimingDefault,
+} from "./settings.ts";
 
 /** How a registration is meant. */
 export type RegisterOptions = {
@@ -160,10 +99,6 @@ const tickMs = 100;
 /** A tick that comes later than this was late because the process slept. */
 const gapMs = 1000;
 const sweepMs = 60_000;
-const takeOverMs = 1000;
-const toldPollMs = 20;
-/** A peer's fence may be ahead by so much before somebody is told. */
-const clockAheadMs = 60_000;
 
 /** The registry of one member. */
 export class RegistryNode {
@@ -185,20 +120,13 @@ export class RegistryNode {
   private readonly spread: Spread;
   private readonly beats: BeatDesk;
   private readonly commits: GroupCommit;
-  /** Instances of this member's host that another member wrote last. */
-  private readonly strayed = new Set<string>();
-  /** Exchanges with members that fail, until one has not failed for a while. */
-  private readonly failures = new Map<
-    NodeId,
-    { readonly sinceMs: number; lastMs: number; isTold: boolean }
-  >();
+  private readonly ownership: Ownership;
+  private readonly drains: DrainConfirmation;
+  private readonly warnings: PeerWarnings;
   /** Instances that were removed by hand a moment ago, as far as this member knows, and until when that keeps them away. */
   private readonly bans = new Map<string, number>();
   private cancelTick: CancelTimer;
   private sweptAtMs: number;
-  private tookOverAtMs: number;
-  /** Since when no other member was heard; null: one is. */
-  private aloneSinceMs: number | null = null;
 
   constructor(seams: RegistrySeams, settings: RegistrySettings = {}) {
     const { clock, links, wallNow, random, prober, journal } = seams;
@@ -226,7 +154,7 @@ export class RegistryNode {
       timing,
       onLost: (member) => emit({ kind: "member-lost", member }),
       onBack: (member) => {
-        this.failures.delete(member);
+        this.warnings.noteBack(member);
         emit({ kind: "member-back", member });
       },
     });
@@ -258,22 +186,25 @@ export class RegistryNode {
       links,
       clock,
       timing,
-      onFailure: (member, error) => this.noteFailure(member, error),
+      onFailure: (member, error) => this.warnings.noteFailure(member, error),
     });
     this.beats = new BeatDesk({
       links,
       clock,
       timing,
       take: (beat) => this.caretaker.beat(beat),
-      adopt: (key) => this.adopt(key),
+      adopt: (key) => this.ownership.adopt(key),
       onSilence: (owner, error) => this.spread.noteSilence(owner, error),
     });
     this.commits = new GroupCommit({ clock, journal, spread: this.spread, timing });
-    this.book.subscribe(({ key, record }) => this.noteRecord(key, record));
+    const { book, liveness, directory } = this;
+    this.ownership = new Ownership({ book, liveness, links, clock });
+    this.drains = new DrainConfirmation({ directory, links, clock, requestTimeoutMs });
+    this.warnings = new PeerWarnings({ clock, wallNow, liveness, timing, emit });
+    this.book.subscribe(({ key, record }) => this.noteBan(key, record));
     if (settings.restored !== undefined) this.restore(settings.restored);
     const nowMs = clock.now();
     this.sweptAtMs = nowMs;
-    this.tookOverAtMs = nowMs;
     this.cancelTick = clock.setTimer(() => this.tick(), tickMs);
   }
 
@@ -392,7 +323,7 @@ export class RegistryNode {
   async report(beats: readonly Beat[]): Promise<readonly BeatVerdict[]> {
     const atMs = this.awake.now;
     const changing = new Set(beats.filter((beat) => changesStatus(beat, this.book.instance(beat.key))));
-    const verdicts = await this.beats.report(beats, (key) => this.ownerOf(key));
+    const verdicts = await this.beats.report(beats, (key) => this.ownership.ownerOf(key));
     for (const [place, beat] of beats.entries()) {
       const instance = verdicts[place] === "taken" ? this.book.instance(beat.key) : null;
       if (instance !== null) this.signs.note(beat.key, beat.fence ?? instance.fence, beat, atMs);
@@ -404,7 +335,7 @@ export class RegistryNode {
   }
 
   private async commitStatus(key: string): Promise<void> {
-    const checker = this.otherChecker(key);
+    const checker = this.ownership.otherChecker(key);
     if (checker !== null && !this.liveness.isLost(checker)) await this.pull(checker, key);
     await this.commits.commit(key);
   }
@@ -419,7 +350,7 @@ export class RegistryNode {
     const instance = this.book.instance(key);
     if (instance === null) return;
     // No other member knows that the client is gone.
-    if (hostMemberOf(instance) === null) this.adopt(key);
+    if (hostMemberOf(instance) === null) this.ownership.adopt(key);
     void this.caretaker.doubt(key);
     // The port of a process that is being killed may outlive its connections.
     this.seams.clock.setTimer(() => {
@@ -482,24 +413,11 @@ export class RegistryNode {
    * Who, at any member, may still send calls to an instance that is draining or gone, after so long at most. Also for instances
    * that others show in the directory.
    */
-  async untold(key: string, service: string, limitMs: number): Promise<readonly string[]> {
-    const { links } = this.seams;
-    const elsewhere = links.peers().map(async (peer) => {
-      const question = encodeMessage({ kind: "told", key, service, waitMs: limitMs });
-      try {
-        const answer = fieldsOf(await links.request(peer, question, limitMs + this.timing.requestTimeoutMs));
-        return answer.list("unconfirmed", 1_000_000, (value) => String(value));
-      } catch {
-        return [`everybody who looks at ${links.nameOf(peer)}, which did not answer`];
-      }
-    });
-    return (await Promise.all([this.untoldHere(key, service, limitMs), ...elsewhere])).flat();
+  untold(key: string, service: string, limitMs: number): Promise<readonly string[]> {
+    return this.drains.unconfirmed(key, service, limitMs);
   }
 
-  /**
-   * Somebody who followed a service fell silent: until he notices himself that he is told no more, he may go by what he was told
-   * last.
-   */
+  /** A follower of a service went silent. Until it notices that, it may use its last list, so drains wait for that long. */
   noteLostFollower(namespace: string, service: string): void {
     this.directory.noteCached(namespace, service, this.seams.clock.now() + lostFollowerMs);
   }
@@ -579,7 +497,7 @@ export class RegistryNode {
     if (question === null) throw new RangeError("this member does not know that question; upgrade it");
     switch (question.kind) {
       case "push":
-        this.checkClock(peer, question.records);
+        this.warnings.checkClock(peer, question.records);
         return encodeMessage(this.spread.answer(peer, question));
       case "digest":
       case "compare":
@@ -603,7 +521,7 @@ export class RegistryNode {
         return encodeMessage({ isSilent: await this.caretaker.isSilent(question.key) });
       case "told":
         return encodeMessage({
-          unconfirmed: await this.untoldHere(question.key, question.service, question.waitMs),
+          unconfirmed: await this.drains.unconfirmedHere(question.key, question.service, question.waitMs),
         });
     }
   }
@@ -626,16 +544,11 @@ export class RegistryNode {
     const nowMs = this.seams.clock.now();
     this.liveness.tick();
     this.book.showLostHosts((member) => this.liveness.isLost(member));
-    this.reclaim();
-    this.noteCompany();
+    this.ownership.tick();
     this.spread.tick((peer) => this.liveness.isHeard(peer));
     this.indexRepair?.tick((peer) => this.liveness.isHeard(peer));
     this.indexExchange.tick((peer) => this.liveness.isHeard(peer));
     this.caretaker.tick();
-    if (nowMs - this.tookOverAtMs >= takeOverMs) {
-      this.tookOverAtMs = nowMs;
-      this.takeOver();
-    }
     if (nowMs - this.sweptAtMs >= sweepMs) {
       this.sweptAtMs = nowMs;
       for (const [key, untilMs] of this.bans) if (untilMs <= nowMs) this.bans.delete(key);
@@ -646,68 +559,11 @@ export class RegistryNode {
     this.cancelTick = this.seams.clock.setTimer(() => this.tick(), tickMs);
   }
 
-  private noteRecord(key: string, record: RegistryRecord): void {
-    this.noteBan(key, record);
-    if (record.kind === "instance" && this.isStrayed(record)) this.strayed.add(key);
-  }
-
-  private isStrayed(instance: Instance): boolean {
-    const { self } = this.seams.links;
-    return hostMemberOf(instance) === self && instance.owner !== self;
-  }
-
-  /** Takes back instances of this host that another member adopted, or that a member of an earlier release took over. */
-  private reclaim(): void {
-    for (const key of this.strayed) {
-      this.strayed.delete(key);
-      const instance = this.book.instance(key);
-      if (instance === null || !this.isStrayed(instance)) continue;
-      const { isAdopted: _ended, ...reclaimed } = instance;
-      this.book.write(reclaimed, 2);
-    }
-  }
-
   /** Counted from here and now: clocks of others say nothing. */
   private noteBan(key: string, record: RegistryRecord): void {
     if (record.kind === "removal" && record.reason === "operator")
       this.bans.set(key, this.seams.clock.now() + this.timing.banMs);
     else this.bans.delete(key);
-  }
-
-  /** Takes over this member's share of the floating instances of members that are lost. */
-  private takeOver(): void {
-    const { self } = this.seams.links;
-    const { owners } = this.book.catalog;
-    if (![...owners.keys()].some((owner) => this.liveness.isLost(owner))) return;
-    const living = this.liveness.living();
-    const orphans: Instance[] = [];
-    for (const record of this.book.catalog.all()) {
-      if (record.kind !== "instance" || !this.liveness.isLost(record.owner) || hostMemberOf(record) !== null)
-        continue;
-      if (caretakerOf(keyOf(record), living) === self) orphans.push(record);
-      if (orphans.length === takeOverMax) break;
-    }
-    for (const orphan of orphans) this.book.write(orphan);
-  }
-
-  /** Whoever was alone for longer than removals are remembered may hold what others removed long ago. */
-  private noteCompany(): void {
-    const { links, clock } = this.seams;
-    const peers = links.peers();
-    if (peers.length === 0 || peers.some((peer) => this.liveness.isHeard(peer))) {
-      if (this.aloneSinceMs !== null && clock.now() - this.aloneSinceMs >= removalLifeMs) this.forgetOthers();
-      this.aloneSinceMs = null;
-    } else {
-      this.aloneSinceMs ??= clock.now();
-    }
-  }
-
-  private forgetOthers(): void {
-    const { self } = this.seams.links;
-    for (const record of this.book.catalog.all()) {
-      const isOwn = record.owner === self || (record.kind === "instance" && hostMemberOf(record) === self);
-      if (!isOwn) this.book.forget(keyOf(record));
-    }
   }
 
   private restore({ records, savedMs, reservedIndex = 0 }: NonNullable<RegistrySettings["restored"]>): void {
@@ -720,44 +576,19 @@ export class RegistryNode {
     this.directory.continueAbove(Math.round(latestMs * 1000));
     for (const record of known) {
       this.book.restore(record);
-      this.noteRecord(keyOf(record), record);
+      this.noteBan(keyOf(record), record);
+      this.ownership.note(keyOf(record), record);
     }
     if (this.seams.wallNow() - savedMs >= removalLifeMs && this.seams.links.peers().length > 0)
-      this.forgetOthers();
+      this.ownership.forgetOthers();
     this.caretaker.resume();
-  }
-
-  /** The other member that takes an instance's heartbeats; null: this one does, having adopted it if necessary. */
-  private ownerOf(key: string): NodeId | null {
-    const checker = this.otherChecker(key);
-    if (checker === null || !this.liveness.isLost(checker)) return checker;
-    this.adopt(key);
-    return null;
-  }
-
-  private otherChecker(key: string): NodeId | null {
-    const instance = this.book.instance(key);
-    const checker = instance === null ? null : checkerOf(instance);
-    return checker === this.seams.links.self ? null : checker;
-  }
-
-  /**
-   * Checks an instance from now on, because its client is here and its member does not respond. A host-bound instance is adopted
-   * only if heartbeats are all that it needs: its probes would reach the wrong host from here.
-   */
-  private adopt(key: string): void {
-    const instance = this.book.instance(key);
-    if (instance === null || checkerOf(instance) === this.seams.links.self) return;
-    // Two steps: a member that hears the instance wins over the verdict of one that does not.
-    if (hostMemberOf(instance) === null) this.book.write(instance, 2);
-    else if (livesByHeartbeats(instance)) this.book.write({ ...instance, isAdopted: true }, 2);
   }
 
   /** Has the member that checks an instance apply an order, so that it meets no other change on its way, and commits it. */
   private async order(key: string, order: Order): Promise<boolean> {
     // A member of an earlier release ignores the fence.
     if (!isMeant(this.book.instance(key), order)) return false;
-    const checker = this.otherChecker(key);
+    const checker = this.ownership.otherChecker(key);
     const isKnown =
       checker === null || this.liveness.isLost(checker)
         ? this.obey(key, order)
@@ -798,36 +629,6 @@ export class RegistryNode {
     return true;
   }
 
-  /** Who of this member's followers has not been told within that time that an instance goes. */
-  private async untoldHere(key: string, service: string, waitMs: number): Promise<readonly string[]> {
-    const { clock } = this.seams;
-    const namespace = namespaceOf(key);
-    const endMs = clock.now() + waitMs;
-    while (this.directory.instance(key)?.isDraining === false) {
-      if (clock.now() >= endMs)
-        return [`everybody who looks at ${this.seams.links.nameOf(this.seams.links.self)}`];
-      await this.wait(toldPollMs);
-    }
-    const index = this.directory.serviceIndex(namespace, service);
-    const cachedUntilMs = this.directory.cachedUntilMs(namespace, service);
-    for (;;) {
-      const unconfirmed = this.directory.unconfirmed(namespace, service, index);
-      const isCached = clock.now() < cachedUntilMs;
-      if (unconfirmed.length === 0 && !isCached) return [];
-      if (clock.now() >= endMs)
-        return isCached
-          ? [...unconfirmed, "somebody who was lost a moment ago, or uses an older answer"]
-          : unconfirmed;
-      await this.wait(toldPollMs);
-    }
-  }
-
-  private wait(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.seams.clock.setTimer(resolve, ms);
-    });
-  }
-
   /** For other members, in whole milliseconds. */
   private heardAgoMs(member: NodeId): number | null {
     const agoMs = this.seams.links.heardAgoMs(member);
@@ -854,61 +655,13 @@ export class RegistryNode {
         : `; ${this.seams.links.nameOf(this.seams.links.self)} does not hear ${missing.join(", ")}`;
     return `${lost} of ${size} fell silent within a minute${where}`;
   }
-
-  /** Says once what keeps a member that is heard from exchanging records. */
-  private noteFailure(member: NodeId, error: unknown): void {
-    const nowMs = this.seams.clock.now();
-    let failure = this.failures.get(member);
-    if (failure === undefined || nowMs - failure.lastMs > this.timing.compareMs * 2) {
-      failure = { sinceMs: nowMs, lastMs: nowMs, isTold: false };
-      this.failures.set(member, failure);
-    }
-    failure.lastMs = nowMs;
-    if (failure.isTold || nowMs - failure.sinceMs < this.timing.suspicionMs || !this.liveness.isHeard(member))
-      return;
-    failure.isTold = true;
-    const message = error instanceof Error ? error.message : String(error);
-    this.emit({ kind: "exchange-failed", member, message });
-  }
-
-  private checkClock(member: NodeId, records: readonly RegistryRecord[]): void {
-    const latestMs = Math.max(...records.map(({ fence }) => fence / 1000));
-    const aheadMs = Math.round(latestMs - this.seams.wallNow());
-    if (aheadMs > clockAheadMs) this.emit({ kind: "clock-ahead", member, aheadMs });
-  }
 }
 
-/** Between two looks at an instance whose client went without a word. */
+/** Between the two probes of an instance whose client's connection broke. */
 const secondLookMs = 1000;
 
-/** Within so long whoever is told nothing any more notices it. */
+/** A follower notices within this time that its connection is dead. */
 const lostFollowerMs = 15_000;
-
-/** Instances that are taken over in one turn. */
-const takeOverMax = 500;
-
-/** Checks as registered, with the state that those of the same name have, if anybody looks after it. */
-function mergedChecks(
-  { checks }: Registration,
-  former: Instance | null,
-  replaces: boolean,
-  nowMs: number,
-): readonly Check[] {
-  const merged = checks.map((check): Check => {
-    const known = former?.checks.find(({ id }) => id === check.id);
-    if (known === undefined) return { ...check, sinceMs: nowMs, isSilent: false };
-    const { status, output, sinceMs } = known;
-    // Who registers is not silent, whatever he was.
-    const isSilent = known.isSilent && check.probe.kind !== "ttl";
-    // Nobody looks, so what is said now is the state.
-    if (check.probe.kind === "none")
-      return { ...check, sinceMs: check.status === status ? sinceMs : nowMs, isSilent: false };
-    return { ...check, status, output, sinceMs, isSilent };
-  });
-  if (replaces || former === null) return merged;
-  // Checks keep their places, or a repeated registration would be a change.
-  return [...new Map([...former.checks, ...merged].map((check) => [check.id, check])).values()];
-}
 
 function changesStatus(beat: Beat, instance: Instance | null): boolean {
   const isChanged = ({ id, probe, status }: Check): boolean =>
@@ -918,30 +671,4 @@ function changesStatus(beat: Beat, instance: Instance | null): boolean {
 
 function isMeant(instance: Instance | null, { fence }: Order): instance is Instance {
   return instance !== null && instance.fence === (fence ?? instance.fence);
-}
-
-function livesByHeartbeats({ checks }: Instance): boolean {
-  const kinds = checks.map(({ probe }) => probe.kind);
-  return (
-    kinds.includes("ttl") && kinds.every((kind) => kind === "ttl" || kind === "none" || kind === "alias")
-  );
-}
-
-/** Which limit a registration exceeds; null: none. */
-function excessOf(registration: Registration): string | null {
-  try {
-    readRegistration(registration);
-    return null;
-  } catch (error) {
-    if (error instanceof RegistryFormatError) return error.message;
-    throw error;
-  }
-}
-
-/** Whether a draft says nothing new. Both are plain values; the order of their fields is that of `draft`. */
-function isSame(draft: object, former: Instance): boolean {
-  const known = former as unknown as Readonly<Record<string, unknown>>;
-  return Object.entries(draft).every(
-    ([name, value]) => JSON.stringify(value) === JSON.stringify(known[name]),
-  );
 }

@@ -1,0 +1,76 @@
+/**
+ * The timing and limits of one member's registry, and their defaults.
+ */
+
+import type { RegistryEventSink } from "./event.ts";
+import type { RegistryRecord } from "./records/instance.ts";
+
+/** Times in milliseconds; the defaults are those of {@link registryTimingDefault}. */
+export type RegistryTiming = {
+  /** How long changes are collected before they are sent to the other members. */
+  readonly gatherMs: number;
+  /** Between two comparisons of this member's records with another's. */
+  readonly compareMs: number;
+  /** For an answer of another member. */
+  readonly requestTimeoutMs: number;
+  /** The longest that an acknowledgement waits for a peer, in each of at most two rounds. */
+  readonly replicateMs?: number;
+  /** The longest that an acknowledgement waits for the disk before it fails, in each of at most two rounds. */
+  readonly syncMs?: number;
+  /** Silence after which a member is doubted. */
+  readonly suspicionMs: number;
+  /** Longest time until a new instance is looked at. */
+  readonly firstLookMs: number;
+  /** Between two looks at a protected instance, and how long protection lasts at most. */
+  readonly verifyMs: number;
+  readonly protectionMs: number;
+  /** How often an output that changes alone is passed on at most. */
+  readonly outputMs: number;
+  /** After a removal by hand, nobody comes back by itself for so long. */
+  readonly banMs: number;
+};
+
+/** The defaults. */
+export const registryTimingDefault: Required<RegistryTiming> = Object.freeze({
+  gatherMs: 50,
+  compareMs: 5000,
+  requestTimeoutMs: 1000,
+  replicateMs: 500,
+  syncMs: 5000,
+  suspicionMs: 4000,
+  firstLookMs: 2000,
+  verifyMs: 5000,
+  protectionMs: 600_000,
+  outputMs: 5000,
+  banMs: 60_000,
+});
+
+/** Bounds of one member's registry. */
+export type RegistryLimits = {
+  readonly instancesMax: number;
+  /** Removals that are remembered. */
+  readonly removalsMax: number;
+  /** Looks at instances at the same time. */
+  readonly probesMax: number;
+};
+
+/** The defaults. */
+export const registryLimitsDefault: RegistryLimits = Object.freeze({
+  instancesMax: 200_000,
+  removalsMax: 250_000,
+  probesMax: 256,
+});
+
+/** Options of a `RegistryNode`. */
+export type RegistrySettings = {
+  readonly timing?: Partial<RegistryTiming>;
+  readonly limits?: Partial<RegistryLimits>;
+  readonly onEvent?: RegistryEventSink;
+  /** Records that the journal kept, and when it was written last, in milliseconds since 1970. */
+  readonly restored?: {
+    readonly records: Iterable<RegistryRecord>;
+    readonly savedMs: number;
+    /** The last index that the journal was given to reserve. Default 0. */
+    readonly reservedIndex?: number;
+  };
+};
