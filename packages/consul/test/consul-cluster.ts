@@ -48,6 +48,8 @@ export type SeenEntry = {
 /** The cluster. */
 export class ConsulCluster {
   readonly all: StoreCluster;
+  /** Checks that nobody runs, because their host is lost. */
+  readonly unchecked = new Set<string>();
   private readonly fronts = new Map<string, Front>();
   private readonly passing = new Set(["serfHealth"]);
   private readonly wakes = new Set<() => void>();
@@ -94,6 +96,9 @@ export class ConsulCluster {
     return {
       name: agent.name,
       hasMember,
+      spelling: (name) => name,
+      isDown: (name) => !this.fronts.has(name),
+      isUnchecked: ({ serviceChecks }) => serviceChecks.some((check) => this.unchecked.has(check)),
       trouble: ({ node, nodeChecks, serviceChecks }) => {
         if (!hasMember(node)) return "Missing node registration";
         const critical = [...nodeChecks, ...serviceChecks].find((check) => !this.passing.has(check));

@@ -24,7 +24,15 @@ async function start(): Promise<{
   const root = await loginAs(server, "root");
   for (const prefix of ["consul/kv/app/", "consul/kv-meta/app/"])
     await grant(server, "ab", prefix, prefix.replace(/\/$/, "0"), PermissionType.readWrite, root);
-  const health = { name: "a", hasMember: () => true, trouble: () => null, watch: () => () => undefined };
+  const health = {
+    name: "a",
+    hasMember: () => true,
+    spelling: String,
+    isDown: () => false,
+    isUnchecked: () => false,
+    trouble: () => null,
+    watch: () => () => undefined,
+  };
   const keys = new ConsulKeys(server.storeMember, clockOf(kit.time), health, (_what, error) => {
     throw error;
   });

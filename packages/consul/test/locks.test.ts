@@ -117,6 +117,31 @@ it("a session ends with a check that it names, whoever renews it", async () => {
   assert.equal(refused, "500 Missing check 'web:alive' registration");
 });
 
+it("a session ends with its check while its member is down, and when nobody runs the check", async () => {
+  const cluster = await ConsulCluster.started();
+  const [home, other] = cluster.hosts as readonly [Host, Host];
+  for (const ID of ["failing", "unchecked", "passing"]) {
+    cluster.setCheck(ID, true);
+    await cluster.session({ Name: ID, TTL: "1h", ServiceChecks: [{ ID }] }, home);
+  }
+  const namesAfter = async (ms: number): Promise<string> => {
+    await cluster.all.cluster.advance(ms);
+    const { text } = await cluster.send("GET /v1/session/list", {}, other);
+    const sessions = JSON.parse(text) as readonly { readonly Name: string }[];
+    return sessions
+      .map(({ Name }) => Name)
+      .sort()
+      .join(" ");
+  };
+  cluster.kill(home);
+  cluster.setCheck("serfHealth", false);
+  assert.equal(await namesAfter(20_000), "failing passing unchecked");
+  cluster.unchecked.add("unchecked");
+  cluster.setCheck("failing", false);
+  assert.equal(await namesAfter(10_000), "passing unchecked");
+  assert.equal(await namesAfter(15_000), "passing");
+});
+
 it("a new session ends with its check also at a member that has just started", async () => {
   const cluster = await ConsulCluster.started();
   cluster.setCheck("disk", true);

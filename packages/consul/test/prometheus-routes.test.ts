@@ -107,3 +107,12 @@ test("metadata that only the gRPC API accepts yields valid XML and valid label n
   const groups = JSON.parse(await get("/prometheus/targets")) as readonly Group[];
   for (const { labels } of groups) for (const name of Object.keys(labels)) assert.match(name, /^_\w+$/);
 });
+
+test("service names are found in any case, and are one application in Eureka's list", async () => {
+  const { get, targets, node } = await serving();
+  node.register({ ...bare("web-3", "Web"), address: "10.0.0.8", port: 80 });
+  const found = (await targets("?service=WEB&service=web")).split(" ").sort();
+  assert.deepEqual(found, ["10.0.0.7:8080", "10.0.0.8:80", "10.0.1.1:8081"]);
+  assert.equal(await targets("?service=Consul"), "10.0.1.1:2380");
+  assert.equal((await get("/eureka/apps")).match(/<application><name>WEB</g)?.length, 1);
+});

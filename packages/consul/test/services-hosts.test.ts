@@ -152,7 +152,7 @@ describe("a service that is registered from its member's host", () => {
     assert.equal(await hosts.offered(2), "10.0.1.1:80");
     assert.deepEqual(await Promise.all([1, 2, 3].map((at) => hosts.listed(at, "services"))), ["w", "", ""]);
     assert.deepEqual(await Promise.all([1, 2].map((at) => hosts.listed(at, "checks"))), [
-      "other service:w disk",
+      "service:w other disk",
       "",
     ]);
     assert.equal(hosts.member(1).node.instance("consul-nodes", "n1")?.attributes["registeredFrom"], local);
@@ -178,6 +178,42 @@ describe("a service that is registered from its member's host", () => {
       ["w", "10.0.1.1:80"],
     );
     assert.equal(hosts.member(3).node.instance("consul-nodes", "n1"), null);
+  });
+
+  it("leaves a session's check unchecked when its member dies, unlike a floating service", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, local, { Check: ttl });
+    await hosts.register(1, hostA, { ID: "f", Address: hostA, Check: ttl });
+    const sessions = new CatalogHealth(hosts.member(2).services.catalog);
+    // Clients from before Consul 1.7 name service checks in the same list as node checks.
+    const bound = { node: "n1", nodeChecks: ["service:w"], serviceChecks: [] };
+    const floating = { node: "n1", nodeChecks: [], serviceChecks: ["service:f"] };
+    assert.deepEqual([sessions.trouble(bound), sessions.isUnchecked(bound)], [null, false]);
+    assert.equal(sessions.isDown("n1"), false);
+    hosts.cluster.kill(1);
+    await hosts.wait(10_000);
+    assert.deepEqual([sessions.isDown("n1"), sessions.isUnchecked(bound)], [true, true]);
+    assert.deepEqual([sessions.trouble(floating), sessions.isUnchecked(floating)], [null, false]);
+    await hosts.put(3, hostA, "check/fail/service:f");
+    assert.equal(sessions.trouble(floating), "Check 'service:f' is in critical state");
+  });
+
+  it("is reached by catalog writes and sessions that spell its node in another case", async () => {
+    const hosts = await Hosts.started();
+    await hosts.register(1, local);
+    const member = hosts.member(2);
+    const write = (route: string, body: object) => member.value(`PUT /v1/catalog/${route}`, body);
+    const Service = { ID: "w", Service: "web", Tags: ["primary"] };
+    await write("register", { Node: "N1", SkipNodeUpdate: true, Service });
+    for (const Node of ["Ext", "EXT"]) await write("register", { Node, Address: hostA, Service });
+    const listed = (await hosts.entries(2, "web?near=N1")).map(
+      ({ Node, Service }) => `${Node.Node} ${Service.Tags.join()}`,
+    );
+    assert.deepEqual(listed, ["n1 primary", "Ext primary"]);
+    assert.equal(new CatalogHealth(member.services.catalog).spelling("N1"), "n1");
+    await write("deregister", { Node: "N1", ServiceID: "w" });
+    await write("deregister", { Node: "ext" });
+    assert.deepEqual(await hosts.entries(2), []);
   });
 
   it("can be removed at any member while its host is dead", async () => {

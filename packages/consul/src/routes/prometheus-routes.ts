@@ -8,7 +8,7 @@ import { badRequest, jsonAnswer } from "../http/answer.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import type { Route } from "../http/routes.ts";
 import { clusterService } from "../services/catalog.ts";
-import type { CatalogRoutesParts } from "../services/catalog-routes.ts";
+import { type CatalogRoutesParts, readableSpellings } from "../services/catalog-routes.ts";
 import {
   type AgentService,
   aggregatedStatus,
@@ -54,12 +54,16 @@ export function prometheusRoutes({ catalog, desk, callerOf }: PrometheusRoutesPa
     if (wrong !== undefined)
       throw badRequest(`Invalid health: "${wrong}" must be one of ${healths.join(", ")}`);
     const caller = await callerOf(request);
-    for (const name of asked.length === 0 ? [null] : asked)
-      desk.demandService(serviceNamespace, name, caller);
+    if (asked.length === 0) desk.demandService(serviceNamespace, null, caller);
+    const spellings = asked.flatMap((name) => {
+      const readable = readableSpellings({ catalog, desk }, name, caller);
+      if (readable.length === 0) desk.demandService(serviceNamespace, name, caller);
+      return readable;
+    });
     // Like `?passing`: a query for healthy instances only includes those that protection keeps offered.
     const failsOpen = wantedHealths.includes("passing") && !wantedHealths.includes("critical");
     const all = catalog.serviceNames().flatMap(([name]) => (name === clusterService ? [] : [name]));
-    return [...new Set(asked.length === 0 ? all : asked)]
+    return [...new Set(asked.length === 0 ? all : spellings)]
       .flatMap((name) => catalog.instances(name))
       .filter((instance) => hasTags(request, instance))
       .map((instance) => describe(instance, failsOpen))
@@ -134,12 +138,9 @@ const eurekaStatus: Readonly<Record<Target["health"], string>> = {
 
 /** All instances as Eureka lists them: an application for each service. */
 function eurekaApps(targets: readonly Target[]): string {
-  const services = Map.groupBy(targets, ({ service }) => service.Service);
+  const services = Map.groupBy(targets, ({ service }) => service.Service.toUpperCase());
   const applications = [...services].map(([name, instances]) =>
-    element(
-      "application",
-      element("name", text(name.toUpperCase())) + instances.map(eurekaInstance).join(""),
-    ),
+    element("application", element("name", text(name)) + instances.map(eurekaInstance).join("")),
   );
   return `<?xml version="1.0" encoding="UTF-8"?>\n${element("applications", applications.join(""))}\n`;
 }

@@ -101,7 +101,7 @@ function readSession(body: Uint8Array, health: SessionHealth): NewSession {
   const ttl = fields.text("TTL") ?? "";
   const ttlMs = readTtl(ttl);
   const checks = {
-    node: fields.text("Node") || health.name,
+    node: health.spelling(fields.text("Node") || health.name),
     nodeChecks: fields.texts("NodeChecks") ?? fields.texts("Checks") ?? [nodeCheck],
     serviceChecks: (fields.objects("ServiceChecks") ?? []).map((check) => check.text("ID") ?? ""),
   };

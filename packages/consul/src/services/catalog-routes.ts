@@ -23,7 +23,6 @@ import {
   type HealthCheck,
   shapes,
 } from "./description.ts";
-import { type MemberNode, nodeNamespace } from "./nodes.ts";
 import { hasNodeMeta, hasTags, keep } from "./queries.ts";
 import type { Registrar, ServiceDesk } from "./registrar.ts";
 import { readAddress, readCatalogService, readMeta, serviceNamespace } from "./service-definition.ts";
@@ -56,7 +55,7 @@ const checksMax = 256;
 
 /** All of `/v1/catalog` and `/v1/health`. */
 export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
-  const { catalog, registrar, desk, callerOf } = parts;
+  const { catalog, registrar, callerOf } = parts;
   const { nodes } = catalog;
 
   const get = (path: string, read: (request: ConsulRequest) => Read): Route => ({
@@ -69,12 +68,6 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
     request.has("node-meta") ? [topic, topics.nodes] : [topic];
   const instancesOf = (spellings: readonly string[]): readonly Instance[] =>
     spellings.flatMap((name) => catalog.instances(name));
-  /** The node with this name, or else with one that differs only in case. */
-  const findNode = (name: string): CatalogNode | null => {
-    const isAlike = ({ node }: MemberNode): boolean => node.Node.toLowerCase() === name.toLowerCase();
-    const [other = nodes.ofCluster.find(isAlike)?.node.Node] = desk.directory.spellings(nodeNamespace, name);
-    return nodes.find(name) ?? (other === undefined ? null : nodes.find(other));
-  };
 
   const serviceChecks = (instance: Instance): readonly HealthCheck[] =>
     describeServiceChecks(instance, nodes.of(instance).Node);
@@ -113,7 +106,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
   const hostServices = (
     request: ConsulRequest,
   ): { readonly node: CatalogNode; readonly services: readonly AgentService[] } | null => {
-    const node = findNode(request.name);
+    const node = nodes.find(nodes.spelling(request.name));
     if (node === null) return null;
     const services = catalog.on(node).map((instance) => describeService(instance, node));
     return { node, services: keep(request, shapes.service, services) };
@@ -227,7 +220,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       return {
         topics: ofChecks(request, topics.nodeChecks(request.name)),
         value: () => {
-          const node = findNode(request.name);
+          const node = nodes.find(nodes.spelling(request.name));
           return node === null ? [] : checksOf(request, hostChecks(node));
         },
       };
@@ -263,7 +256,7 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
       path: "/v1/catalog/deregister",
       handle: async (request) => {
         const fields = new Fields(parseBody(request.body));
-        const host = textOf(fields, "Node");
+        const host = nodes.spelling(textOf(fields, "Node"));
         if (host === "") throw badRequest("Must provide node");
         checkDatacenter(fields, parts.datacenter);
         const caller = await callerOf(request);
@@ -276,13 +269,14 @@ export function catalogRoutes(parts: CatalogRoutesParts): readonly Route[] {
 
 /** A read as something that blocking queries can wait for. @throws RpcError if the caller may not read it */
 function resourceOf(
-  { catalog: { indexes }, desk }: CatalogRoutesParts,
+  { catalog, desk }: CatalogRoutesParts,
   request: ConsulRequest,
   { topics: watched, service, value }: Read,
   caller: RegistryCaller,
 ): Resource {
+  const { indexes } = catalog;
   const spellings = (): readonly string[] =>
-    service === undefined ? [] : readableSpellings(desk, service, caller);
+    service === undefined ? [] : readableSpellings({ catalog, desk }, service, caller);
   if (spellings().length === 0) desk.demandService(serviceNamespace, service ?? null, caller);
   // Unlike the greatest index, the sum rises whenever one of the topics does.
   const index = (): number => watched.reduce((sum, topic) => sum + indexes.get(topic), 0);
@@ -324,8 +318,12 @@ function resourceOf(
  * The registered names that equal `service` but for case, and that the caller may read. Permissions are ranges of keys, in which
  * case matters, so each spelling is checked by itself.
  */
-function readableSpellings(desk: ServiceDesk, service: string, caller: RegistryCaller): readonly string[] {
-  const known = desk.directory.spellings(serviceNamespace, service);
+export function readableSpellings(
+  { catalog, desk }: { readonly catalog: ServiceCatalog; readonly desk: Pick<ServiceDesk, "demandService"> },
+  service: string,
+  caller: RegistryCaller,
+): readonly string[] {
+  const known = catalog.directory.spellings(serviceNamespace, service);
   const names = service.toLowerCase() === clusterService ? [...new Set([clusterService, ...known])] : known;
   return names.filter((name) => {
     try {
@@ -340,11 +338,11 @@ function readableSpellings(desk: ServiceDesk, service: string, caller: RegistryC
 
 /** A host that is no member, a service of it, and checks of either, which somebody else runs. */
 async function registerExternal(
-  { registrar, datacenter }: CatalogRoutesParts,
+  { catalog, registrar, datacenter }: CatalogRoutesParts,
   fields: Fields,
   caller: RegistryCaller,
 ): Promise<void> {
-  const host = textOf(fields, "Node");
+  const host = catalog.nodes.spelling(textOf(fields, "Node"));
   const isKept = fields.flag("SkipNodeUpdate") === true;
   const address = readAddress(fields, "Address");
   if (host === "") throw badRequest("Must provide node");
@@ -432,7 +430,7 @@ function nearest(
   const near = request.text("near") ?? "";
   if (near === "") return placed;
   const { nodes } = catalog;
-  const host = near === "_agent" ? nodes.self : nodes.find(near);
+  const host = near === "_agent" ? nodes.self : nodes.find(nodes.spelling(near));
   if (host === null) return placed;
   const zones = new Set(catalog.on(host).flatMap(({ zone }) => (zone === "" ? [] : [zone])));
   const distance = ([{ zone }, node]: readonly [Instance, CatalogNode]): number =>

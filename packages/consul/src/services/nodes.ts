@@ -165,6 +165,13 @@ export class Nodes {
     return this.names.get(name)?.node ?? (record === null ? null : this.describe(record));
   }
 
+  /** The name of the node that a client means. Case counts only if it tells nodes apart; an unknown name stays as it is. */
+  spelling(name: string): string {
+    if (this.find(name) !== null) return name;
+    const member = [...this.names.keys()].find((each) => each.toLowerCase() === name.toLowerCase());
+    return member ?? this.directory.spellings(nodeNamespace, name)[0] ?? name;
+  }
+
   /** The node of an instance: the one that it names, the member that it is bound to, or else the member that owns it. */
   of(instance: Instance): CatalogNode {
     const { node, address } = instance;

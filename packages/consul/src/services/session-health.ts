@@ -2,10 +2,12 @@
  * The health that sessions stand for: their node's, and that of checks which they name.
  */
 
+import { homeMemberOf, type Instance } from "@quorate/registry";
 import type { SessionChecks, SessionHealth } from "../store/sessions.ts";
 import type { ServiceCatalog } from "./catalog.ts";
 import type { HealthCheck } from "./description.ts";
 import { describeServiceChecks } from "./description.ts";
+import { isTakenOver, type MemberNode } from "./nodes.ts";
 
 /** What sessions ask the catalog. */
 export class CatalogHealth implements SessionHealth {
@@ -20,33 +22,63 @@ export class CatalogHealth implements SessionHealth {
   }
 
   hasMember(node: string): boolean {
-    return this.catalog.nodes.ofCluster.some(({ node: { Node } }) => Node === node);
+    return this.member(node) !== undefined;
+  }
+
+  spelling(node: string): string {
+    return this.catalog.nodes.spelling(node);
+  }
+
+  isDown(node: string): boolean {
+    return (this.member(node)?.health ?? "failed") === "failed";
   }
 
   /** In Consul's words. */
   trouble({ node, nodeChecks, serviceChecks }: SessionChecks): string | null {
     const { nodes } = this.catalog;
-    const found = nodes.find(node);
-    if (found === null) return "Missing node registration";
+    if (nodes.find(node) === null) return "Missing node registration";
     // Whether a member is there is told by its sessions' leases.
     const ofNode = nodes.checks(node, true);
-    const ofServices = this.catalog.on(found).flatMap((instance) => describeServiceChecks(instance, node));
-    for (const [ids, checks] of [
-      [nodeChecks, ofNode],
-      [serviceChecks, ofServices],
-    ] as const) {
-      // Of two checks with one ID the first counts.
-      const byId = new Map(checks.toReversed().map((check) => [check.CheckID, check]));
-      for (const id of ids) {
-        const trouble = troubleOf(id, byId.get(id));
-        if (trouble !== null) return trouble;
-      }
-    }
-    return null;
+    const ofServices = this.services(node, [...nodeChecks, ...serviceChecks]).flatMap((instance) =>
+      describeServiceChecks(instance, node),
+    );
+    // Of two checks with one ID the first counts.
+    const byId = (checks: readonly HealthCheck[]): ReadonlyMap<string, HealthCheck> =>
+      new Map(checks.toReversed().map((check) => [check.CheckID, check]));
+    const [any, ofService] = [byId([...ofNode, ...ofServices]), byId(ofServices)];
+    const troubles = [
+      // The older field `Checks` names checks of both kinds.
+      ...nodeChecks.map((id) => troubleOf(id, any.get(id))),
+      ...serviceChecks.map((id) => troubleOf(id, ofService.get(id))),
+    ];
+    return troubles.find((trouble) => trouble !== null) ?? null;
+  }
+
+  isUnchecked({ node, nodeChecks, serviceChecks }: SessionChecks): boolean {
+    const ids = new Set([...nodeChecks, ...serviceChecks]);
+    return [this.catalog.nodes.record(node), ...this.services(node, [...ids])].some(
+      (each) => each?.isHostLost === true && each.checks.some(({ id }) => ids.has(id)),
+    );
   }
 
   watch(wake: () => void): () => void {
     return this.catalog.watch(wake);
+  }
+
+  private member(node: string): MemberNode | undefined {
+    return this.catalog.nodes.ofCluster.find(({ node: { Node } }) => Node === node);
+  }
+
+  /** The services of a node, followed by floating ones with one of the checks that were registered there and have moved. */
+  private services(node: string, checks: readonly string[]): readonly Instance[] {
+    const { catalog } = this;
+    const [found, member] = [catalog.nodes.find(node), this.member(node)];
+    const there = found === null ? [] : catalog.on(found);
+    const known = new Set(there.flatMap((each) => each.checks.map(({ id }) => id)));
+    const moved = [...new Set(checks)]
+      .flatMap((id) => (known.has(id) ? [] : catalog.named(`check ${id}`)))
+      .filter((each) => isTakenOver(each) && homeMemberOf(each) === member?.id);
+    return [...there, ...moved];
   }
 }
 

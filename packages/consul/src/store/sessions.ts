@@ -46,6 +46,12 @@ export type SessionHealth = {
   readonly name: string;
   /** Whether a node is a member of the cluster. */
   hasMember(node: string): boolean;
+  /** The registered name of a node that a client may spell in another case. */
+  spelling(node: string): string;
+  /** Whether the member of a node is unreachable from here, or has left the cluster. */
+  isDown(node: string): boolean;
+  /** Whether nobody runs one of the checks, because it is bound to a host that is lost. */
+  isUnchecked(checks: SessionChecks): boolean;
   /** Why a session cannot be, or not any longer: a check that does not exist, or is critical. Null: it can. */
   trouble(checks: SessionChecks): string | null;
   /** Calls back when that may have changed; returns how to end it. */
@@ -87,6 +93,8 @@ export class Sessions {
   private readonly reader: EntryReader;
   /** Sessions that this front keeps. */
   private readonly kept = new Map<string, { readonly session: Session; readonly lease: bigint }>();
+  /** Sessions on checks that other members keep. The leader examines them while their keeper is down. */
+  private readonly others = new Map<string, { readonly session: Session; uncheckedSinceMs: number | null }>();
   /** Sessions that were created here during the grace period: this member had their checks then. */
   private readonly verified = new Set<string>();
   private readonly endings: readonly (() => void)[];
@@ -101,7 +109,7 @@ export class Sessions {
       parts.changes.subscribe({
         changed: ({ type, kv }) => {
           if (type === EventType.put) this.note(kv);
-          else this.kept.delete(nameIn("sessions", kv.key) ?? "");
+          else for (const known of [this.kept, this.others]) known.delete(nameIn("sessions", kv.key) ?? "");
         },
         missed: () => this.survey(),
       }),
@@ -201,14 +209,18 @@ export class Sessions {
 
   private survey(): void {
     this.kept.clear();
+    this.others.clear();
     for (const row of rowsOf(this.parts.storeMember.store.range(rangeRequest(allSessions)))) this.note(row);
   }
 
   private note(row: KeyValue): void {
     if (nameIn("sessions", row.key) === null) return;
     const session = decodeSession(row.value);
-    if (session?.keeper === this.parts.health.name && hasChecks(session))
-      this.kept.set(session.id, { session, lease: row.lease });
+    if (session === null || !hasChecks(session)) return;
+    if (session.keeper === this.parts.health.name) this.kept.set(session.id, { session, lease: row.lease });
+    // One without a TTL expires when its keeper stops renewing it.
+    else if (session.ttl !== "" && !isForMember(session))
+      this.others.set(session.id, { session, uncheckedSinceMs: null });
   }
 
   /** Ends the sessions whose checks are critical, or gone. */
@@ -217,13 +229,33 @@ export class Sessions {
     if (!isInGrace) this.verified.clear();
     for (const { session } of this.kept.values())
       if (!isInGrace || this.verified.has(session.id)) this.endIfFailed(session);
+    if (!isInGrace) this.examineOthers();
+  }
+
+  /** Only the leader stands in for a keeper: a member that is cut off takes all others for down, and has stale checks. */
+  private examineOthers(): void {
+    const { storeMember, health, clock } = this.parts;
+    for (const other of this.others.values()) {
+      const { session } = other;
+      if (!storeMember.member.isLeader || !health.isDown(session.keeper)) {
+        other.uncheckedSinceMs = null;
+        continue;
+      }
+      // Its client renews it at another member, so the loss of the member alone does not end it.
+      const checks = { ...session, nodeChecks: session.nodeChecks.filter((check) => check !== nodeCheck) };
+      other.uncheckedSinceMs = health.isUnchecked(checks) ? (other.uncheckedSinceMs ?? clock.now()) : null;
+      const uncheckedMs = clock.now() - (other.uncheckedSinceMs ?? clock.now());
+      if (uncheckedMs >= nodeLeaseSeconds * 1000 || health.trouble(checks) !== null) this.end(session);
+    }
   }
 
   private endIfFailed(session: Session): void {
-    const { storeMember, health } = this.parts;
-    if (isForMember(session) || health.trouble(session) === null) return;
+    if (!isForMember(session) && this.parts.health.trouble(session) !== null) this.end(session);
+  }
+
+  private end({ id }: Session): void {
     // Without a leader it stays, and is examined again.
-    storeMember.execute(deleteRangeRequest(sessionAt(session.id)), asCluster).catch(() => undefined);
+    this.parts.storeMember.execute(deleteRangeRequest(sessionAt(id)), asCluster).catch(() => undefined);
   }
 
   private renewLater(): void {
