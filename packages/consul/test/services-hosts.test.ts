@@ -10,71 +10,12 @@ import { alive, bare, dead } from "@quorate/registry/test/registry-cluster";
 import { Answerer } from "../src/dns/answer.ts";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
-import type { AgentService, CatalogNode, HealthCheck } from "../src/services/description.ts";
 import { CatalogHealth } from "../src/services/session-health.ts";
 import { ApiKit, clockOf } from "./api-kit.ts";
-import { callerFrom, ServiceCluster, type ServiceMember } from "./services-kit.ts";
+import { Hosts, hostA, hostB, local, ttl } from "./hosts-kit.ts";
+import { callerFrom } from "./services-kit.ts";
 
-type Entry = { readonly Node: CatalogNode; readonly Service: AgentService; readonly Checks: HealthCheck[] };
-
-const local = "127.0.0.1";
-const [hostA, hostB] = ["10.0.0.1", "10.0.0.2"];
-const ttl = { TTL: "1h", Status: "passing" };
 const probe = { TCP: "localhost:80", Interval: "1s" };
-
-/** Three members, and clients that call them from an address. */
-class Hosts {
-  readonly cluster = new ServiceCluster(3);
-  readonly registry = this.cluster.registry;
-
-  static async started(): Promise<Hosts> {
-    const hosts = new Hosts();
-    await hosts.wait(1000);
-    return hosts;
-  }
-
-  member(id: number): ServiceMember {
-    return this.cluster.member(id);
-  }
-
-  wait(ms: number): Promise<void> {
-    return this.registry.clock.advance(ms);
-  }
-
-  /** The status of a `PUT /v1/agent/…`, once the other members have heard of it. */
-  async put(at: number, from: string, path: string, body?: object): Promise<number> {
-    const { status } = await this.member(at).send(`PUT /v1/agent/${path}`, body, { peer: `${from}:1` });
-    await this.wait(200);
-    return status;
-  }
-
-  async register(at: number, from: string, fields: object = {}): Promise<void> {
-    const service = { Name: "web", ID: "w", Port: 80, ...fields };
-    assert.equal(await this.put(at, from, "service/register", service), 200);
-  }
-
-  entries(at: number, query = "web"): Promise<readonly Entry[]> {
-    return this.member(at).value(`GET /v1/health/service/${query}`);
-  }
-
-  /** The endpoints that a member offers. */
-  async offered(at: number, service = "web"): Promise<string> {
-    const entries = await this.entries(at, `${service}?passing`);
-    return entries
-      .map(({ Node, Service }) => `${Service.Address || Node.Address}:${Service.Port}`)
-      .sort()
-      .join(" ");
-  }
-
-  async listed(at: number, what: "services" | "checks"): Promise<string> {
-    return Object.keys(await this.member(at).value(`GET /v1/agent/${what}`)).join(" ");
-  }
-
-  async heal(): Promise<void> {
-    this.registry.heal();
-    await this.wait(12_000);
-  }
-}
 
 describe("a service that is registered from its member's host", () => {
   it("fails with the member within 5 s on every route, and returns with it", async () => {

@@ -9,7 +9,7 @@
 
 import type { NodeId } from "@quorate/raft";
 import { checkerOf, originOf } from "./records/host-binding.ts";
-import { claimOf, fallbackIdAttribute, isDisplaced, withClaim } from "./records/id-claim.ts";
+import { fallbackIdAttribute, isDisplaced, nextClaim, withClaim } from "./records/id-claim.ts";
 import type { Registration } from "./records/instance.ts";
 import type { RegistryNode } from "./registry-node.ts";
 
@@ -26,8 +26,7 @@ export function withFallbackId(
   origin: string,
 ): Registration {
   const known = node.record(registration.namespace, registration.id);
-  const kept = known?.kind === "instance" ? claimOf(known) : null;
-  return withClaim(registration, { origin, freedAt: known?.fence ?? 0, ...kept, fallbackId });
+  return withClaim(registration, nextClaim(known, origin, fallbackId));
 }
 
 /** Moves displaced instances that the member `self` checks to their fallback IDs. Call it before the node meets its peers. */

@@ -151,6 +151,23 @@ describe("across a partition", () => {
     assert.equal(!late.ok && late.code, "gone");
   });
 
+  test("a reported failure outlasts a takeover and a registration on the other side", async () => {
+    const checks = reporting("a", 600_000).checks.map((check) => ({ ...check, removeAfterMs: null }));
+    const { cluster } = await apart({ ...bare("a"), checks });
+    await cluster.clock.advance(6000);
+    const beat = {
+      key: keyOf(bare("a")),
+      fence: null,
+      check: null,
+      status: "critical",
+      output: "no disk",
+    } as const;
+    await cluster.clock.run(cluster.node(2).report([beat]));
+    await register(cluster, 1, { ...bare("a"), checks, port: 81 });
+    await heal(cluster);
+    assert.deepEqual([agreed(cluster)?.checks[0]?.status, agreed(cluster)?.port], ["critical", 81]);
+  });
+
   test("maintenance and a registration are both kept, in either order", async () => {
     for (const isMaintenanceFirst of [true, false]) {
       const { cluster } = await apart();

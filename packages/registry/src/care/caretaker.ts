@@ -20,6 +20,7 @@ import {
   reportedStatusOf,
   worstCheckOf,
 } from "../records/instance.ts";
+import { withStatusStamp } from "../records/later-wins.ts";
 import { isFinal } from "../records/version.ts";
 import type { ProbeResult, Prober } from "../seams.ts";
 import type { AwakeTime } from "./awake-time.ts";
@@ -499,7 +500,8 @@ export class Caretaker {
     const sinceMs = status === formerStatus ? check.sinceMs : this.wallMs();
     const checks = replaced(instance.checks, { ...check, status, output: result.output, sinceMs, isSilent });
     state.changedAtMs = nowMs;
-    this.change(this.protector.judge(instance, { ...instance, checks }, result));
+    const changed = this.protector.judge(instance, { ...instance, checks }, result);
+    this.change(check.probe.kind === "ttl" ? withStatusStamp(changed, book.nowUs()) : changed);
   }
 
   private noteOutput(

@@ -4,18 +4,23 @@
  * The claim is stored in an instance's attributes, and stays with its removal.
  */
 
+import { hashText } from "./digest.ts";
 import type { Instance, Registration, RegistryRecord } from "./instance.ts";
 
 /** The attribute with the ID that an instance moves to when another host's instance displaces it. */
 export const fallbackIdAttribute = "fallbackId";
-/** The attribute with the rest of the claim: `FREED_AT ORIGIN`. */
+/** The attribute with the rest of the claim: `FREED_AT[,HOST:FENCE…] ORIGIN`. */
 const claimAttribute = "idClaim";
+/** Earlier holders of an ID that a claim names one by one. */
+const predecessorsMax = 8;
 
 /** A host's claim to an ID. */
 export type IdClaim = {
   /** The host that began this incarnation. Updates do not change it. */
   readonly origin: string;
-  /** The fence of the record that had the ID before; 0: none. No incarnation up to that one was displaced. */
+  /** The hosts that had the ID before, as hashes, each with its last fence; the oldest first. These were not displaced. */
+  readonly predecessors: readonly (readonly [host: number, fence: number])[];
+  /** The same for earlier holders that are not named: no incarnation up to this fence was displaced. 0: there are none. */
   readonly freedAt: number;
   readonly fallbackId: string;
 };
@@ -25,7 +30,27 @@ export function claimOf({ attributes }: RegistryRecord): IdClaim | null {
   const [claim, fallbackId] = [attributes?.[claimAttribute], attributes?.[fallbackIdAttribute]];
   if (claim === undefined || fallbackId === undefined) return null;
   const space = claim.indexOf(" ");
-  return { origin: claim.slice(space + 1), freedAt: Number(claim.slice(0, space)), fallbackId };
+  const [freedAt, ...pairs] = claim.slice(0, space).split(",");
+  const predecessors = pairs.map((pair) => {
+    const [host, fence] = pair.split(":");
+    return [Number(host), Number(fence)] as const;
+  });
+  return { origin: claim.slice(space + 1), predecessors, freedAt: Number(freedAt), fallbackId };
+}
+
+/** The claim of a host that registers an ID of which this member holds `known`. */
+export function nextClaim(known: RegistryRecord | null, origin: string, fallbackId: string): IdClaim {
+  const former = known === null ? null : claimOf(known);
+  if (known === null || former === null)
+    return { origin, predecessors: [], freedAt: known?.fence ?? 0, fallbackId };
+  if (known.kind === "instance") return { ...former, fallbackId };
+  const host = hashText(former.origin, 0);
+  const predecessors = [
+    ...former.predecessors.filter(([other]) => other !== host),
+    [host, known.fence] as const,
+  ];
+  const dropped = predecessors.length > predecessorsMax ? predecessors.shift() : undefined;
+  return { origin, predecessors, freedAt: Math.max(former.freedAt, dropped?.[1] ?? 0), fallbackId };
 }
 
 /** A registration with a claim in its attributes. */
@@ -41,11 +66,26 @@ export function inheritedClaim(former: RegistryRecord | undefined): Pick<Instanc
 
 /** Whether `present` is another host's instance, or its removal, and was registered without knowledge of `former`. */
 export function isDisplaced(former: Instance, present: RegistryRecord | null): boolean {
-  const [own, other] = [claimOf(former), present === null ? null : claimOf(present)];
-  if (own === null || other === null) return false;
-  return own.origin !== other.origin && own.fallbackId !== other.fallbackId && former.fence > other.freedAt;
+  if (present === null || !areOfDifferentHosts(former, present)) return false;
+  const { predecessors = [], freedAt = 0 } = claimOf(present) ?? {};
+  const own = hashText(claimOf(former)?.origin ?? "", 0);
+  return (
+    former.fence > freedAt && !predecessors.some(([host, fence]) => host === own && fence >= former.fence)
+  );
 }
 
-function attributesOf({ origin, freedAt, fallbackId }: IdClaim): Instance["attributes"] {
-  return { [claimAttribute]: `${freedAt} ${origin}`, [fallbackIdAttribute]: fallbackId };
+/** Whether two records of one ID were claimed by different hosts for different endpoints. */
+export function areOfDifferentHosts(one: RegistryRecord, other: RegistryRecord): boolean {
+  const [first, second] = [claimOf(one), claimOf(other)];
+  return (
+    first !== null &&
+    second !== null &&
+    first.origin !== second.origin &&
+    first.fallbackId !== second.fallbackId
+  );
+}
+
+function attributesOf({ origin, predecessors, freedAt, fallbackId }: IdClaim): Instance["attributes"] {
+  const history = [freedAt, ...predecessors.map((pair) => pair.join(":"))].join();
+  return { [claimAttribute]: `${history} ${origin}`, [fallbackIdAttribute]: fallbackId };
 }

@@ -142,6 +142,8 @@ export type Stamps = {
   readonly drainUs?: number;
   /** The last drain that named no incarnation. */
   readonly idDrainUs?: number;
+  /** The last heartbeat that changed the status of a check. */
+  readonly statusUs?: number;
 };
 
 /** Why the removal of a silent instance is delayed. */

@@ -4,7 +4,8 @@
  * The order of records (version.ts) cannot promise that: a removal outranks every record of its incarnation, and a few changes of
  * health outrank a change of maintenance. That order is fixed, because members of release cbdfdf0 use it. So records carry the
  * times of the explicit operations that they contain. A member at which the winner by order meets a record with a later operation
- * reissues that operation above the winner. Heartbeats and health checks set no time, so they never revive anything.
+ * reissues that operation above the winner. A status that a client reports is kept in the same way within its incarnation,
+ * but no heartbeat or health check ever revives anything.
  *
  * A time is above all times of the record that it follows. Wall clocks therefore decide only between operations of which neither
  * member knew the other.
@@ -12,6 +13,7 @@
 
 import { joinedIndexes } from "../indexes/record-indexes.ts";
 import { hashText } from "./digest.ts";
+import { areOfDifferentHosts } from "./id-claim.ts";
 import type { Instance, RegistryRecord, Stamps } from "./instance.ts";
 import { isFinal } from "./version.ts";
 
@@ -69,11 +71,11 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
   }
   if (isFinal(winner) || loser.fence !== winner.fence) {
     if (lost.idUs <= (isFinal(winner) ? won.contentUs : won.idUs)) {
-      const kept = withLaterDrain(withLaterMaintenance(winner, loser), loser);
+      const kept = withLaterOrders(winner, loser);
       return kept === winner ? null : above(winner, loser, kept, kept.stamps ?? won, winner.fence);
     }
     // The loser's incarnation has ended, so its registration begins another.
-    const begun = withLaterDrain(withLaterMaintenance(loser, winner), winner);
+    const begun = withLaterOrders(loser, winner);
     return above(winner, loser, begun, begun.stamps ?? lost, Math.max(winner.fence + 1, lost.idUs));
   }
   const stamps = joined(won, lost);
@@ -82,11 +84,37 @@ export function reissue(winner: RegistryRecord, loser: RegistryRecord): Registry
   const isLater = (name: keyof Stamps): boolean => (lost[name] ?? 0) > (won[name] ?? 0);
   if (!stampNames.some(isLater)) return null;
   const merged: Instance = {
-    ...(isLater("contentUs") ? loser : winner),
+    ...(isLater("contentUs") ? withLaterStatus(loser, winner) : withLaterStatus(winner, loser)),
     maintenance: (isLater("maintenanceUs") ? loser : winner).maintenance,
     isDraining: (stamps.drainUs ?? 0) > stamps.idUs,
   };
   return above(winner, loser, merged, stamps, winner.fence);
+}
+
+/** An instance whose client has just reported a new status, at `nowUs` microseconds since 1970. */
+export function withStatusStamp(instance: Instance, nowUs: number): Instance {
+  const { stamps } = instance;
+  if (stamps === undefined) return instance;
+  return { ...instance, stamps: { ...stamps, statusUs: Math.max(nowUs, (stamps.statusUs ?? 0) + 1) } };
+}
+
+/** `instance` with the state of the TTL checks of `other`, the same incarnation, if its client reported a new status there later. */
+function withLaterStatus(instance: Instance, other: Instance): Instance {
+  if ((other.stamps?.statusUs ?? 0) <= (instance.stamps?.statusUs ?? 0)) return instance;
+  const checks = instance.checks.map((check) => {
+    const reported = other.checks.find(({ id }) => id === check.id);
+    if (check.probe.kind !== "ttl" || reported?.probe.kind !== "ttl") return check;
+    const { status, output, sinceMs, isSilent } = reported;
+    return { ...check, status, output, sinceMs, isSilent };
+  });
+  return { ...instance, checks, protection: other.protection };
+}
+
+/** `record` with the later maintenance and drain of another incarnation, unless that one belongs to another host. */
+function withLaterOrders(record: RegistryRecord, other: RegistryRecord): RegistryRecord {
+  return areOfDifferentHosts(record, other)
+    ? record
+    : withLaterDrain(withLaterMaintenance(record, other), other);
 }
 
 /** Maintenance is addressed to the ID: if it was set after `record` was registered, it also holds when `other` is another incarnation. */
@@ -107,7 +135,7 @@ function withLaterDrain(record: RegistryRecord, other: RegistryRecord): Registry
   return { ...record, isDraining: true, stamps: { ...stamps, drainUs: idDrainUs, idDrainUs } };
 }
 
-const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs", "idDrainUs"] as const;
+const stampNames = ["idUs", "contentUs", "maintenanceUs", "drainUs", "idDrainUs", "statusUs"] as const;
 
 function joined(one: Stamps, other: Stamps): Stamps {
   const stamps: { -readonly [Name in keyof Stamps]: Stamps[Name] } = { ...one };

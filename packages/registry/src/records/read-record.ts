@@ -189,7 +189,16 @@ function readStamps(value: unknown, path: string): { readonly stamps: Stamps } {
   const fields = new FieldReader(value, path);
   const rare = (name: string): object | null => fields.optional(name, () => ({ [name]: fields.count(name) }));
   const [idUs, contentUs] = [fields.count("idUs"), fields.count("contentUs")];
-  return { stamps: { idUs, contentUs, ...rare("maintenanceUs"), ...rare("drainUs"), ...rare("idDrainUs") } };
+  return {
+    stamps: {
+      idUs,
+      contentUs,
+      ...rare("maintenanceUs"),
+      ...rare("drainUs"),
+      ...rare("idDrainUs"),
+      ...rare("statusUs"),
+    },
+  };
 }
 
 function readNote(value: unknown, path: string): string {
