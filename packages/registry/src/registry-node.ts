@@ -351,10 +351,11 @@ export class RegistryNode {
     if (instance === null) return;
     // No other member knows that the client is gone.
     if (hostMemberOf(instance) === null) this.ownership.adopt(key);
+    const brokeAtMs = this.awake.now;
     void this.caretaker.doubt(key);
     // The port of a process that is being killed may outlive its connections.
     this.seams.clock.setTimer(() => {
-      if (this.book.instance(key)?.fence === instance.fence) void this.caretaker.doubt(key);
+      if (this.book.instance(key)?.fence === instance.fence) void this.caretaker.doubt(key, brokeAtMs);
     }, secondLookMs);
   }
 

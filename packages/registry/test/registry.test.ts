@@ -416,6 +416,19 @@ describe("whoever is silent", () => {
     assert.equal(cluster.seen(1), "");
   });
 
+  test("stays if its client reconnects between the two probes, though the second would fail", async () => {
+    const cluster = new RegistryCluster(2);
+    await cluster.clock.advance(1000);
+    cluster.node(1).register(reporting("a"));
+    await cluster.clock.advance(100);
+    cluster.node(1).doubt("default", "a");
+    await cluster.clock.advance(100);
+    await cluster.clock.run(cluster.node(2).report([beat("a")]));
+    cluster.looks = () => dead;
+    await cluster.clock.advance(3000);
+    assert.deepEqual([cluster.seen(1), cluster.seen(2)], ["a", "a"]);
+  });
+
   test("stays when an operator lets those go that another member did not hear", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);

@@ -193,12 +193,11 @@ export class Caretaker {
     this.deps.book.write({ ...instance, checks, protection: null });
   }
 
-  /** Probes an instance at once, because it may be dead. */
-  async doubt(key: string): Promise<void> {
-    const { book, awake } = this.deps;
+  /** Probes an instance at once, because it may have been dead since `doubtedAtMs` of awake time. A later heartbeat overrules the probe. */
+  async doubt(key: string, doubtedAtMs = this.deps.awake.now): Promise<void> {
+    const { book } = this.deps;
     const instance = book.instance(key);
     if (instance === null || !this.states.has(key)) return;
-    const doubtedAtMs = awake.now;
     const result = await this.probe(instance);
     // Its client may have found another member meanwhile.
     const isHeard = (this.states.get(key)?.heardAtMs ?? doubtedAtMs) > doubtedAtMs;
