@@ -5,6 +5,8 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { before, describe, test } from "node:test";
@@ -76,11 +78,19 @@ describe("a supervised command", { skip: lacksTools, timeout: 60_000 }, () => {
       test(`is stopped when quorate itself gets ${signal}`, async (context) => {
         const main = join(import.meta.dirname, "../src/main.ts");
         const service = signal.toLowerCase();
+        // As on a busy machine, listing the processes takes longer than the command's grace period.
+        const slowTools = await mkdtemp(join(tmpdir(), "quorate-role-"));
+        context.after(() => rm(slowTools, { recursive: true }));
+        const slowPs = '#!/bin/sh\nsleep 0.5\nPATH=$(echo "$PATH" | cut -d: -f2-) exec ps "$@"\n';
+        await writeFile(join(slowTools, "ps"), slowPs, { mode: 0o755 });
         const child = spawn(process.execPath, [main, ...primary(service, "first"), "--", ...stubborn], {
+          env: { ...process.env, PATH: `${slowTools}:${process.env["PATH"]}` },
           stdio: ["ignore", "pipe", "ignore"],
         });
         context.after(() => child.kill("SIGKILL"));
         const [pids] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+        // It has told the watchdog about the command once it waits for events again.
+        await until(() => /^[SI]/.test(running(`${child.pid}`).join().trim()));
         child.kill(signal);
         await takeRole(service);
         // The watchdog may still be starting on a busy machine.

@@ -207,7 +207,7 @@ export function makeG13(): Checker {
 export function makeG14(): Checker {
   return {
     id: "G14",
-    title: "reachable members have acknowledged changes",
+    title: "reachable members have every change",
     shares: [ledgerMemory, historyMemory],
     kinds: ["registry-operation"],
     see({ node }, ghost) {

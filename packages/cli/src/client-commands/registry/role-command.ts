@@ -31,26 +31,28 @@ const graceMs = Number(process.argv[1]);
 let group = 0;
 const nowMs = () => Number(process.hrtime.bigint() / 1000000n);
 const pids = new Set();
-const send = (signal) => {
+const signalAll = (signal) => [-group, ...pids].filter((pid) => { try { return process.kill(pid, signal); } catch { return false; } });
+const send = (signal, timeout) => {
   try {
-    const table = require("node:child_process").execFileSync("ps", ["-A", "-o", "pid=,ppid=,pgid="], { timeout: graceMs >> 2 || 1 });
+    const table = require("node:child_process").execFileSync("ps", ["-A", "-o", "pid=,ppid=,pgid="], { timeout });
     const rows = String(table).trim().split("\\n").map((row) => row.trim().split(/ +/).map(Number));
     for (const [pid, , pgid] of rows) if (pgid === group) pids.add(pid);
     for (const parent of pids) for (const [pid, ppid] of rows) if (ppid === parent) pids.add(pid);
   } catch {}
-  const found = [-group, ...pids].filter((pid) => { try { return process.kill(pid, signal); } catch { return false; } });
-  if (found.length === 0) process.exit();
+  if (signalAll(signal).length === 0) process.exit();
 };
+// Paused on time, the processes do nothing more, and keep the parent links by which their descendants are found.
+const kill = () => { signalAll("SIGSTOP"); send("SIGKILL", 5000); process.exit(); };
 let deadlineMs = Infinity, timer;
 const arm = (atMs) => {
   deadlineMs = atMs;
   clearTimeout(timer);
-  timer = setTimeout(() => { send("SIGKILL"); process.exit(); }, Math.min(Math.max(1, atMs - nowMs()), 2 ** 31 - 1));
+  timer = setTimeout(kill, Math.min(Math.max(1, atMs - nowMs()), 2 ** 31 - 1));
 };
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 require("node:readline").createInterface({ input: process.stdin })
   .on("line", (line) => { const [first, atMs] = line.split(" ").map(Number); group = first; arm(atMs); })
-  .on("close", () => { if (group === 0) return; send("SIGTERM"); arm(Math.min(deadlineMs, nowMs() + graceMs)); });
+  .on("close", () => { if (group === 0) return; send("SIGTERM", graceMs >> 2 || 1); arm(Math.min(deadlineMs, nowMs() + graceMs)); });
 `;
 
 /** Runs the command, and resolves when none of its processes is left. Never throws. */
