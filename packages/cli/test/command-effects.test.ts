@@ -411,8 +411,9 @@ describe("commands on a member of their own", () => {
     const { shell } = await startCluster(["a"]);
     for (const id of [1, 2, 3, 4])
       await shell.ok(`registry register web --address 127.0.0.1 --id web-${id} --checks ttl=1s`);
-    await shell.eventually("registry list web", /protected/);
-    assert.match(await shell.ok("registry release web"), /^[1-4] instances? of web let go/);
+    // All four, or one that goes silent after the release would be protected anew.
+    await shell.eventually("registry list web", /(?:web-\d[^\n]*protected[^\n]*\n){4}/);
+    assert.match(await shell.ok("registry release web"), /^4 instances of web let go/);
     assert.doesNotMatch(await shell.ok("registry list web"), /protected/);
   });
 
