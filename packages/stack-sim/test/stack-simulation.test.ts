@@ -1,5 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 import { stackPlan } from "../src/plan.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
 
@@ -21,4 +24,19 @@ test("a server that exits for no known cause fails the run", options, async () =
   assert.ok(verdict.kind === "violation");
   assert.equal(verdict.invariant, "X4");
   assert.match(verdict.text, /exited: --snapshot-count many/);
+});
+
+test("the memory of a finished run can be freed", options, async () => {
+  setFlagsFromString("--expose-gc");
+  const collectGarbage = runInNewContext("gc");
+  const run = async () => {
+    const simulation = new StackSimulation(stackPlan(7, { members: 1, workloads: ["keys", "locks"] }));
+    assert.deepEqual((await simulation.run()).verdict, { kind: "pass" });
+    return new WeakRef(simulation.world.time);
+  };
+  const time = await run();
+  // A weak reference holds its target until the current task ends.
+  await setImmediate();
+  collectGarbage();
+  assert.ok(time.deref() === undefined, "something still refers to the simulated world");
 });

@@ -107,7 +107,8 @@ export class Simulation {
 
   /** Runs it. */
   async run(): Promise<RunReport> {
-    return this.report((await this.advance(Number.POSITIVE_INFINITY)) as Verdict);
+    const verdict = await this.advance(Number.POSITIVE_INFINITY).finally(() => this.world.time.end());
+    return this.report(verdict as Verdict);
   }
 
   /**

@@ -3,6 +3,8 @@
  * continuations run to completion.
  */
 
+import { CompositeSignals } from "./composite-signals.ts";
+
 /** The order of entries scheduled for the same time: lower values run first. */
 export const Priority = {
   /** Faults of the plan: they begin before anything of the same moment. */
@@ -60,6 +62,7 @@ export class VirtualTime {
   private turnsMade = 0;
   private sequence = 0;
   private isDraining = false;
+  private readonly signals = new CompositeSignals();
 
   /** Adds an entry `delayUs` from now (rounded up to whole microseconds). */
   after(delayUs: number, priority: Priority, run: () => void): Entry {
@@ -98,7 +101,7 @@ export class VirtualTime {
       this.isDraining = false;
       const slice = (): void => {
         try {
-          const outcome = this.runSlice(untilUs, isDone);
+          const outcome = this.signals.record(() => this.runSlice(untilUs, isDone));
           if (outcome === null) laterMacrotask(slice);
           else resolve(outcome);
         } catch (error) {
@@ -109,6 +112,11 @@ export class VirtualTime {
       };
       laterMacrotask(slice);
     });
+  }
+
+  /** Call when no more entries will run, so that the memory of the run can be freed. */
+  end(): void {
+    this.signals.release();
   }
 
   /** Runs some entries; null: there are more. */

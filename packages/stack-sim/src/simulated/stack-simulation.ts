@@ -68,7 +68,7 @@ export class StackSimulation {
         },
       );
     });
-    await time.run(runUsMax, () => this.verdict !== null);
+    await time.run(runUsMax, () => this.verdict !== null).finally(() => time.end());
     return this.report(this.verdict ?? { kind: "unknown", text: "the run did not end" });
   }
 

@@ -9,7 +9,7 @@ import { type Contention, names } from "./contention.ts";
 import { driftShare, type Tenure } from "./holders.ts";
 import { type Held, type HoldRequest, hold, isDeposed, isElection, isService, recipes } from "./recipes.ts";
 
-const never = new Promise<never>(() => undefined);
+const never = (): Promise<never> => new Promise(() => undefined);
 
 export class Contender {
   /** What each unfinished request is doing. */
@@ -92,7 +92,7 @@ export class Contender {
     );
     cancel?.();
     // The end of the round closes the client, which wakes the calls of a dead process.
-    if (this.isDead) return never;
+    if (this.isDead) return never();
     this.report(who, outcome.kind === "ok" ? "has released" : `failed: ${outcome.error.message}`);
     if (got.held === undefined) {
       if (outcome.kind !== "ok" && !isService(recipe))
@@ -156,7 +156,7 @@ export class Contender {
       round.note(`${who} is killed`);
       round.mark("holder killed");
       this.kill();
-      return never;
+      return never();
     }
     if (mishap < 15 && round.isActive) {
       const pauseMs = random.pick([random.below(2000), held.lease.ttlSeconds * 1000 + 900]);
@@ -205,7 +205,7 @@ export class Contender {
   private async proclaim(name: string, who: string, held: Held): Promise<void> {
     const { round } = this;
     const value = `${who}#2`;
-    const proclaimed = await round.attempt(held.proclaim?.(value) ?? never);
+    const proclaimed = await round.attempt(held.proclaim?.(value) ?? never());
     if (proclaimed.kind !== "ok" && isDeposed(proclaimed.error)) return this.checkLost(who, held.lease);
     const read = await round.attempt(this.client.leader(round.prefix + name));
     if (read.kind !== "ok") return;
