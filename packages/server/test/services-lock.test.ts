@@ -129,6 +129,46 @@ describe("lock", () => {
     assert.equal(textOf((await kit.time.run(first.response)).key), "l/2");
   });
 
+  for (const isFreed of [true, false]) {
+    it(`survives the clean-up of a cancelled call with the same lease, ${isFreed ? "holding" : "waiting"}`, async () => {
+      const kit = await ServerKit.started();
+      const server = kit.server();
+      await grant(server, 1n, 2n);
+      const name = bytesOf("l");
+      await server.call(lock, { name, lease: 1n });
+      const first = server.begin(lock, { name, lease: 2n });
+      await kit.time.advance(100);
+      // The retry is in the log before the first call's clean-up.
+      if (isFreed) void server.begin(unlock, { key: bytesOf("l/1") }).response;
+      const retry = server.begin(lock, { name, lease: 2n });
+      await kit.time.advance(isFreed ? 0 : 100);
+      first.cancel();
+      await failureOf(kit.time.run(first.response));
+      if (!isFreed) await server.call(unlock, { key: bytesOf("l/1") });
+      await kit.time.run(retry.response);
+      await kit.time.advance(100);
+      assert.deepEqual(await server.keys("l/"), ["l/2"]);
+    });
+  }
+
+  it("is not taken back by a late clean-up at another member, once a retry has acquired it", async () => {
+    const kit = await ServerKit.started({ names: ["a", "b", "c"] });
+    const { leader } = kit;
+    const follower = kit.followers[0] as TestServer;
+    await grant(leader, 1n, 2n);
+    const name = bytesOf("l");
+    await leader.call(lock, { name, lease: 1n });
+    const first = follower.begin(lock, { name, lease: 2n });
+    await kit.time.advance(100);
+    kit.cutOff(follower);
+    await leader.call(unlock, { key: bytesOf("l/1") });
+    await leader.call(lock, { name, lease: 2n });
+    kit.heal();
+    first.cancel();
+    await failureOf(kit.time.run(first.response));
+    assert.deepEqual(await leader.keys("l/"), ["l/2"]);
+  });
+
   it("fails as soon as the lease ends while waiting", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();

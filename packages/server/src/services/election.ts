@@ -10,15 +10,13 @@ import type { ServerCore } from "./core.ts";
 import { KeyWatch, throwIfAborted } from "./key-watch.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import {
+  acquireFirst,
   execute,
   firstContender,
   ifStill,
-  joinQueue,
-  leaveQueue,
   queueEnd,
   queueError,
   queuePrefix,
-  waitUntilFirst,
 } from "./lock-queue.ts";
 
 const notLeader = queueError("election: not leader");
@@ -31,21 +29,10 @@ export function registerElection(router: Router, core: ServerCore, guard: Leader
   router.unary(methods.campaign, async (request, context) => {
     const name = request.name.slice();
     const prefix = queuePrefix(name);
-    const contender = await joinQueue(core, prefix, request.lease, request.value, context);
-    const { key, lease, createRevision, formerValue } = contender;
-    try {
-      if (formerValue !== null && Buffer.compare(formerValue, request.value) !== 0) {
-        await replaceValue(core, context, { name, key, rev: createRevision, lease }, request.value);
-      }
-      if (!contender.isFirst) await waitUntilFirst(core, prefix, contender, notLeader, context);
-      return {
-        header: core.header(contender.enteredRevision),
-        leader: { name, key, rev: createRevision, lease },
-      };
-    } catch (error) {
-      await leaveQueue(core, contender);
-      throw error;
-    }
+    const wanted = { prefix, lease: request.lease, value: request.value.slice(), lost: notLeader };
+    const { contender } = await acquireFirst(core, wanted, context);
+    const { key, lease, createRevision, enteredRevision } = contender;
+    return { header: core.header(enteredRevision), leader: { name, key, rev: createRevision, lease } };
   });
 
   router.unary(methods.proclaim, async (request, context) => {

@@ -4,6 +4,10 @@
  * waiter.
  *
  * The keys are the same as etcd's, so users of this service and users of client-side recipes exclude each other.
+ *
+ * Calls with the same name and lease share a key, as when a client retries. Only the call that created the key deletes
+ * it on failure, and only while it is unmodified. Any other call rewrites the key before it reports success, and joins
+ * the queue again if the key was deleted first.
  */
 
 import type { CallContext } from "@quorate/rpc";
@@ -24,6 +28,7 @@ import {
   type TxnResponse,
   txnRequest,
 } from "@quorate/store";
+import { etcdError } from "../protocol/error-table.ts";
 import { ofKind, type ServerCore } from "./core.ts";
 import { KeyWatch, throwIfAborted } from "./key-watch.ts";
 
@@ -38,6 +43,8 @@ export type Contender = {
   readonly createRevision: number;
   /** Value that the key had when it was there already; null if this call made it. */
   readonly formerValue: Uint8Array | null;
+  /** Whether another call created the key, and may still delete it when it fails. */
+  readonly isAtRisk: boolean;
   /** Whether the lease was made by this call. */
   readonly hasOwnLease: boolean;
   /** The store's revision when the contender entered. */
@@ -73,8 +80,68 @@ export function firstContender(prefix: Uint8Array): RangeRequest {
   });
 }
 
-/** Puts a contender's key, unless it exists. A lease of 0 is replaced by a new one with a TTL of 60 s. */
-export async function joinQueue(
+/** A request for the first position in a queue. */
+export type QueueRequest = {
+  readonly prefix: Uint8Array;
+  /** 0 is replaced by a new lease with a TTL of 60 s. */
+  readonly lease: bigint;
+  /** Null keeps the value of an existing key. */
+  readonly value: Uint8Array | null;
+  /** The error if the key expires or is deleted. */
+  readonly lost: RpcError;
+};
+
+/**
+ * Joins a queue and waits. Returns the contender, and a revision at which it was first.
+ * @throws {RpcError} `lost`; the abort reason if the call is cancelled
+ */
+export async function acquireFirst(
+  core: ServerCore,
+  { prefix, lease, value, lost }: QueueRequest,
+  context: CallContext,
+): Promise<{ readonly contender: Contender; readonly revision: number }> {
+  const join = (): Promise<Contender> => joinQueue(core, prefix, lease, value ?? new Uint8Array(0), context);
+  for (let contender = await join(); ; ) {
+    try {
+      const revision = contender.isFirst
+        ? contender.enteredRevision
+        : await waitUntilFirst(core, prefix, contender, context);
+      if (revision !== null && (await adopt(core, contender, value, context))) return { contender, revision };
+      if (contender.formerValue === null) throw lost;
+    } catch (error) {
+      await leaveQueue(core, contender);
+      throw error;
+    }
+    throwIfAborted(context.signal);
+    contender = await join().catch((error: unknown) => {
+      throw error === etcdError("leaseNotFound") ? lost : error;
+    });
+  }
+}
+
+/** Rewrites a key that another call created, if it is at risk or has another value. Returns false if the key is gone. */
+async function adopt(
+  core: ServerCore,
+  { key, lease, createRevision, formerValue, isAtRisk }: Contender,
+  value: Uint8Array | null,
+  context: CallContext,
+): Promise<boolean> {
+  if (formerValue === null) return true;
+  if (!isAtRisk && (value === null || Buffer.compare(formerValue, value) === 0)) return true;
+  throwIfAborted(context.signal);
+  const put = putRequest({ key, value: value ?? formerValue, lease });
+  return (await execute(core, context, ifStill(key, createRevision, { success: [put] }))).succeeded;
+}
+
+/** Whether a key was first from its creation, so that its call never waited. False if that revision is compacted. */
+function wasFirstAtOnce(core: ServerCore, prefix: Uint8Array, { createRevision }: KeyValue): boolean {
+  const then = { ...firstContender(prefix), keysOnly: true, revision: createRevision };
+  const first = core.storeMember.store.range(then);
+  return first.ok && first.response.kvs[0]?.createRevision === createRevision;
+}
+
+/** Puts a contender's key, unless it exists. */
+async function joinQueue(
   core: ServerCore,
   prefix: Uint8Array,
   givenLease: bigint,
@@ -99,6 +166,7 @@ export async function joinQueue(
     lease,
     createRevision,
     formerValue: former?.value ?? null,
+    isAtRisk: former?.version === 1 && !wasFirstAtOnce(core, prefix, former),
     hasOwnLease,
     enteredRevision: entered.revision,
     isFirst,
@@ -113,16 +181,15 @@ async function grantOwnLease(core: ServerCore, context: CallContext): Promise<bi
 }
 
 /**
- * Waits until a contender is first in the queue, and returns the revision at which it was.
- * @throws {RpcError} `lost` if its key expired or was deleted; the abort reason if the call is cancelled
+ * Waits until a contender is first in the queue, and returns the revision at which it was; null if its key is gone.
+ * @throws the abort reason if the call is cancelled
  */
-export async function waitUntilFirst(
+async function waitUntilFirst(
   core: ServerCore,
   prefix: Uint8Array,
   contender: Contender,
-  lost: RpcError,
   context: CallContext,
-): Promise<number> {
+): Promise<number | null> {
   const { key, createRevision } = contender;
   const { signal } = context;
   const last = rangeRequest({
@@ -141,7 +208,7 @@ export async function waitUntilFirst(
       core.storeMember.readTxn(look, "linearizable", { ...options, timeoutMs: core.requestTimeoutMs }),
     );
     const [before, mine] = responses;
-    if (rowsOf(mine)[0]?.createRevision !== createRevision) throw lost;
+    if (rowsOf(mine)[0]?.createRevision !== createRevision) return null;
     const predecessor = rowsOf(before)[0];
     if (predecessor === undefined) return revision;
     // Watch the contender's own key too, so that it notices at once when it is deleted.
@@ -169,13 +236,14 @@ async function deletionOf(
  * Undoes what {@link joinQueue} did in this call; anything left expires with its lease. It runs as the cluster, so
  * that a client that lost its permission while waiting does not block the queue.
  */
-export async function leaveQueue(core: ServerCore, contender: Contender): Promise<void> {
+async function leaveQueue(core: ServerCore, contender: Contender): Promise<void> {
   const { key, lease, createRevision, formerValue, hasOwnLease } = contender;
   if (formerValue !== null) return;
   const options = { timeoutMs: core.requestTimeoutMs, principal: systemPrincipal };
+  const isUnmodified = compare({ key, target: CompareTarget.mod, number: createRevision });
   const command = hasOwnLease
     ? ({ kind: "lease-revoke", id: lease } as const)
-    : ifStill(key, createRevision, { success: [deleteRangeRequest({ key })] });
+    : txnRequest({ compare: [isUnmodified], success: [deleteRangeRequest({ key })] });
   await core.storeMember.execute(command, options).catch(() => undefined);
 }
 

@@ -7,24 +7,18 @@ import { lockService } from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
 import { deleteRangeRequest } from "@quorate/store";
 import type { ServerCore } from "./core.ts";
-import { joinQueue, leaveQueue, queueError, queuePrefix, waitUntilFirst } from "./lock-queue.ts";
+import { acquireFirst, queueError, queuePrefix } from "./lock-queue.ts";
+
+const expired = queueError("mutex: session is expired");
 
 /** Registers the service. */
 export function registerLock(router: Router, core: ServerCore): void {
   const { methods } = lockService;
   router.unary(methods.lock, async (request, context) => {
     const prefix = queuePrefix(request.name);
-    const contender = await joinQueue(core, prefix, request.lease, new Uint8Array(0), context);
-    const { key, isFirst, enteredRevision } = contender;
-    if (isFirst) return { header: core.header(enteredRevision), key };
-    try {
-      const expired = queueError("mutex: session is expired");
-      const revision = await waitUntilFirst(core, prefix, contender, expired, context);
-      return { header: core.header(revision), key };
-    } catch (error) {
-      await leaveQueue(core, contender);
-      throw error;
-    }
+    const wanted = { prefix, lease: request.lease, value: null, lost: expired };
+    const { contender, revision } = await acquireFirst(core, wanted, context);
+    return { header: core.header(revision), key: contender.key };
   });
 
   router.unary(methods.unlock, async (request, context) => {
