@@ -14,6 +14,7 @@ import {
 } from "../src/auth/auth-settings.ts";
 import { SignedTokens } from "../src/auth/signed-tokens.ts";
 import { type JsonAnswer, JsonServer } from "./auth-json-server.ts";
+import { passwordOf } from "./auth-kit.ts";
 import { singleSettings } from "./server-fixture.ts";
 
 const claims = { user: "rita", revision: 7, passwordMark: "mark" };
@@ -165,6 +166,14 @@ describe("a server with signed tokens", () => {
     );
     const again = await server.call("kv/range", get, await server.login("rita"));
     assert.equal(again.status, "ok");
+  });
+
+  it("logs another API's caller in again when the token for its password is old", async () => {
+    const server = await started();
+    const request = { what: "a request", credentials: `rita:${passwordOf("rita")}`, peer: "127.0.0.1:1" };
+    await server.server.callers.admit(request);
+    await server.call("auth/role/add", { name: "another" }, await server.login("root"));
+    assert.equal((await server.server.callers.admit(request)).user, "rita");
   });
 
   it("takes none of a user whose password has changed, whatever it wants", async () => {

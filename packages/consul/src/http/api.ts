@@ -156,6 +156,11 @@ function ofMember({ code, definite, message }: MemberError): ConsulError {
 /** What etcd's error says, in Consul's terms. */
 function ofStore({ code, message }: RpcError): ConsulError {
   const text = message.replace(/^etcdserver: /, "");
+  if (text === "revision of auth store is old")
+    return new ConsulError(
+      403,
+      "ACL not found: users or roles changed after this token was signed; log in again",
+    );
   switch (code) {
     case RpcCode.unauthenticated:
       return new ConsulError(403, "ACL not found: the token is not known, or has expired");

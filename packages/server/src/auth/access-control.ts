@@ -6,7 +6,8 @@
  * the store, against the users and roles at the position where the request is applied or read.
  *
  * This member may not have applied an acknowledged grant yet. Before it rejects a request, it therefore confirms that
- * it is up to date, with one quorum round trip that all waiting requests share.
+ * it is up to date, with one quorum round trip that all waiting requests share. It does the same, but briefly,
+ * before it allows an administrative request that has no second check.
  */
 
 import type { CallContext, Identity, RateLimit } from "@quorate/rpc";
@@ -23,7 +24,7 @@ export type AccessControlDeps = {
   readonly authenticator: Authenticator;
   /** Resolves when everything acknowledged before is applied here. */
   readonly confirm: () => Promise<unknown>;
-  /** Like `confirm`, but gives up soon, and at once without a leader: for registry requests. Never rejects. */
+  /** Like `confirm`, but gives up soon, and at once without a leader. Never rejects. */
   readonly catchUp: () => Promise<void>;
   /** Resolves in a later event-loop iteration. */
   readonly nextTurn: () => Promise<void>;
@@ -111,8 +112,12 @@ export class AccessControl {
     if ((await this.leasesRejection(context, leases)) === null) return;
     // Permissions and keys may have changed, and this member not know it yet.
     await this.deps.confirm().catch(() => undefined);
-    const code = await this.leasesRejection(context, leases);
-    if (code !== null) throw rejectionError(code);
+    for (;;) {
+      const before = this.changes;
+      const code = await this.leasesRejection(context, leases);
+      if (code === null) return;
+      if (this.changes === before) throw rejectionError(code);
+    }
   }
 
   /**
@@ -127,14 +132,20 @@ export class AccessControl {
 
   /**
    * Authenticates the caller again after the store rejected an admitted identity, because users or roles changed or
-   * authentication was enabled. Resolves to true if the identity changed and a retry is worthwhile.
+   * authentication was enabled. Resolves to true if the identity is no longer `used`, so that a retry is worthwhile.
    * @throws RpcError
    */
-  async hasChanged(context: CallContext): Promise<boolean> {
-    const before = context.identity;
+  async hasChanged(context: CallContext, used: Identity | null): Promise<boolean> {
     const rule = accessRule(context.path);
-    context.identity = before === null ? await this.identify(rule, context) : this.current(context);
-    return context.identity !== before;
+    context.identity = context.identity === null ? await this.identify(rule, context) : this.current(context);
+    return context.identity !== used;
+  }
+
+  /** Waits briefly for the latest users and roles, if there is a leader. Resolves to whether they changed. */
+  async catchUp(): Promise<boolean> {
+    const before = this.changes;
+    await this.deps.catchUp();
+    return this.changes !== before;
   }
 
   /**
@@ -210,7 +221,11 @@ export class AccessControl {
     if (identity !== null && userLimit !== null && !userLimit.take(identity.user))
       throw etcdError("tooManyRequests");
     const code = this.judge(rule, request, context, identity);
-    return code === null ? undefined : this.confirmAndRecheck(rule, request, context, bound);
+    if (code === null && !rule.isLocal) return;
+    // Without a quorum, this member cannot learn anything newer.
+    const isBrief = code === null || usesLocalUsers(context);
+    const confirmed = isBrief ? this.deps.catchUp() : this.deps.confirm().catch(() => undefined);
+    return confirmed.then(() => this.recheck(rule, request, context, bound));
   }
 
   private judge(
@@ -223,14 +238,12 @@ export class AccessControl {
     return rule.judge(this.view, identity?.principal ?? null, request);
   }
 
-  private async confirmAndRecheck(
+  private async recheck(
     rule: AccessRule,
     request: object,
     context: CallContext,
     bound: Identity | null,
   ): Promise<void> {
-    // Without a quorum, this member cannot learn anything newer.
-    await (usesLocalUsers(context) ? this.deps.catchUp() : this.deps.confirm().catch(() => undefined));
     if (!this.view.enabled) return;
     context.identity = bound;
     const code = this.judge(rule, request, context, await this.identify(rule, context));

@@ -24,6 +24,8 @@ export type AccessRule = {
   readonly need: AccessNeed;
   /** Returns null if the request is allowed. */
   readonly judge: (view: AuthView, principal: Principal | null, request: object) => AuthRejectionCode | null;
+  /** Whether the request is administrative and the store never checks it, so that outdated users must not allow it. */
+  readonly isLocal: boolean;
   /** Whether the request is audited even when it is allowed. */
   readonly isAdministrative: (request: object) => boolean;
   readonly describe: (request: object) => AuditFields;
@@ -49,6 +51,8 @@ type More<Request> = {
   readonly judge?: Judge<Request>;
   /** Default: true if the method requires root. */
   readonly admin?: boolean | ((request: Request) => boolean);
+  /** Default: false. */
+  readonly isLocal?: boolean;
   /** Default: nothing. */
   readonly describe?: (request: Request) => AuditFields;
 };
@@ -68,12 +72,13 @@ const usualJudges: Readonly<Record<AccessNeed, Judge<unknown>>> = {
 export function row<Request extends object, Response extends object>(
   { path }: Method<Request, Response>,
   need: AccessNeed,
-  { judge = usualJudges[need], admin = need === "root", describe }: More<Request> = {},
+  { judge = usualJudges[need], admin = need === "root", isLocal = false, describe }: More<Request> = {},
 ): AccessRule {
   return {
     path,
     need,
     judge: judge as AccessRule["judge"],
+    isLocal,
     isAdministrative: typeof admin === "function" ? (request) => admin(request as Request) : () => admin,
     describe: (request) => describe?.(request as Request) ?? {},
   };
@@ -85,6 +90,7 @@ export function closedRow(path: string): AccessRule {
     path,
     need: "root",
     judge: usualJudges.root,
+    isLocal: true,
     isAdministrative: () => true,
     describe: () => ({}),
   };

@@ -111,13 +111,15 @@ const queueRows = [
 
 const clusterRows = [
   row(cluster.memberAdd, "root", {
+    isLocal: true,
     describe: ({ peerURLs, isLearner }) => ({ peerUrls: shownText(peerURLs.join(",")), isLearner }),
   }),
-  row(cluster.memberRemove, "root", { describe: ({ id }) => ({ member: idText(id) }) }),
+  row(cluster.memberRemove, "root", { isLocal: true, describe: ({ id }) => ({ member: idText(id) }) }),
   row(cluster.memberUpdate, "root", {
+    isLocal: true,
     describe: ({ id, peerURLs }) => ({ member: idText(id), peerUrls: shownText(peerURLs.join(",")) }),
   }),
-  row(cluster.memberPromote, "root", { describe: memberId }),
+  row(cluster.memberPromote, "root", { isLocal: true, describe: memberId }),
   row(cluster.memberList, "user"),
 ];
 
@@ -129,11 +131,14 @@ const maintenanceRows = [
     describe: ({ action, alarm }) => ({ action, alarm }),
   }),
   row(maintenance.status, "user"),
-  row(maintenance.defragment, "root"),
-  row(maintenance.hash, "root"),
-  row(maintenance.hashKV, "root"),
-  row(maintenance.snapshot, "root"),
-  row(maintenance.moveLeader, "root", { describe: ({ targetID }) => ({ member: idText(targetID) }) }),
+  row(maintenance.defragment, "root", { isLocal: true }),
+  row(maintenance.hash, "root", { isLocal: true }),
+  row(maintenance.hashKV, "root", { isLocal: true }),
+  row(maintenance.snapshot, "root", { isLocal: true }),
+  row(maintenance.moveLeader, "root", {
+    isLocal: true,
+    describe: ({ targetID }) => ({ member: idText(targetID) }),
+  }),
   row(maintenance.downgrade, "root", {
     describe: ({ action, version }) => ({ action, version: shownText(version) }),
   }),
@@ -184,6 +189,7 @@ const outsideRow: AccessRule = {
   path: outsidePath,
   need: "contest",
   judge: (view, principal) => view.authorizeUser(principal),
+  isLocal: false,
   isAdministrative: () => false,
   describe: (request) => ({ request: shownText((request as { readonly what: string }).what) }),
 };
@@ -207,7 +213,10 @@ const registryRows = [
   row(registry.follow, "contest"),
   row(registry.compare, "contest"),
   row(registry.listNamespaces, "user"),
-  row(registry.release, "root", { describe: ({ service }) => ({ service: shownText(service) }) }),
+  row(registry.release, "root", {
+    isLocal: true,
+    describe: ({ service }) => ({ service: shownText(service) }),
+  }),
   row(registry.setNamespace, "root", {
     describe: ({ name, mode }) => ({ namespace: shownText(name), mode }),
   }),

@@ -73,7 +73,7 @@ export class Callers {
     const { core } = this;
     return {
       user: context.identity?.user ?? null,
-      ask: (operation) => this.recorded(request, context, () => core.asCaller(context, operation)),
+      ask: (operation) => this.recorded(request, context, () => this.ask(context, operation)),
       registry: makeCaller(core, context),
     };
   }
@@ -96,9 +96,25 @@ export class Callers {
     isChange: boolean,
     run: (by: string) => Promise<Answer>,
   ): Promise<Answer> {
+    // The store never checks these changes, so a revoked password or role must have been applied here first.
+    if (isChange && this.core.access.view.enabled) await this.core.access.catchUp();
     const context = await this.identifyRoot(request);
     const by = `${context.identity?.user ?? "client"} at ${request.peer}`;
     return isChange ? this.core.audit.administered(request, context, () => run(by)) : run(by);
+  }
+
+  /** Admission has not checked this operation's permissions, so a denial may be due to a grant that is not applied here yet. */
+  private async ask<Answer>(
+    context: CallContext,
+    operation: (options: StoreCallOptions) => Promise<Result<Answer>>,
+  ): Promise<Answer> {
+    const { core } = this;
+    try {
+      return await core.asCaller(context, operation);
+    } catch (error) {
+      if (error !== etcdError("permissionDenied") || !(await core.access.catchUp())) throw error;
+      return core.asCaller(context, operation);
+    }
   }
 
   private async identifyRoot(request: OutsideRequest): Promise<CallContext> {
@@ -107,7 +123,7 @@ export class Callers {
     if (isPassword && !core.hasLeader) return this.recognizeRoot(request, request.credentials);
     const context = await this.identify(request);
     await this.recorded(request, context, () =>
-      core.asCaller(context, async ({ principal = null }) => {
+      this.ask(context, async ({ principal = null }) => {
         const code = core.access.view.authorizeAdmin(principal);
         return code === null ? { ok: true, response: null } : { ok: false, code };
       }),
@@ -146,7 +162,8 @@ export class Callers {
         return context;
       } catch (error) {
         this.logins.delete(digest);
-        if (error !== etcdError("invalidAuthToken")) throw error;
+        // A signed token is outdated by any change of users or roles.
+        if (error !== etcdError("invalidAuthToken") && error !== etcdError("oldAuthRevision")) throw error;
       }
     }
     const token = await this.login(credentials, request);

@@ -14,16 +14,13 @@ import type { LoginService } from "../auth/login-service.ts";
 import { makeAuth } from "../auth/make-auth.ts";
 import type { PasswordThread } from "../auth/password-thread.ts";
 import type { FillRandom } from "../encryption/value-cipher.ts";
-import { rejectionError } from "../protocol/error-table.ts";
+import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { requestTimeoutMs, type ServerSettings } from "../settings.ts";
 
 /** How long this member's role is cached: longer than a call takes, shorter than a role change. */
 const viewAgeMsMax = 20;
 
 const noOptions: StoreCallOptions = {};
-
-/** The maximum attempts of a request that races with changes of users and roles. */
-const triesMax = 4;
 
 /** The dependencies of {@link ServerCore}. */
 export type ServerCoreDeps = {
@@ -104,18 +101,24 @@ export class ServerCore {
 
   /**
    * Runs an operation as the caller and returns its response. If it is rejected, without effect, only because users
-   * or roles changed after admission, the caller is authenticated again and the operation is retried.
+   * or roles changed after admission, the caller is authenticated again and the operation is retried, until
+   * the request timeout. A fixed number of attempts would not outlast a script that creates several users.
    * @throws RpcError if the operation is rejected; MemberError
    */
   async asCaller<Value>(
     context: CallContext,
     ask: (options: StoreCallOptions) => Promise<Result<Value>>,
   ): Promise<Value> {
-    for (let tries = 1; ; tries++) {
-      const result = await ask(this.callOptions(context));
+    let endMs: number | null = null;
+    for (;;) {
+      const options = this.callOptions(context);
+      const used = context.identity;
+      const result = await ask(options);
       if (result.ok) return result.response;
-      const mayBeOld = isOutdated(result.code) && tries < triesMax;
-      if (!mayBeOld || !(await this.access.hasChanged(context))) throw rejectionError(result.code);
+      if (!isOutdated(result.code) || !(await this.access.hasChanged(context, used)))
+        throw rejectionError(result.code);
+      endMs ??= this.clock.now() + (options.timeoutMs ?? this.requestTimeoutMs);
+      if (this.clock.now() >= endMs) throw etcdError("tooManyRequests");
     }
   }
 

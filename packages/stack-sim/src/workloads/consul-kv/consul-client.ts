@@ -94,8 +94,6 @@ export class ConsulClient {
 
 function kindOf(status: number, text: string): Reply["kind"] {
   if (status === 403 || status === 429 || text === "No cluster leader") return "refused";
-  // The users changed during the request. Unlike the gRPC client, Consul's API does not retry that.
-  if (text.includes("revision of auth store is old")) return "unknown";
   return status < 500 || text.startsWith("invalid session") ? "ok" : "unknown";
 }
 
