@@ -1,18 +1,19 @@
 /**
- * A leader that is stopped (SIGSTOP) for two seconds and goes on (SIGCONT): another leads and serves meanwhile, no stale
- * linearizable read is ever returned, and the old leader comes back without starting an election.
+ * A leader that is stopped (SIGSTOP) for two seconds and resumed (SIGCONT). Another member leads and serves meanwhile, and no
+ * linearizable read is ever stale. The old leader waits a whole election timeout for its successor, and never raises the term.
+ *
+ * The others have closed their connections to it by then. Whether they are back within that timeout depends on the machine's load, so
+ * this test fixes the worst case: they are stopped until it has timed out. The usual case, in which it starts no election at all, is
+ * tested in virtual time by `packages/stack-sim/test/paused-leader.test.ts`.
  */
 
 import assert from "node:assert/strict";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { NoReply, RealCluster, type RealMember } from "./real-process.ts";
 
 const pauseMs = 2_000;
-/**
- * A follower rightly starts an election if a busy machine keeps the new leader from running for an election timeout. An election
- * that the pause causes would follow every pause, so the pause is repeated. `reads.test.ts` allows none, on a simulated clock.
- */
-const pausesMax = 4;
+/** The shortest election timeout of the `wan` profile. */
+const electionMinMs = 250;
 
 /** Reads on and on at one member, and checks every answer against what was acknowledged before it was asked for. */
 class Reader {
@@ -53,8 +54,9 @@ class Reader {
   }
 }
 
-/** Pauses the leader, asserts that no read is stale, and returns the lines about elections that it starts afterwards. */
-async function pauseLeader(t: TestContext, cluster: RealCluster): Promise<readonly string[]> {
+test("a leader that was paused reads nothing stale and comes back quietly", async (t) => {
+  const cluster = await RealCluster.make(t, ["a", "b", "c"], ["--profile", "wan"]);
+  cluster.start();
   const old = await cluster.leader();
   const others = cluster.members.filter((member) => member !== old);
   let acknowledged = 0;
@@ -76,7 +78,22 @@ async function pauseLeader(t: TestContext, cluster: RealCluster): Promise<readon
   while (performance.now() < goOnAtMs) await add(others);
   const answersBefore = readers.slice(0, 3).map(({ answers }) => answers);
   const linesBefore = old.lines.length;
+  for (const member of others) member.signal("SIGSTOP");
+  const resumedAtMs = performance.now();
   old.signal("SIGCONT");
+  const hasLogged = (text: string): boolean =>
+    old.lines.slice(linesBefore).some((line) => line.includes(text));
+  await cluster.until("the old leader to time out", async () =>
+    hasLogged("starts an election") ? true : null,
+  );
+  // A lower bound: load can only make it later.
+  const waitedMs = performance.now() - resumedAtMs;
+  assert.ok(waitedMs >= electionMinMs, `an election after ${waitedMs} ms\n${old.tail()}`);
+  assert.ok(hasLogged("was paused for"), old.tail());
+  const { role } = await cluster.until("the old leader's status", () => old.status());
+  assert.equal(role, "pre-candidate", "it only asks for pre-votes, which leave the term unchanged");
+
+  for (const member of others) member.signal("SIGCONT");
   // A write that begins after the pause, and its way into the old leader's state, end the return.
   await add(others);
   await cluster.until("the old leader has everything", async () => {
@@ -94,21 +111,5 @@ async function pauseLeader(t: TestContext, cluster: RealCluster): Promise<readon
     readers.flatMap(({ stale }) => stale),
     [],
   );
-  const since = old.lines.slice(linesBefore);
-  assert.ok(
-    since.some((line) => line.includes("was paused for")),
-    since.join("\n"),
-  );
-  return since.filter((line) => line.includes("starts an election"));
-}
-
-test("a leader that was paused reads nothing stale and comes back quietly", async (t) => {
-  const cluster = await RealCluster.make(t, ["a", "b", "c"], ["--profile", "wan"]);
-  cluster.start();
-  let elections = await pauseLeader(t, cluster);
-  for (let pauses = 1; pauses < pausesMax && elections.length > 0; pauses++)
-    elections = await pauseLeader(t, cluster);
-  assert.deepEqual(elections, [], "an unnecessary election after every pause");
-  assert.match(cluster.members.flatMap(({ lines }) => lines).join("\n"), /starts an election/);
   await cluster.agreement();
 });

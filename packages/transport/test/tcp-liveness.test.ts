@@ -11,13 +11,14 @@ import { Lane } from "../src/wire/lane.ts";
 import {
   decodePing,
   decodeRequest,
+  encodePing,
   encodePong,
   encodeResponse,
   ResponseStatus,
 } from "../src/wire/payload.ts";
 import { eventually, turns } from "./eventually.ts";
 import { append, heartbeat } from "./messages.ts";
-import { RawAcceptor } from "./raw-peer.ts";
+import { RawAcceptor, RawDialer } from "./raw-peer.ts";
 import { type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
 
 type Body = (one: TcpMember, acceptor: RawAcceptor, network: TcpNetwork) => Promise<void>;
@@ -142,6 +143,38 @@ describe("TCP liveness", () => {
         one.clock.advance(nextMs ?? 0);
       }
       assert.deepEqual(delays, [50, 100, 200, 50]);
+    },
+  );
+
+  test(
+    "a peer that ends a long silence is dialed at once, with the delays reset",
+    {},
+    async (one, acceptor) => {
+      const { address } = acceptor;
+      acceptor.close();
+      // The peer's own connection stays open throughout, as that of a paused process does.
+      const dialer = new RawDialer(one.tcp.port);
+      dialer.hello();
+      await eventually(() => dialer.answer() !== null);
+      const ping = async (): Promise<void> => {
+        const pongs = dialer.units().length;
+        dialer.socket.write(dialer.frame(FrameType.ping, encodePing({ sentAtMs: 0, sentWallMs: 0 })));
+        await eventually(() => dialer.units().length > pongs);
+      };
+      const delays = (): number[] => one.of("dial-failed").map(({ retryMs }) => retryMs);
+      await ping();
+      one.transport.setPeers(new Map([[2, [address]]]));
+      for (const [failures, delayMs] of [50, 100, 200, 400, 800, 1600, 0].entries()) {
+        await eventually(() => delays().length === 2 * (failures + 1));
+        one.clock.advance(delayMs);
+      }
+      assert.deepEqual(delays().slice(12), [2000, 2000]);
+
+      await ping();
+      await eventually(() => delays().length === 16);
+      await ping();
+      await turns(100);
+      assert.deepEqual(delays().slice(14), [50, 50], "further pings do not shorten the delays");
     },
   );
 

@@ -85,6 +85,12 @@ export class Link {
     if (this.state === "waiting") this.redial();
   }
 
+  /** The peer is back after a long silence. Earlier failures no longer count, even if the dial in progress is about to time out. */
+  resetBackoff(): void {
+    this.failures = 0;
+    this.hurry();
+  }
+
   /** Ends the link until addresses are set again. */
   stop(text: string): void {
     this.cancelDialing();

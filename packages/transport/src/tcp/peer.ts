@@ -162,7 +162,7 @@ export class Peer {
     connection.start(
       {
         onUnit: (unit) => {
-          this.spokeAtMs = connection.heardAtMs;
+          this.noteSpoke(connection.heardAtMs);
           if (receiver === null) this.onIncomingUnit(incoming, unit);
           else receiver.onUnit(unit, limits.snapshotWindowBytes);
         },
@@ -334,6 +334,16 @@ export class Peer {
     const { writer } = this.incoming.get(this.laneFor(payload.length)) ?? asked;
     writer.push(unitOf(FrameType.response, [payload], 0));
     writer.pump();
+  }
+
+  /**
+   * A peer that was paused keeps its own connections and dials nobody, so its first bytes are the only sign that it is back. It needs
+   * the links at once: heartbeats must reach it within its election timeout.
+   */
+  private noteSpoke(atMs: number): void {
+    const silentMs = atMs - (this.spokeAtMs ?? atMs);
+    this.spokeAtMs = atMs;
+    if (silentMs > this.environment.limits.silenceMs) for (const link of this.links) link.resetBackoff();
   }
 
   private noteIdentity(incarnation: number, version: number): void {
