@@ -30,7 +30,7 @@ test("the memory of a finished run can be freed", options, async () => {
   setFlagsFromString("--expose-gc");
   const collectGarbage = runInNewContext("gc");
   const run = async () => {
-    const simulation = new StackSimulation(stackPlan(7, { members: 1, workloads: ["keys", "locks"] }));
+    const simulation = new StackSimulation(stackPlan(7, { members: 1, workloads: ["keys", "locks", "consul-kv"] }));
     assert.deepEqual((await simulation.run()).verdict, { kind: "pass" });
     return new WeakRef(simulation.world.time);
   };

@@ -68,7 +68,12 @@ export class StackSimulation {
         },
       );
     });
-    await time.run(runUsMax, () => this.verdict !== null).finally(() => time.end());
+    try {
+      await time.run(runUsMax, () => this.verdict !== null);
+    } finally {
+      time.end();
+      this.testbed.tcp.end();
+    }
     return this.report(this.verdict ?? { kind: "unknown", text: "the run did not end" });
   }
 

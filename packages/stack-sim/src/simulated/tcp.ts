@@ -40,6 +40,8 @@ export class TcpNetwork {
   writes = 0;
   private readonly listeners = new Map<string, Listener>();
   private readonly ends = new Set<End>();
+  /** Accepted sockets that their process has not closed, also if it has died. */
+  private readonly accepted = new Set<Socket>();
   private nextPort = firstEphemeralPort;
 
   constructor(time: VirtualTime, random: RandomStream, route: Route) {
@@ -67,6 +69,12 @@ export class TcpNetwork {
       end.peer.onReset();
       end.onReset();
     }
+  }
+
+  /** Call after the run. The native parser that `node:http` attaches to an open socket would keep the whole run in memory. */
+  end(): void {
+    for (const socket of this.accepted) (socket as { parser?: { close(): void } | null }).parser?.close();
+    this.accepted.clear();
   }
 
   private open(process: TcpProcess, addresses: Addresses, allowHalfOpen: boolean): End {
@@ -108,7 +116,9 @@ export class TcpNetwork {
         return;
       }
       connections.add(end);
+      this.accepted.add(end.socket);
       end.socket.once("close", () => {
+        this.accepted.delete(end.socket);
         connections.delete(end);
         closeIfIdle();
       });
