@@ -118,6 +118,21 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.ok(lease.isHeld());
   });
 
+  test("a key from a request that is applied after its wait failed does not block the queue", async (context) => {
+    await using lease = await client.lease({ ttlSeconds: 30 });
+    const proxy = new Proxy(etcd.endpoints[0] as string);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    await using cut = await connect({ endpoints: [proxy.url] });
+    await cut.get("late");
+    proxy.cutsLeft = 1;
+    await assert.rejects(cut.lock("late", { lease }), { outcome: "unknown" });
+    // What the request does if it is delayed until after the clean-up.
+    await other.put(`late/${lease.id.toString(16)}`, "", { lease });
+    await other.withLock("late", () => undefined, { waitMs: 8000 });
+    assert.ok(lease.isHeld());
+  });
+
   test("everybody gets it in the order of asking, with a growing token", async () => {
     const order: number[] = [];
     const tokens: number[] = [];

@@ -21,6 +21,11 @@ type Queue = { tasks: number; tail: Promise<boolean> };
 
 const queues = new WeakMap<Lease, Map<string, Queue>>();
 
+/** Whether a task holds the key or waits for it. */
+export function hasTasks(lease: Lease, key: Uint8Array): boolean {
+  return (queues.get(lease)?.get(key.join())?.tasks ?? 0) > 0;
+}
+
 /** Takes the last place in the queue for a key. */
 export function takePlace(lease: Lease, key: Uint8Array): Place {
   const byKey = queues.get(lease) ?? new Map<string, Queue>();

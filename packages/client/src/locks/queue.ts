@@ -19,6 +19,7 @@ import { beginTxn, compare, type Txn } from "../keys/txn.ts";
 import type { Lease, LeaseHub } from "../leases/lease.ts";
 import { Watch } from "../watches/watch.ts";
 import type { WatchHub } from "../watches/watch-hub.ts";
+import { removeLateKey } from "./late-key.ts";
 import { type Place, takePlace } from "./lease-queue.ts";
 
 /** The parts of a client that a queue uses. */
@@ -259,7 +260,10 @@ async function enqueue(
   for (;;) {
     wait.check(lease);
     // A late copy of the request finds our own lease revoked, but under the caller's lease it could recreate the key.
-    const result = await txn.commit({ repeatable: isOwn, signal: wait.signal }).catch(explain);
+    const result = await txn.commit({ repeatable: isOwn, signal: wait.signal }).catch((error: unknown) => {
+      if (!isOwn && toClientError(error).outcome === "unknown") void removeLateKey(caller, lease, key);
+      return explain(error);
+    });
     if (result.succeeded) return result.revision;
     if (isOwn) return result.results[0]?.createRevision ?? 0;
     // The key is an earlier task's, from a late request or a restored backup. Its token and its value are out of date.
