@@ -45,6 +45,8 @@ test("refused is only what certainly did not happen", () => {
     const error = statusError(code, text, null);
     return `${error.code} ${error.outcome}${error.isTransient ? " transient" : ""}`;
   };
+  const pending = "etcdserver: membership change rejected: another membership change is in progress";
+  assert.equal(outcome(14, pending), "unavailable refused transient");
   assert.deepEqual(
     [
       outcome(14, "etcdserver: no leader"),

@@ -89,6 +89,7 @@ describe("errors", () => {
     assert.equal(told("stopped", false), "14 etcdserver: server stopped");
     assert.equal(told("too-many-requests", true), "8 etcdserver: too many requests");
     assert.equal(told("too-large", true), "3 etcdserver: request is too large");
+    assert.equal(told("change-pending", true), "14 etcdserver: membership change rejected: what happened");
     assert.equal(told("refused", true), "9 etcdserver: what happened");
   });
 

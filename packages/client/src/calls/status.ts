@@ -33,6 +33,7 @@ const signIn = "check the credentials of this client";
 
 /** By a part of the server's text; the first that fits counts. */
 const meaningsByText: readonly (readonly [text: string, meaning: Meaning])[] = [
+  ["membership change rejected", refusedForNow("unavailable")],
   ["required revision has been compacted", refused("compacted", "read again without a revision")],
   ["required revision is a future revision", refused("future-revision")],
   ["no leader", refusedForNow("no-leader", checkCluster)],

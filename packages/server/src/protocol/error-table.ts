@@ -222,9 +222,10 @@ const memberErrors: Readonly<
 function ofMember(error: MemberError): RpcError {
   const entry = memberErrors[error.code];
   const told = typeof entry === "object" ? (error.definite ? entry.definite : entry.unknown) : entry;
-  return typeof told === "string"
-    ? errors[told]
-    : new RpcError(told, `${etcdPrefix}${error.message}`, { cause: error });
+  if (typeof told === "string") return errors[told];
+  // UNAVAILABLE alone leaves the outcome open, so the client recognizes this rejection by its text.
+  const kind = error.code === "change-pending" ? "membership change rejected: " : "";
+  return new RpcError(told, `${etcdPrefix}${kind}${error.message}`, { cause: error });
 }
 
 /** Converts any error that a handler threw to the client's status. */
