@@ -115,6 +115,18 @@ describe("an instance", () => {
     );
   });
 
+  test("is not reported as drained by a member that does not know it", async (context) => {
+    const { registry } = open(context, urlsOf(await startMembers(1)));
+    const registration = await registry.register({ ...web, id: "one", ttlMs: 3_600_000 });
+    await remove(registry, "one", false);
+    assert.match((await registration.drain()).join(), /any client of web/);
+    // The next report ends the incarnation, which says nothing about the clients either.
+    registration.report("warning");
+    await until(() => !registration.isRegistered);
+    assert.match((await registration.drain()).join(), /any client of web/);
+    await registration.deregister();
+  });
+
   test("that dies after it was replaced does not get its successor probed", async (context) => {
     const members = await startMembers(1);
     const [member = assert.fail()] = members;

@@ -68,11 +68,13 @@ export class RegistryBackend implements Backend {
     await client.rpc(methods.deregister, request, { repeatable: true });
   }
 
-  async drain(_service: string, id: string, fence: number, limitMs: number): Promise<readonly string[]> {
+  async drain(service: string, id: string, fence: number, limitMs: number): Promise<readonly string[]> {
     const { client, namespace } = this.context;
     const request = DrainRequest.create({ namespace, id, limitMs, fence });
     const options = { repeatable: true, timeoutMs: limitMs + placeMs };
-    return (await client.rpc(methods.drain, request, options)).unconfirmed;
+    const { known, unconfirmed } = await client.rpc(methods.drain, request, options);
+    // The instance was just removed, or has not reached that member yet. Either way no client has confirmed anything.
+    return known ? unconfirmed : [`any client of ${service}, because the member does not know this instance`];
   }
 
   follow(service: string, listener: ListListener): () => void {

@@ -215,7 +215,8 @@ export class Registration implements AsyncDisposable {
     this.isLeaving = true;
     // A registration in flight would otherwise be offered after the drain.
     await this.claiming;
-    if (!this.isRegistered) return [];
+    // An incarnation that this process considers lost may be offered until it expires.
+    if (!this.isRegistered && (this.ending.signal.aborted || this.expiresInMs === 0)) return [];
     const unconfirmed = await (await this.backend()).drain(this.service, this.id, this.lastFence, limitMs);
     this.context.emit({ type: "drained", id: this.id, unconfirmed });
     return unconfirmed;
