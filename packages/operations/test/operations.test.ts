@@ -11,6 +11,7 @@ import { after, test } from "node:test";
 import { connect } from "@quorate/client";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { accessOf, type ClusterAccess } from "../src/cluster-access.ts";
 import {
   checkRecovery,
   convertSnapshot,
@@ -136,30 +137,43 @@ test("a cluster is verified, and a cancelled recovery check leaves no keys", lim
   await assert.rejects(checkRecovery(cluster, { load: { seconds: 0 } }), { code: "invalid-argument" });
 });
 
-test("a learner is replaced by a learner, and reported as one", limits, async (t) => {
-  const [founder, joiner] = await clusterSettings(["x", "y"], { learnersMax: 2 });
-  const [unstarted] = await clusterSettings(["z"]);
-  assert.ok(founder && joiner && unstarted);
-  const first = await startTestServer({ ...founder, initialCluster: founder.initialCluster.slice(0, 1) });
-  const own = await connect({ endpoints: first.urls });
-  t.after(() => own.close());
-  const old = await own.cluster.add(unstarted.advertisePeerUrls, { isLearner: true });
-  const added = Promise.withResolvers<unknown>();
-  const [{ role }] = await Promise.all([
-    replaceMember(
-      { endpoints: first.urls },
-      {
+test(
+  "a learner is replaced by a learner, and reported as one although a response is lost",
+  limits,
+  async (t) => {
+    const [founder, joiner] = await clusterSettings(["x", "y"], { learnersMax: 2 });
+    const [unstarted] = await clusterSettings(["z"]);
+    assert.ok(founder && joiner && unstarted);
+    const first = await startTestServer({ ...founder, initialCluster: founder.initialCluster.slice(0, 1) });
+    const own = await connect({ endpoints: first.urls });
+    t.after(() => own.close());
+    const old = await own.cluster.add(unstarted.advertisePeerUrls, { isLearner: true });
+    const added = Promise.withResolvers<unknown>();
+    const access = accessOf({ endpoints: first.urls });
+    const lossy: ClusterAccess = {
+      ...access,
+      async request(request) {
+        const response = await access.request(request);
+        if (request.path.endsWith("/replace") && response.status === 200) throw new Error("connection reset");
+        return response;
+      },
+    };
+    const [{ role }] = await Promise.all([
+      replaceMember(lossy, {
         old: old.id.toString(16),
         name: "y",
         peerUrls: joiner.advertisePeerUrls,
         onLearnerAdded: added.resolve,
-      },
-    ),
-    added.promise.then(() => startTestServer({ ...joiner, clusterState: "existing" })),
-  ]);
-  const learners = (await own.cluster.members()).filter(({ isLearner }) => isLearner);
-  assert.deepEqual([role, learners.map(({ peerURLs }) => peerURLs)], ["learner", [joiner.advertisePeerUrls]]);
-});
+      }),
+      added.promise.then(() => startTestServer({ ...joiner, clusterState: "existing" })),
+    ]);
+    const learners = (await own.cluster.members()).filter(({ isLearner }) => isLearner);
+    assert.deepEqual(
+      [role, learners.map(({ peerURLs }) => peerURLs)],
+      ["learner", [joiner.advertisePeerUrls]],
+    );
+  },
+);
 
 test("a replacement announces its learner, and the stopped member is rescued", limits, async (t) => {
   const [next] = await clusterSettings(["b"]);

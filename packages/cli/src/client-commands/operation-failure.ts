@@ -41,7 +41,7 @@ const mappings: Readonly<Record<OperationErrorCode, Mapping>> = {
   "only-learner": [
     failure,
     ({ message, data }) =>
-      `${message}. Name the member to replace, or promote the learner: quorate member promote ${data["learnerId"]}`,
+      `${message}. Otherwise name the member to replace, or promote the learner: quorate member promote ${data["learnerId"]}`,
   ],
   "same-peer-urls": [failure],
   "unknown-service": [failure, ({ message }) => `${message}; see 'quorate registry list'`],

@@ -126,6 +126,8 @@ class Replacement {
       return null;
     }
     if (fresh.role === "learner") {
+      // The swap took effect, but its response was lost, or a concurrent run made it.
+      if (old === undefined && this.replaced?.role === "learner") return this.finish(fresh);
       if (old === undefined) throw onlyLearner(wanted, fresh);
       this.replaced = old;
       if (fresh.behind === null) await this.reportWaiting(fresh, nodes);
@@ -243,7 +245,7 @@ function alreadyVoter(old: ClusterNode, fresh: ClusterNode): OperationError {
 }
 
 function onlyLearner(wanted: string, fresh: ClusterNode): OperationError {
-  const text = `there is no member ${wanted}, and ${nameOf(fresh)} is still a learner`;
+  const text = `there is no member ${wanted}, and ${nameOf(fresh)} is still a learner. If ${wanted} was a learner too, the replacement is complete`;
   return new OperationError("only-learner", text, { data: { learnerId: fresh.id } });
 }
 
