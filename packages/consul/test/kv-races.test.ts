@@ -5,9 +5,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { deleteRangeRequest } from "@quorate/store";
+import { EntryReader } from "../src/store/entry.ts";
 import { type KvOperation, KvTrial } from "../src/store/kv-trial.ts";
 import { sessionAt } from "../src/store/layout.ts";
 import { ConsulCluster } from "./consul-cluster.ts";
+
+const blank = { verb: "", key: "", value: Uint8Array.of(1), flags: 0n, index: 0n, session: "" };
 
 /** Evaluates operations now. The returned function commits them, and tells whether their conditions still held. */
 function prepare(
@@ -15,7 +18,6 @@ function prepare(
   ...operations: readonly Partial<KvOperation>[]
 ): () => Promise<boolean> {
   const storeMember = cluster.all.on(cluster.hosts[0] as ConsulCluster["hosts"][0]);
-  const blank = { verb: "", key: "", value: Uint8Array.of(1), flags: 0n, index: 0n, session: "" };
   const request = new KvTrial(
     storeMember.store,
     operations.map((operation) => ({ ...blank, ...operation })),
@@ -35,6 +37,24 @@ describe("a request that is overtaken by another write", () => {
     await cluster.told("PUT /v1/kv/old", "value");
     assert.ok(await commit());
     assert.equal(await cluster.entry("old"), null);
+  });
+
+  it("reports the create index that its write has left", async () => {
+    const cluster = await ConsulCluster.started({ names: ["a"] });
+    const storeMember = cluster.all.on(cluster.hosts[0] as ConsulCluster["hosts"][0]);
+    for (const overtaking of ["PUT /v1/kv/key", "DELETE /v1/kv/key"]) {
+      const set = { ...blank, verb: "set", key: "key", value: Buffer.from(overtaking) };
+      const trial = new KvTrial(storeMember.store, [set]);
+      const request = trial.request() ?? assert.fail();
+      await cluster.told(overtaking);
+      const outcome = await cluster.all.run(storeMember.execute(request));
+      assert.ok(outcome.ok && outcome.response.kind === "txn" && outcome.response.succeeded);
+      const [result] = trial.resultsAt(outcome.response.revision);
+      assert.equal(
+        result?.entry.createIndex,
+        new EntryReader(storeMember.store).read("key").entry?.createIndex,
+      );
+    }
   });
 
   it("does not delete a value and leave its lock for a concurrent write", async () => {

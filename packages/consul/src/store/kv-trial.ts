@@ -131,11 +131,22 @@ export class KvTrial {
     return this.results.map(({ entry, withValue }) => ({
       entry: {
         ...entry,
-        createIndex: entry.createIndex === pending ? revision : entry.createIndex,
+        createIndex: this.createIndexAt(entry, revision),
         modifyIndex: entry.modifyIndex === pending ? revision : entry.modifyIndex,
       },
       withValue,
     }));
+  }
+
+  /** An unconditional write may have been overtaken by the creation or deletion of its key. */
+  private createIndexAt({ key, createIndex }: Entry, revision: number): number {
+    if (this.drafts.get(key)?.guard === "meta") {
+      const before = this.store.range(
+        rangeRequest({ ...valueAt(key), keysOnly: true, revision: revision - 1 }),
+      );
+      if (before.ok) return before.response.kvs[0]?.createRevision ?? revision;
+    }
+    return createIndex === pending ? revision : createIndex;
   }
 
   // --- operations

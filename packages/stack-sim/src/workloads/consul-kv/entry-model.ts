@@ -153,16 +153,14 @@ function show(state: State, entry: Entry | null): State | undefined {
   const { Value, Flags, LockIndex, Session = null, CreateIndex, ModifyIndex } = entry;
   if (Flags !== stored.flags || LockIndex !== stored.lockIndex || Session !== stored.session)
     return undefined;
-  // An unconditional write reports the create index as its member knew it beforehand, so only reads count.
-  const createIndex = Value === null ? stored.createIndex : CreateIndex;
-  if (Value !== null && (Value !== stored.value || CreateIndex > ModifyIndex)) return undefined;
-  if (createIndex !== (stored.createIndex ?? createIndex)) return undefined;
+  if ((Value !== null && Value !== stored.value) || CreateIndex > ModifyIndex) return undefined;
+  if (CreateIndex !== (stored.createIndex ?? CreateIndex)) return undefined;
   if (ModifyIndex === lingering) return state;
   if (stored.modifyIndex === null ? ModifyIndex <= highest : ModifyIndex !== stored.modifyIndex)
     return undefined;
   // Without an earlier sight of the entry, its first index after a session's end may be the old one or the new one.
   if (lingering === "unseen")
     return { ...state, highest: ModifyIndex, lingering: ModifyIndex, isUnsure: true };
-  const seen = { ...stored, createIndex, modifyIndex: ModifyIndex };
+  const seen = { ...stored, createIndex: CreateIndex, modifyIndex: ModifyIndex };
   return { ...state, stored: seen, highest: ModifyIndex, lingering: null };
 }
