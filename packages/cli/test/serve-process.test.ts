@@ -214,6 +214,26 @@ test("SIGHUP opens a log file again", async (context) => {
   assert.match(readFileSync(file, "utf8"), /"msg":"stopped"/);
 });
 
+test("SIGHUP before a member is ready reloads its encryption keys", {
+  skip: process.platform === "win32",
+  timeout: 30_000,
+}, async (context) => {
+  const dir = scratch(context);
+  const [a, b] = [await onlyMember(dir), await onlyMember(join(dir, "other"))];
+  const keys = join(dir, "keys");
+  const addKey = (name: string): void =>
+    writeFileSync(keys, `${name} ${Buffer.alloc(32, name).toString("base64")}\n`, { flag: "a" });
+  addKey("first");
+  const shared = ["--initial-cluster", `a=${a.peer},b=${b.peer}`, "--encryption-keys-command", `cat ${keys}`];
+  const member = quorate(context, ["serve", ...a.flags, ...shared]);
+  await member.line(/"event":"identity"/);
+  addKey("second");
+  member.child.kill("SIGHUP");
+  await member.line(/log-reopened/);
+  quorate(context, ["serve", ...b.flags.with(1, "b"), ...shared]);
+  assert.match(await member.line(/encryption-keys-loaded/), /"second"/);
+});
+
 test("SIGHUP does not kill a member that is starting", {
   skip: process.platform === "win32",
 }, async (context) => {

@@ -161,6 +161,18 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
     },
     settings.consul,
   );
+  let isReady = false;
+  // A member may need a new key to become ready, so a reload waits only for the start. A failed start is reported below.
+  host.onReload(() => {
+    const notified = isReady ? manager : null;
+    notified?.reloading();
+    void starting
+      .then((started) => started.reloadEncryptionKeys())
+      .then(
+        () => notified?.ready(),
+        () => undefined,
+      );
+  });
   const extension = setInterval(() => {
     if (!events.isWaiting) manager.extendStart(3 * extendEveryMs);
   }, extendEveryMs);
@@ -194,10 +206,7 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
         clientUrls: server.urls,
       });
     manager.ready();
-    host.onReload(() => {
-      manager.reloading();
-      void server.reloadEncryptionKeys().then(() => manager.ready());
-    });
+    isReady = true;
     end = await ending;
   }
   over.abort();

@@ -363,7 +363,7 @@ export const schema = [
       kind: "list",
       default: "*",
       feeds: "hostWhitelist",
-      help: "host names accepted in requests without TLS; * accepts all",
+      help: "host names accepted in HTTP Host headers; * accepts all",
     },
     {
       name: "grpc-keepalive-min-time",
