@@ -84,6 +84,13 @@ export class OperatorSession {
     return round.attempt(client.put(operatorKey, "value", machine === undefined ? {} : onlyAt(machine)));
   }
 
+  /** Whether a server passes a health check within a second. */
+  async passes(machine: ServerMachine, path: string): Promise<boolean> {
+    const request = this.access(machine).request({ endpoint: machine.clientUrl, path, timeoutMs: 1000 });
+    const outcome = await this.attempt(`${path} of ${machine.name}`, request);
+    return outcome.kind === "ok" && outcome.value.status === 200;
+  }
+
   /** Waits until a machine serves linearizable reads, which a learner does not. */
   async untilVoting(machine: ServerMachine): Promise<void> {
     await this.round.insist(() => this.client.cluster.members(onlyAt(machine)));

@@ -140,6 +140,12 @@ export class Administrator {
     }
   }
 
+  /** Makes sure that the user exists, without the role `root`. */
+  async demote(): Promise<void> {
+    if (this.isDeleted) await this.addUser();
+    await this.setRole("root", false);
+  }
+
   async changePassword(): Promise<void> {
     const { user, history } = this;
     const password = `password-${this.logins.length}`;

@@ -43,6 +43,11 @@ export const authOperator: Workload = {
     const isCertain = !administrator.history.enabled
       .during({ fromMs: round.nowMs, toMs: Infinity })
       .includes(false);
+    if (isCertain && !round.isRolledBack && round.random.chance(600_000)) {
+      await administrator.demote();
+      const intruder = new Prober(round, administrator);
+      await intruder.tryForbidden().finally(() => intruder.close());
+    }
     if (round.testbed.isSimulated && isCertain) await checkTokens(round, administrator);
     await administrator.deleteUser();
     for (const role of administrator.roles) await administrator.deleteRole(role);

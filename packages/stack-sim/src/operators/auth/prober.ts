@@ -2,17 +2,34 @@
  * A user whose permissions keep changing. Every response is judged against the history of the changes.
  */
 
-import { type Client, ClientError, type ClientOptions, createClient } from "@quorate/client";
+import {
+  type Client,
+  ClientError,
+  type ClientErrorCode,
+  type ClientOptions,
+  createClient,
+} from "@quorate/client";
 import { OperationError } from "@quorate/operations";
 import { accessOn } from "@quorate/operations/on-host";
-import type { Round } from "../../run/round.ts";
+import type { Outcome, Round } from "../../run/round.ts";
 import type { Application, ServerMachine } from "../../testbed.ts";
 import type { Interval, Login, Need } from "./access-history.ts";
 import type { Administrator } from "./administrator.ts";
-import { drawProbe, type Probe } from "./probes.ts";
+import { forbiddenProbes } from "./forbidden-probes.ts";
+import { drawProbe, everyProbe, type Probe } from "./probes.ts";
 
 /** The member's limit for confirming that it is up to date is longer, so it never denies a request for want of a quorum. */
 const requestTimeoutMs = 1500;
+
+/** Errors that only a request's handler returns. */
+const handlerErrors: ReadonlySet<ClientErrorCode> = new Set([
+  "invalid",
+  "not-found",
+  "already-exists",
+  "failed-precondition",
+  "future-revision",
+  "lease-not-found",
+]);
 
 export class Prober {
   private readonly round: Round;
@@ -43,6 +60,29 @@ export class Prober {
       const get = (path: string): Promise<number> => this.get(machine, login, path);
       await this.send(machine, login, drawProbe(random, { administrator, get }));
     }
+  }
+
+  /** On a healed cluster, sends one member every kind of request that the user, or an anonymous caller, certainly may not make. */
+  async tryForbidden(): Promise<void> {
+    const { round, administrator } = this;
+    const { random } = round;
+    const machine = random.pick(round.enabledMachines);
+    const [newest = null] = administrator.logins;
+    const login = random.pick([newest, newest, newest, null]);
+    const when = { fromMs: round.nowMs, toMs: Infinity };
+    await this.refresh(machine);
+    if ((this.freshAtMs.get(machine) ?? -Infinity) < when.fromMs) return;
+    const get = (path: string): Promise<number> => this.get(machine, login, path);
+    const probes = [...everyProbe(random, { administrator, get }), ...forbiddenProbes(random, administrator)];
+    const attempt = async (probe: Probe): Promise<void> => {
+      const outcome = await this.attempt(machine, login, probe);
+      if (outcome.kind !== "ok" && !handlerErrors.has(outcome.error.code)) return round.mark("forbidden");
+      const result = outcome.kind === "ok" ? "it succeeded" : outcome.error.message;
+      round.fail("XA1", `"${probe.name}" at ${machine.name} was allowed for ${describe(login)}: ${result}`);
+    };
+    await Promise.all(
+      probes.filter(({ need }) => !administrator.history.mayAllow(login, need, when)).map(attempt),
+    );
   }
 
   /** Watches a cell until the active phase ends. An event must not arrive if its put began after the permission was lost. */
@@ -82,13 +122,7 @@ export class Prober {
     const what = `"${probe.name}" at ${machine.name}`;
     if (isLocal) await this.refresh(machine);
     const fromMs = isLocal ? (this.freshAtMs.get(machine) ?? -Infinity) : round.nowMs;
-    const client = this.clientOf(machine, login);
-    // A watch or a lock waits for as long as the member is down.
-    const limit = Promise.withResolvers<never>();
-    const cancel = round.testbed.clock.after(3 * requestTimeoutMs, () =>
-      limit.reject(new ClientError("timeout", "no response", { outcome: "unknown" })),
-    );
-    const outcome = await round.attempt(Promise.race([probe.send(client), limit.promise]).finally(cancel));
+    const outcome = await this.attempt(machine, login, probe);
     const when = { fromMs, toMs: round.nowMs };
     round.note(`${what} by ${describe(login)}: ${outcome.kind === "ok" ? "done" : outcome.error.message}`);
     if (outcome.kind !== "ok" && outcome.error.code !== probe.allowedAs)
@@ -96,6 +130,17 @@ export class Prober {
     round.mark("allowed");
     if (!administrator.history.mayAllow(login, need, when))
       round.failUnlessRolledBack("XA1", `${what} was allowed for ${describe(login)} ${times(when)}`);
+  }
+
+  private attempt(machine: ServerMachine, login: Login, probe: Probe): Promise<Outcome> {
+    const { round } = this;
+    const client = this.clientOf(machine, login);
+    // A watch or a lock waits for as long as the member is down.
+    const limit = Promise.withResolvers<never>();
+    const cancel = round.testbed.clock.after(3 * requestTimeoutMs, () =>
+      limit.reject(new ClientError("timeout", "no response", { outcome: "unknown" })),
+    );
+    return round.attempt(Promise.race([probe.send(client), limit.promise]).finally(cancel));
   }
 
   private judgeRejection(what: string, login: Login, need: Need, when: Interval, error: ClientError): void {

@@ -37,7 +37,7 @@ export type ProbeTargets = {
 };
 
 /** The cell of the key that is attached to a probed lease. */
-const leasedCell = 1;
+export const leasedCell = 1;
 /** No member has this ID. */
 const unknownMember = 1n;
 
@@ -45,6 +45,11 @@ const unknownMember = 1n;
 export function drawProbe(random: RandomStream, targets: ProbeTargets): Probe {
   const draw = random.pick([keyProbes, keyProbes, keyProbes, leaseProbes, serviceProbes, rootProbes]);
   return random.pick(draw(random, targets));
+}
+
+/** One probe of each kind that {@link drawProbe} draws. */
+export function everyProbe(random: RandomStream, targets: ProbeTargets): readonly Probe[] {
+  return [keyProbes, leaseProbes, serviceProbes, rootProbes].flatMap((draw) => draw(random, targets));
 }
 
 function keyProbes(random: RandomStream, { administrator }: ProbeTargets): readonly Probe[] {
@@ -106,30 +111,30 @@ function keyProbes(random: RandomStream, { administrator }: ProbeTargets): reado
   ];
 }
 
+/** Sends a request about a lease of the administrator, which must outlive the request. */
+export const onLeaseOf =
+  (administrator: Administrator) =>
+  (send: (client: Client, id: bigint) => Promise<unknown>) =>
+  async (client: Client): Promise<void> => {
+    const root = administrator.client;
+    const prepared = (async () => {
+      const { id } = await root.rpc(leaseService.methods.leaseGrant, LeaseGrantRequest.create({ ttl: 600 }));
+      administrator.leases.push(id);
+      await root.put(`${administrator.key(leasedCell)}/${id}`, "leased", { lease: id });
+      // The probed member must know the key.
+      await root.count({ key: "none" }, { endpoint: client.endpoint });
+      return id;
+    })();
+    const id = await prepared.catch((cause: unknown) => {
+      if (!(cause instanceof ClientError)) throw cause;
+      throw new ClientError("unavailable", "the lease could not be prepared", { cause });
+    });
+    await send(client, id);
+  };
+
 function leaseProbes(random: RandomStream, { administrator }: ProbeTargets): readonly Probe[] {
   const cell = random.below(4);
-  /** Sends a request about a lease of the administrator, which must outlive the request. */
-  const onLease =
-    (send: (client: Client, id: bigint) => Promise<unknown>) =>
-    async (client: Client): Promise<void> => {
-      const root = administrator.client;
-      const prepared = (async () => {
-        const { id } = await root.rpc(
-          leaseService.methods.leaseGrant,
-          LeaseGrantRequest.create({ ttl: 600 }),
-        );
-        administrator.leases.push(id);
-        await root.put(`${administrator.key(leasedCell)}/${id}`, "leased", { lease: id });
-        // The probed member must know the key.
-        await root.count({ key: "none" }, { endpoint: client.endpoint });
-        return id;
-      })();
-      const id = await prepared.catch((cause: unknown) => {
-        if (!(cause instanceof ClientError)) throw cause;
-        throw new ClientError("unavailable", "the lease could not be prepared", { cause });
-      });
-      await send(client, id);
-    };
+  const onLease = onLeaseOf(administrator);
   return [
     {
       name: "list the keys of a lease",

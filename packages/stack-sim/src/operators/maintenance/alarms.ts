@@ -2,11 +2,14 @@
  * Raises alarms, by request or with a small quota, checks what they forbid, and disarms them.
  */
 
+import { op } from "@quorate/client";
 import {
   AlarmAction,
   type AlarmMember,
   AlarmRequest,
   AlarmType,
+  LeaseGrantRequest,
+  leaseService,
   maintenanceService,
 } from "@quorate/etcd-api";
 import { disarmAlarms } from "@quorate/operations/alarms";
@@ -89,8 +92,17 @@ async function expectAlarms(
   const listed = await round.attempt(client.maintenance.alarms(onlyAt(machine)));
   if (listed.kind === "ok" && !includesAll(listed.value, raised))
     round.fail("XM9", `${describe(raised)} were raised, but ${machine.name} lists ${describe(listed.value)}`);
-  if ((await session.write(machine)).kind === "ok")
-    round.fail("XM9", `a write succeeded despite ${describe(raised)}`);
+  const put = op.put(operatorKey, "value");
+  const writes = {
+    put: client.put(operatorKey, "value", onlyAt(machine)),
+    transaction: client.txn().else(client.txn().do(put).nested()).commit(onlyAt(machine)),
+    grant: client.rpc(leaseService.methods.leaseGrant, LeaseGrantRequest.create({ ttl: 1 }), onlyAt(machine)),
+  };
+  const expectRefusal = async ([what, write]: [string, Promise<unknown>]): Promise<void> => {
+    if ((await round.attempt(write)).kind === "ok")
+      round.fail("XM9", `a ${what} succeeded despite ${describe(raised)}`);
+  };
+  await Promise.all(Object.entries(writes).map(expectRefusal));
   const read = await round.attempt(client.get(operatorKey, onlyAt(machine)));
   if (isCorrupt && read.kind === "ok") round.fail("XM9", "a read succeeded despite CORRUPT");
   const deletion = await round.attempt(client.delete(`${round.prefix}absent`, onlyAt(machine)));
@@ -99,6 +111,10 @@ async function expectAlarms(
     if (outcome.kind !== "ok" && ["no-space", "corrupt"].includes(outcome.error.code))
       round.fail("XM9", `NOSPACE allows reads and deletions, but one failed: ${outcome.error.message}`);
   }
+  // A member that lags learns of the alarm from the read of its first check.
+  const path = isCorrupt ? round.random.pick(["/health", "/health?exclude=NOSPACE", "/readyz"]) : "/health";
+  if (!late.has("alarm") && (await session.passes(machine, path)) && (await session.passes(machine, path)))
+    round.fail("XM9", `${machine.name} passes ${path} despite ${describe(raised)}`);
   await round.think(round.random.below(400));
 }
 

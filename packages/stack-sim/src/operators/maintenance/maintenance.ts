@@ -43,6 +43,7 @@ export const maintenanceOperator: Workload = {
     XM9: "alarms are as reported, and enforced",
     XM10: "members report equal hashes",
     XM11: "status and maintenance results are true",
+    XM12: "a minority confirms nothing",
   },
   async run(round) {
     const application = round.startApplication("operator");
@@ -65,7 +66,7 @@ export const maintenanceOperator: Workload = {
         repeat(round.activeMs * 0.4, () => run(round.random.pick(routineTasks))),
       ]);
       await Promise.all([tasks, undoLateEffects(round, application, late, tasks)]);
-      if (round.random.chance(400_000)) await round.exclusively("membership", () => run(stopLeader));
+      if (round.random.chance(600_000)) await round.exclusively("membership", () => run(stopLeader));
     });
     await round.healed;
     await run(expectNoCorruption);

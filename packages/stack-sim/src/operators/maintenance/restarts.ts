@@ -2,8 +2,9 @@
  * Graceful restarts.
  */
 
+import { op } from "@quorate/client";
 import type { ServerMachine } from "../../testbed.ts";
-import type { OperatorSession } from "../operator-session.ts";
+import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 
 /** Restarts a server gracefully, and waits until it responds. */
 export async function restart(session: OperatorSession, machine: ServerMachine): Promise<void> {
@@ -25,7 +26,9 @@ export async function rollingRestart(session: OperatorSession): Promise<void> {
 export async function stopLeader(session: OperatorSession): Promise<void> {
   const { round } = session;
   const machines = round.enabledMachines;
-  if (machines.length < 3 || (await session.members()).some(({ isLearner }) => isLearner)) return;
+  if (machines.length < 3) return;
+  const members = await session.members();
+  if (members.some(({ isLearner }) => isLearner)) return;
   for (const machine of machines) await session.untilVoting(machine);
   // Connections that the faults have delayed need time to recover.
   await round.sleep(1000);
@@ -42,5 +45,30 @@ export async function stopLeader(session: OperatorSession): Promise<void> {
   if (isSame && round.testbed.isSimulated)
     round.fail("XM8", `the leader ${leader.machine.name} stopped without a successor`);
   round.mark("leader stopped");
+  const [last, ...others] = round.enabledMachines;
+  if (last !== undefined && others.length === 0 && members.length >= 3) await expectNoQuorum(session, last);
   for (const machine of stopped) machine.start();
+}
+
+/** The last running voter may have just become the leader. It must not confirm anything. */
+async function expectNoQuorum(session: OperatorSession, machine: ServerMachine): Promise<void> {
+  const { round, client } = session;
+  // By then it has read the last messages of the others, and a leader's lease is over.
+  await round.sleep(machine.flags.has("lease-reads") ? 2500 : 100);
+  const options = { ...onlyAt(machine), timeoutMs: 500, requiresLeader: false };
+  const succeeds = async (call: Promise<unknown>): Promise<boolean> =>
+    (await round.attempt(call)).kind === "ok";
+  const checks = {
+    "/health": session.passes(machine, "/health"),
+    "/readyz": session.passes(machine, "/readyz"),
+    "a read": succeeds(client.get(operatorKey, options)),
+    "a read-only transaction": succeeds(client.txn().do(op.get(operatorKey)).commit(options)),
+    "a write": succeeds(client.put(operatorKey, "value", options)),
+    "the member list": succeeds(client.cluster.members(options)),
+    "a lease's remaining time": succeeds(client.leaseInfo(1n, options)),
+    "the status of authentication": succeeds(client.auth.status(options)),
+  };
+  for (const [what, check] of Object.entries(checks))
+    if (await check) round.fail("XM12", `${machine.name} confirmed ${what} without a quorum`);
+  round.mark("no quorum");
 }

@@ -6,23 +6,36 @@ import type { Client, Lease } from "@quorate/client";
 import { LeaseGrantRequest, LeaseKeepAliveRequest, leaseService } from "@quorate/etcd-api";
 import type { Application } from "../../testbed.ts";
 import type { Grant, LeaseLedger } from "./lease-ledger.ts";
+import { RenewalLog } from "./renewal-log.ts";
 
 const { leaseGrant, leaseKeepAlive } = leaseService.methods;
 /** How long a healed cluster may take to keep a lease alive. */
 const recoveryMsMax = 60_000;
+const roundingMs = 0.01;
 
 /** Holds leases with the client's keep-alive, and ends each process in one of several ways. */
 export async function holdLeases(ledger: LeaseLedger, other: Client): Promise<void> {
   const { round } = ledger;
   const { random } = round;
   const application = round.startApplication("holder");
-  const client = round.client(application, "app", { requestTimeoutMs: random.pick([1000, 3000]) });
+  const renewals = new RenewalLog(application.clock);
+  const client = round.client(application, "app", {
+    requestTimeoutMs: random.pick([1000, 3000]),
+    dial: renewals.observe(application.clientSeams({}).dial),
+  });
   const holdOne = async (): Promise<void> => {
     const held = await acquire(ledger, client, random.between(1, 4));
     if (held === null) return;
     const { lease, grant } = held;
     const ending = random.pick(["revoke", "revoked by another user", "abandon", "abandon"]);
     await rely(ledger, application, held, random.below(6000));
+    const ageMs = renewals.ageMs(lease.id);
+    const remainingMs = lease.remainingMs();
+    if (remainingMs > 0 && ageMs + remainingMs > 1000 * lease.ttlSeconds + roundingMs)
+      ledger.fail(
+        "XT1",
+        `lease ${lease.id} of ${lease.ttlSeconds} s has ${remainingMs} ms left, ${ageMs} ms after its last acknowledged request`,
+      );
     await ledger.inspect(other, grant);
     if (ending === "abandon") return;
     ledger.noteRevoking(grant);
@@ -175,6 +188,41 @@ export async function renewByHand(ledger: LeaseLedger): Promise<void> {
   await ledger.expectGone(client, grant);
   await checkListing(ledger, client, grant);
   await renew(ledger, application, client, grant);
+}
+
+/**
+ * Lets a long lease run down, renews it and moves the leadership at once. The new leader must honour the renewal, whatever
+ * checkpoint came before it.
+ */
+export async function renewBeforeElection(ledger: LeaseLedger): Promise<void> {
+  const { round } = ledger;
+  const ttl = 20;
+  const application = round.startApplication("mover");
+  const client = round.client(application, "root");
+  const waited = round.think(round.activeMs - 500);
+  const granted = await ledger.attempt(client.rpc(leaseGrant, LeaseGrantRequest.create({ ttl })));
+  await waited;
+  if (granted.kind !== "ok" || !round.isActive) return;
+  const grant = ledger.add(granted.value.id, granted.value.ttl, ttl);
+  await round.operate(async () => {
+    const statuses = await client.maintenance.statuses({ timeoutMs: 300 });
+    const target = statuses.find(
+      ({ status }) => status?.isLearner === false && status.leader !== status.header?.memberId,
+    );
+    const leader = statuses.find(
+      ({ status }) => status !== null && status.leader === status.header?.memberId,
+    );
+    const targetId = target?.status?.header?.memberId;
+    if (targetId === undefined || leader === undefined) return;
+    await renew(ledger, application, client, grant);
+    // Checks on the healed cluster do not expect an election.
+    if (!round.isActive) return;
+    const moved = await round.attempt(
+      client.maintenance.moveLeader(targetId, { endpoint: leader.endpoint, once: true }),
+    );
+    if (moved.kind === "ok") round.mark("renewed before an election");
+  });
+  await ledger.inspect(client, grant);
 }
 
 async function renew(

@@ -4,7 +4,7 @@
 
 import type { Client } from "@quorate/client";
 import type { Workload } from "../../run/round.ts";
-import { holdLeases, holdWithRegrant, proveRenewal, renewByHand } from "./holders.ts";
+import { holdLeases, holdWithRegrant, proveRenewal, renewBeforeElection, renewByHand } from "./holders.ts";
 import { LeaseLedger, leaseInvariants } from "./lease-ledger.ts";
 
 /** Abandoned leases have a time to live of a few seconds, and each election renews them. */
@@ -32,7 +32,9 @@ export const leasesWorkload: Workload = {
     };
     const closing = new AbortController();
     const use = async (): Promise<void> => {
-      await Promise.all([keepHolding(), holdWithRegrant(ledger, other), renewByHand(ledger)]);
+      const hasCheckpoints = round.enabledMachines.some(({ flags }) => flags.has("enable-lease-checkpoint"));
+      const moving = hasCheckpoints ? renewBeforeElection(ledger) : null;
+      await Promise.all([keepHolding(), holdWithRegrant(ledger, other), renewByHand(ledger), moving]);
       await round.healed;
       const client = round.client(round.startApplication("check"));
       await checkExpiry(ledger, client);

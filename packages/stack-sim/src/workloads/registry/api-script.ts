@@ -145,7 +145,7 @@ export async function checkApi(script: Script, namespace: Namespace): Promise<vo
   );
 }
 
-/** A user with permission for one service can do nothing to another. */
+/** A user with permission for one service can do nothing to another, and permission to read or to write gives only that. */
 export async function checkPermissions(script: Script, namespace: Namespace): Promise<void> {
   const { round, service: own } = script;
   const endpoints = [round.random.pick(round.enabledMachines).clientUrl];
@@ -169,24 +169,38 @@ export async function checkPermissions(script: Script, namespace: Namespace): Pr
   await root.client.get(prefix, { endpoint: endpoints[0] });
   await rpc.register({ service: own, id: own });
   await script.becomes("the user's own service", async () => [...(await rpc.list(own)).keys()], [own]);
-  const forbidden = {
+  const writes = {
     "registering in another service": () => rpc.register({ service, id: "intruder" }),
     "taking an ID over": () => rpc.register({ service: own, id }),
     deregistering: () => rpc.call(methods.deregister, { id }),
     draining: () => rpc.call(methods.drain, { id, limitMs: 1 }),
     maintenance: () => rpc.call(methods.setMaintenance, { id, on: true }),
     reporting: () => report(rpc, [{ id, status: "critical" }]),
+  };
+  const reads = {
     listing: () => rpc.list(service),
     "listing by ID": () => rpc.call(methods.listInstances, { id }),
-    "listing the services": () => rpc.call(methods.listServices, {}),
     following: () => follow(rpc, service),
+  };
+  const others = {
+    "listing the services": () => rpc.call(methods.listServices, {}),
     comparing: () => rpc.call(methods.compare, {}),
     releasing: () => rpc.call(methods.release, { service: own }),
     "setting a mode": () => rpc.call(methods.setNamespace, { name: namespace.name, mode: namespace.mode }),
   };
+  const granted = round.random.pick([null, "read", "read", "write"] as const);
+  if (granted !== null) {
+    await auth.grantPermission(own, granted, { prefix: `${namespace.name}/${service}/` });
+    await root.client.get(prefix, { endpoint: endpoints[0] });
+  }
+  const forbidden = {
+    ...(granted === "write" ? {} : writes),
+    ...(granted === "read" ? {} : reads),
+    ...others,
+  };
   await Promise.all(
     Object.entries(forbidden).map(([what, call]) =>
-      script.rejects(`${what} without permission`, call(), "permission-denied"),
+      script.rejects(`${what} with ${granted ?? "no"} permission`, call(), "permission-denied"),
     ),
   );
   script.equal("whether the other instance is offered", (await root.list(service)).get(id)?.offered, true);
