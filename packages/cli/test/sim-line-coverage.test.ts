@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { test } from "node:test";
 import { adapters } from "../src/sim/line-coverage/adapters.ts";
-import { coverageTable, uncoveredListing } from "../src/sim/line-coverage/coverage-report.ts";
+import { coverageReport, coverageTable, uncoveredListing } from "../src/sim/line-coverage/coverage-report.ts";
 import {
   type Block,
   classifyLines,
@@ -50,6 +50,16 @@ test("a line is executed if any worker executed it", () => {
   const total = coverageOf(belowLimit);
   mergeCoverage(total, coverageOf([block("function", "}", 1), block("return value", "value;", 0)]));
   assert.deepEqual(uncoveredListing(total), []);
+});
+
+test("the report says so if workers ended without reporting their lines", () => {
+  const coverage = coverageOf(belowLimit);
+  assert.deepEqual(coverageReport(coverage, 0), coverageTable(coverage));
+  assert.match(coverageReport(coverage, 1).at(-1) ?? "", /^line coverage is incomplete: 1 worker process /);
+  assert.deepEqual(coverageReport(new Map(), 2), [
+    "production lines executed: not counted",
+    "line coverage is incomplete: 2 worker processes ended before reporting the executed lines",
+  ]);
 });
 
 test("the excluded adapters exist", () => {

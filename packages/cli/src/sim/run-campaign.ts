@@ -18,11 +18,10 @@ import { writeText } from "../file-arguments.ts";
 import { progressBar } from "../terminal/progress.ts";
 import { makeCampaignOptions, missingTrace, type SimTask } from "./experiment.ts";
 import { reportFailure } from "./failure-report.ts";
-import { coverageTable, uncoveredListing } from "./line-coverage/coverage-report.ts";
-import type { LineCoverage } from "./line-coverage/source-lines.ts";
+import { coverageReport, uncoveredListing } from "./line-coverage/coverage-report.ts";
 import { countsLines, replayFlags, type SimOptions } from "./sim-options.ts";
 import { print, SimSession } from "./sim-session.ts";
-import { type PoolRun, runOnWorkers } from "./worker-pool.ts";
+import { type PoolCoverage, type PoolRun, runOnWorkers } from "./worker-pool.ts";
 
 const jobsMax = 8;
 const redrawMs = 250;
@@ -53,7 +52,7 @@ class CampaignCommand {
   /** Null if the flavour was given explicitly. */
   private readonly memory: PairMemory | null;
   /** Null if lines are not counted. */
-  private readonly coverage: LineCoverage | null;
+  private readonly coverage: PoolCoverage | null;
   /** While true, the progress line shows the shrinking. */
   private isShrinking = false;
 
@@ -64,7 +63,7 @@ class CampaignCommand {
     this.source = seedSource(task.options, () => session.passedMs);
     this.jobs = jobsOf(task.options, this.source);
     const { flavour, faults } = task.options;
-    this.coverage = countsLines(task.options) ? new Map() : null;
+    this.coverage = countsLines(task.options) ? { lines: new Map(), missingWorkers: 0 } : null;
     this.memory =
       (flavour === undefined || flavour === "core") && faults ? new PairMemory(task.experiment.pairs) : null;
   }
@@ -168,12 +167,13 @@ class CampaignCommand {
     const lines = [session.summary];
     if (seed === undefined) lines.push(...session.tally.details(coverage));
     else if (coverage) lines.push(...session.tally.markLines());
-    if (this.coverage !== null) lines.push(...coverageTable(this.coverage));
+    if (this.coverage !== null)
+      lines.push(...coverageReport(this.coverage.lines, this.coverage.missingWorkers));
     else if (coverage) lines.push("production lines executed: not counted; that needs a checkout of Quorate");
     lines.push(...(await session.report(source.title, jobs)));
     print(lines);
-    if (this.coverage !== null && uncovered !== undefined)
-      await writeText(uncovered, `${uncoveredListing(this.coverage).join("\n")}\n`);
+    if (this.coverage !== null && this.coverage.lines.size > 0 && uncovered !== undefined)
+      await writeText(uncovered, `${uncoveredListing(this.coverage.lines).join("\n")}\n`);
   }
 }
 

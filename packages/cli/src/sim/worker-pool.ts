@@ -42,9 +42,12 @@ export type PoolOptions = {
   readonly makePlan: (seed: number, flavour?: string) => Plan;
   /** When aborted, only the runs that have already finished are yielded. */
   readonly signal: AbortSignal;
-  /** Receives the lines that the workers executed, except for workers that died. Null if lines are not counted. */
-  readonly coverage: LineCoverage | null;
+  /** Null if lines are not counted. */
+  readonly coverage: PoolCoverage | null;
 };
+
+/** Receives the lines that the workers executed, and the number of workers that ended without reporting theirs. */
+export type PoolCoverage = { readonly lines: LineCoverage; missingWorkers: number };
 
 type Worker = {
   readonly child: ChildProcess;
@@ -129,7 +132,10 @@ class WorkerPool {
       new Promise((resolve) => {
         worker.child.on("close", () => resolve());
         worker.child.on("message", (message: FromWorker) => {
-          if (message.kind === "coverage") mergeCoverage(coverage, message.coverage);
+          if (message.kind === "coverage") {
+            mergeCoverage(coverage.lines, message.coverage);
+            coverage.missingWorkers--;
+          }
           if (message.kind === "coverage" || message.kind === "failed") resolve();
         });
         this.send(worker, { kind: "coverage" });
@@ -194,6 +200,7 @@ class WorkerPool {
     switch (message.kind) {
       case "ready":
         worker.isReady = true;
+        if (this.given.coverage !== null) this.given.coverage.missingWorkers++;
         break;
       case "run":
         worker.assigned.shift();

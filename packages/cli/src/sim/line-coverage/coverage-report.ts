@@ -15,6 +15,14 @@ const excludedFiles = new Set(Object.values(adapters).flat());
 
 type SourceFile = readonly [path: string, states: Uint8Array];
 
+/** The table, unless no worker reported its lines, and a warning if any did not. */
+export function coverageReport(coverage: LineCoverage, missingWorkers: number): readonly string[] {
+  const table = coverage.size === 0 ? ["production lines executed: not counted"] : coverageTable(coverage);
+  if (missingWorkers === 0) return table;
+  const who = missingWorkers === 1 ? "1 worker process" : `${missingWorkers} worker processes`;
+  return [...table, `line coverage is incomplete: ${who} ended before reporting the executed lines`];
+}
+
 /** The table, with its legend. */
 export function coverageTable(coverage: LineCoverage): readonly string[] {
   const files = sorted(coverage);

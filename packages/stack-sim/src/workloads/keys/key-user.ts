@@ -10,6 +10,7 @@ import type { Application } from "../../testbed.ts";
 import type { Call, Request } from "./call-check.ts";
 import { isEnvironmental, rejectionOf } from "./errors.ts";
 import type { Ledger } from "./ledger.ts";
+import { lossyDial } from "./lossy-dial.ts";
 import { readSimply, readStream, type SendOptions, scopeRequest, send } from "./requests.ts";
 
 /** The lowest and highest value that a numeric flag has on any machine. */
@@ -30,7 +31,7 @@ export class KeyUser {
   private readonly client: Client;
   private values = 0;
 
-  constructor(ledger: Ledger, name: string) {
+  constructor(ledger: Ledger, name: string, { losesResponses = false } = {}) {
     const { round, known } = ledger;
     const { random } = round;
     this.ledger = ledger;
@@ -38,10 +39,12 @@ export class KeyUser {
     this.random = random;
     this.application = round.startApplication(name);
     this.grammar = new Grammar(random, known, name, 6);
+    const keepalive = { keepaliveTimeMs: random.pick([5000, 10_000]) };
     this.client = round.client(this.application, random.pick(["app", "root"]), {
       requestTimeoutMs: random.pick([700, 3000, 10_000]),
       dialTimeoutMs: random.pick([300, 1000]),
-      keepaliveTimeMs: random.pick([5000, 10_000]),
+      ...keepalive,
+      ...(losesResponses ? { dial: lossyDial(round, this.application.clientSeams(keepalive).dial) } : {}),
     });
   }
 

@@ -18,7 +18,12 @@ export const keysWorkload: Workload = {
     withLedger(round, (ledger) => {
       const watchers = ["w1", "w2"].map((name) => new Watcher(ledger, name));
       return {
-        users: ["u1", "u2", "u3"].map((name) => keepCalling(round, new KeyUser(ledger, name))),
+        users: ["u1", "u2", "u3"].map((name) =>
+          keepCalling(
+            round,
+            new KeyUser(ledger, name, { losesResponses: name === "u3" && round.testbed.isSimulated }),
+          ),
+        ),
         watchers: watchers.flatMap((one) => [
           one.keepWatching(),
           one.keepWatching(),
@@ -31,8 +36,13 @@ export const keysWorkload: Workload = {
 /** Enough data that servers read in pages, apply in steps and send events in fragments. */
 export const bulkKeysWorkload: Workload = {
   name: "bulk-keys",
-  percent: 16,
+  percent: 18,
   invariants: ledgerInvariants,
+  async prepare({ testbed, streams }) {
+    // Only a low limit makes fragments cheap enough.
+    if (!testbed.isSimulated || !streams.stream("bulk-keys limit").chance(300_000)) return;
+    for (const { flags } of testbed.machines) flags.set("max-request-bytes", String(256 * 1024));
+  },
   run: (round) =>
     withLedger(round, (ledger) => {
       const user = new KeyUser(ledger, "u");

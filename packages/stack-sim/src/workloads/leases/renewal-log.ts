@@ -3,10 +3,9 @@
  * moment, so the client must not count from a later one.
  */
 
-import type { ClientOptions, Clock } from "@quorate/client";
+import type { Clock } from "@quorate/client";
 import { leaseService } from "@quorate/etcd-api";
-
-type Dial = NonNullable<ClientOptions["dial"]>;
+import { type Dial, wrapDial } from "../wrap-dial.ts";
 
 const { leaseGrant, leaseKeepAlive } = leaseService.methods;
 
@@ -26,40 +25,32 @@ export class RenewalLog {
 
   /** Wraps the client's connections. */
   observe(dial: Dial | undefined): Dial {
-    if (dial === undefined) throw new Error("the testbed's client seams have no dial function");
-    return (...target) => {
-      const connection = dial(...target);
-      return {
-        ready: (limits) => connection.ready(limits),
-        unary: async (method, ...rest) => {
-          const sentMs = this.clock.nowMs();
-          const response = await connection.unary(method, ...rest);
-          if (method.path === leaseGrant.path) this.sentMs.set(idOf(response), sentMs);
-          return response;
-        },
-        open: (method, metadata, listener) => {
-          if (method.path !== leaseKeepAlive.path) return connection.open(method, metadata, listener);
-          const pending = new Map<bigint, number>();
-          const stream = connection.open(method, metadata, {
-            onMessage: (response) => {
-              this.sentMs.set(idOf(response), pending.get(idOf(response)) ?? this.clock.nowMs());
-              listener.onMessage(response);
-            },
-            onEnd: (error) => listener.onEnd(error),
-          });
-          return {
-            send: (request) => {
-              pending.set(idOf(request), this.clock.nowMs());
-              stream.send(request);
-            },
-            cancel: () => stream.cancel(),
-          };
-        },
-        serverStream: (...call) => connection.serverStream(...call),
-        duplex: (...call) => connection.duplex(...call),
-        close: () => connection.close(),
-      };
-    };
+    return wrapDial(dial, (connection) => ({
+      unary: async (method, ...rest) => {
+        const sentMs = this.clock.nowMs();
+        const response = await connection.unary(method, ...rest);
+        if (method.path === leaseGrant.path) this.sentMs.set(idOf(response), sentMs);
+        return response;
+      },
+      open: (method, metadata, listener) => {
+        if (method.path !== leaseKeepAlive.path) return connection.open(method, metadata, listener);
+        const pending = new Map<bigint, number>();
+        const stream = connection.open(method, metadata, {
+          onMessage: (response) => {
+            this.sentMs.set(idOf(response), pending.get(idOf(response)) ?? this.clock.nowMs());
+            listener.onMessage(response);
+          },
+          onEnd: (error) => listener.onEnd(error),
+        });
+        return {
+          send: (request) => {
+            pending.set(idOf(request), this.clock.nowMs());
+            stream.send(request);
+          },
+          cancel: () => stream.cancel(),
+        };
+      },
+    }));
   }
 }
 

@@ -188,21 +188,21 @@ export async function checkPermissions(script: Script, namespace: Namespace): Pr
     releasing: () => rpc.call(methods.release, { service: own }),
     "setting a mode": () => rpc.call(methods.setNamespace, { name: namespace.name, mode: namespace.mode }),
   };
-  const granted = round.random.pick([null, "read", "read", "write"] as const);
-  if (granted !== null) {
-    await auth.grantPermission(own, granted, { prefix: `${namespace.name}/${service}/` });
+  const rejectAll = (calls: Readonly<Record<string, () => Promise<unknown>>>, permission: string) =>
+    Promise.all(
+      Object.entries(calls).map(([what, call]) =>
+        script.rejects(`${what} with ${permission} permission`, call(), "permission-denied"),
+      ),
+    );
+  await rejectAll(others, "no");
+  for (const [permission, forbidden] of [
+    ["read", writes],
+    ["write", reads],
+  ] as const) {
+    await auth.grantPermission(own, permission, { prefix: `${namespace.name}/${service}/` });
     await root.client.get(prefix, { endpoint: endpoints[0] });
+    await rejectAll(forbidden, permission);
   }
-  const forbidden = {
-    ...(granted === "write" ? {} : writes),
-    ...(granted === "read" ? {} : reads),
-    ...others,
-  };
-  await Promise.all(
-    Object.entries(forbidden).map(([what, call]) =>
-      script.rejects(`${what} with ${granted ?? "no"} permission`, call(), "permission-denied"),
-    ),
-  );
   script.equal("whether the other instance is offered", (await root.list(service)).get(id)?.offered, true);
   await auth.deleteUser(own);
   await auth.deleteRole(own);

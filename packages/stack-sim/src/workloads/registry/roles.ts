@@ -14,6 +14,9 @@ const role = "primary";
 const ttlMs = 2000;
 /** How often a primary reads its signal. */
 const workMs = 100;
+/** What clock drift can add to a timer of one TTL, and a longer delay that still causes no repeated heartbeat. */
+const driftMs = 100;
+const slowResponseMs = 150;
 
 export const rolesWorkload: Workload = {
   name: "roles",
@@ -40,6 +43,7 @@ export const rolesWorkload: Workload = {
       await Promise.all([
         checkSuccession(contest),
         Script.run(round, "XG7", "promotion", (script) => checkPromotion(script, namespace)),
+        Script.run(round, "XG6", "race", (script) => checkRace(script, namespace)),
       ]);
     }
     holders.finish();
@@ -61,7 +65,17 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   const application = round.startApplication(name);
   const partition = new AbortController();
   const hidesRegistry = random.below(3) === 0;
-  const registry = namespace.open(application, {}, { hidesRegistry, partition: partition.signal });
+  const { clock } = application;
+  let lastHeartbeatMs = 0;
+  const heartbeats =
+    round.testbed.isSimulated && !hidesRegistry && random.below(2) === 0
+      ? { clock, delayMs: slowResponseMs, onSend: () => void (lastHeartbeatMs = clock.nowMs()) }
+      : undefined;
+  const registry = namespace.open(
+    application,
+    {},
+    { hidesRegistry, partition: partition.signal, heartbeats },
+  );
   const stopMs = random.pick([0, 500, 500]);
   const elected = new AbortController();
   let isResigning = false;
@@ -113,6 +127,15 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   if (ending === "update" || ending === "pause") await round.think(500);
   if (ending === "partition") {
     partition.abort();
+    const { signal } = registration;
+    if (heartbeats !== undefined && !signal.aborted) {
+      const endMs = lastHeartbeatMs + ttlMs - stopMs;
+      clock.after(Math.max(0, endMs + driftMs - clock.nowMs()), () => {
+        round.mark("role timed out");
+        if (!signal.aborted)
+          round.fail("XG6", `${name} keeps its role for longer than its last heartbeat allows`);
+      });
+    }
     await round.think(2.5 * ttlMs);
   }
   isResigning = true;
@@ -132,6 +155,33 @@ async function checkSuccession({ round, namespace, holders }: Contest): Promise<
     granted(outcome.value.fence, ttlMs / 1000);
     return null;
   });
+}
+
+/** Of simultaneous requests for a free role, one is granted. Simultaneous changes to its holder all take effect. */
+async function checkRace(script: Script, namespace: Namespace): Promise<void> {
+  const { round, service: name } = script;
+  const { methods } = registryService;
+  const rpc = namespace.connect(round.startApplication(name));
+  const outcomes = await Promise.all(
+    ["a", "b", "c"].map((slot) =>
+      round.attempt(rpc.register({ service: name, id: `${name}-${slot}` }, { role })),
+    ),
+  );
+  const winners = outcomes.flatMap((outcome) =>
+    outcome.kind === "ok" ? [outcome.value.registration?.id ?? ""] : [],
+  );
+  if (winners.length > 1) round.fail("XG6", `${winners.join(" and ")} were all granted one role`);
+  const [id] = winners;
+  if (id === undefined) return;
+  await Promise.all([
+    rpc.call(methods.setMaintenance, { id, on: true, reason: "race" }),
+    rpc.call(methods.drain, { id, limitMs: 1 }),
+  ]);
+  const marks = async (): Promise<unknown> => {
+    const instance = (await rpc.list(name)).get(id);
+    return [instance?.maintenance, instance?.draining];
+  };
+  await script.becomes(`the maintenance and drain of ${id}`, marks, ["race", true]);
 }
 
 async function checkPromotion(script: Script, namespace: Namespace): Promise<void> {
