@@ -21,7 +21,7 @@ export const keysWorkload: Workload = {
         users: ["u1", "u2", "u3"].map((name) =>
           keepCalling(
             round,
-            new KeyUser(ledger, name, { losesResponses: name === "u3" && round.testbed.isSimulated }),
+            new KeyUser(ledger, name, { losesResponses: name !== "u1" && round.testbed.isSimulated }),
           ),
         ),
         watchers: watchers.flatMap((one) => [

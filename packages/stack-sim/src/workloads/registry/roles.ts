@@ -66,9 +66,10 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   const partition = new AbortController();
   const hidesRegistry = random.below(3) === 0;
   const { clock } = application;
+  const plannedEnding = random.pick(["resign", "update", "kill", "pause", "partition", "partition"]);
   let lastHeartbeatMs = 0;
   const heartbeats =
-    round.testbed.isSimulated && !hidesRegistry && random.below(2) === 0
+    round.testbed.isSimulated && !hidesRegistry && plannedEnding === "partition"
       ? { clock, delayMs: slowResponseMs, onSend: () => void (lastHeartbeatMs = clock.nowMs()) }
       : undefined;
   const registry = namespace.open(
@@ -114,9 +115,7 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   });
   await pause(round.testbed.clock, round.activeMs, AbortSignal.any([elected.signal, round.signal]));
   await round.think(random.below(1500));
-  const ending = round.isActive
-    ? random.pick(["resign", "update", "kill", "pause", "partition", "partition"])
-    : "resign";
+  const ending = round.isActive ? plannedEnding : "resign";
   round.note(`${name}: ${ending}`);
   if (ending === "update") await round.attempt(registration.update({ tags: ["updated"] }));
   if (ending === "pause") {
