@@ -21,6 +21,11 @@ export function usageError(message: string): CommandError {
   return new CommandError(ExitCode.usage, message);
 }
 
+/** An argument with invalid UTF-8, given to a command that takes only text. */
+export function invalidTextError(command: string): CommandError {
+  return usageError(`${command}: an argument is not valid UTF-8; this command accepts only text`);
+}
+
 /** A problem in the environment that keeps a valid command from succeeding. */
 export function failure(message: string, options?: ErrorOptions): CommandError {
   return new CommandError(ExitCode.failure, message, options);

@@ -4,9 +4,9 @@
 
 import { Command, CommanderError, Help } from "commander";
 import { endWithReader } from "./broken-pipe.ts";
-import { CommandError } from "./command-error.ts";
 import { ExitCode } from "./exit-code.ts";
 import { followLauncher } from "./follow-launcher.ts";
+import { reportFailure } from "./report-failure.ts";
 import { writeError } from "./terminal-text.ts";
 
 const description = "An etcd-compatible distributed key-value store. Run members and manage a cluster.";
@@ -83,11 +83,5 @@ async function reportError(error: unknown): Promise<number> {
     }
     return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
   }
-  if (error instanceof CommandError) {
-    writeError(`quorate: ${error.message}\n`);
-    return error.exitCode;
-  }
-  const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  writeError(`quorate: internal error; please report it:\n${text}\n`);
-  return ExitCode.failure;
+  return reportFailure(error);
 }

@@ -9,7 +9,7 @@
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
-import { usageError } from "./command-error.ts";
+import { invalidTextError } from "./command-error.ts";
 
 /** The character that Node substitutes for an invalid UTF-8 byte. */
 const replacement = "\ufffd";
@@ -112,7 +112,7 @@ export function rejectInvalidText(commands: readonly Command[]): void {
     command.hook("preAction", (_command, action) => {
       const given = [...action.args, ...Object.values(action.opts<Record<string, unknown>>())];
       if (given.every((value) => typeof value !== "string" || isText(value))) return;
-      throw usageError(`${action.name()}: an argument is not valid UTF-8; this command accepts only text`);
+      throw invalidTextError(action.name());
     });
   }
 }

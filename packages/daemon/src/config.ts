@@ -9,11 +9,13 @@ import { type Environment, readEnvironment, shadowed } from "./config/environmen
 import { type FlagName, findFlag, suggestFlag } from "./config/flag-table.ts";
 import { configError } from "./daemon-error.ts";
 
+export type { EarlyPorts } from "@quorate/rpc/early-ports";
 export { readConfigText } from "./config/config-text.ts";
 export { isEffective } from "./config/flag.ts";
 export { flagTable } from "./config/flag-table.ts";
 export { serveHelp } from "./config/serve-help.ts";
 export { DaemonError } from "./daemon-error.ts";
+export { openEarlyPorts } from "./early-ports.ts";
 export { failureReasonOf, withExitReason } from "./failure-reason.ts";
 export { areSamePlaces, normalizeUrl, parseMembers } from "./settings/urls.ts";
 export { findFlag, type Given };

@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { memberIdOf } from "@quorate/member";
+import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import type { Server, ServerSettings } from "@quorate/server";
 import type { OpenTracing } from "@quorate/tracing";
 import { startNodeServer } from "./assembly/node-server.ts";
@@ -37,6 +38,8 @@ export type DaemonHost = {
   readonly warnings: readonly string[];
   /** The source of OpenTelemetry's and systemd's variables. */
   readonly environment: Environment;
+  /** Client ports that the process has already opened. Default none. */
+  readonly earlyPorts?: EarlyPorts;
   readonly isColoured: (stream: "stdout" | "stderr") => boolean;
   /** Shows a fatal error to the operator, wherever the log goes. */
   readonly printError: (line: string) => void;
@@ -160,6 +163,7 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
       exitOnFailure: false,
     },
     settings.consul,
+    host.earlyPorts,
   );
   let isReady = false;
   // A member may need a new key to become ready, so a reload waits only for the start. A failed start is reported below.

@@ -3,7 +3,7 @@
  */
 
 import { type Log, runDaemon } from "@quorate/daemon";
-import { failureReasonOf, type Given } from "@quorate/daemon/config";
+import { type EarlyPorts, failureReasonOf, type Given } from "@quorate/daemon/config";
 import { ExitCode } from "../exit-code.ts";
 import { isUnderInitShell } from "../follow-launcher.ts";
 import { writeError } from "../terminal-text.ts";
@@ -19,12 +19,13 @@ const shellWarning =
  * Runs a member until it is stopped or fails, and then exits the process.
  * @throws DaemonError if the start fails before the log is open
  */
-export async function serve(given: Given): Promise<void> {
+export async function serve(given: Given, earlyPorts: EarlyPorts): Promise<void> {
   applyV8Settings();
   const outcome = await runDaemon(given, {
     versions: readVersions(),
     warnings: isUnderInitShell() ? [shellWarning] : [],
     environment: process.env,
+    earlyPorts,
     isColoured: (stream) => (process.env["NO_COLOR"] ?? "") === "" && process[stream].isTTY,
     printError: (line) => writeError(`quorate: ${line}\n`),
     onReload: (listener) => process.on("SIGHUP", listener),

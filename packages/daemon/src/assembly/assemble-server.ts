@@ -11,6 +11,7 @@ import type { MemberClock } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import type { Random } from "@quorate/raft";
 import { Router, RpcCode, RpcError, type RpcSeams, RpcServer, rpcLimitsDefault } from "@quorate/rpc";
+import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
   type BackupEvent,
   type BackupFiles,
@@ -74,6 +75,8 @@ export type ServerSeams = {
   readonly fillRandom: FillRandom;
   /** The sockets of client listeners and health checks. Null selects Node's, with TLS, and Node's timers for their timeouts. */
   readonly simulatedSockets: Sockets | null;
+  /** Client ports that are already open. Default none. */
+  readonly earlyPorts?: EarlyPorts | null;
   /** Returns the addresses of the host's network interfaces. */
   readonly interfaceAddresses: () => readonly string[];
   /** `cost` is bcrypt's. The server closes the result. */
@@ -141,6 +144,7 @@ async function assemble(
     urls: settings.listenClientUrls,
     httpUrls: settings.listenClientHttpUrls ?? [],
     metricsUrls: settings.listenMetricsUrls,
+    earlyPorts: seams.earlyPorts ?? null,
     tls: settings.clientTls,
     router,
     http: (shared) => http.make(shared),

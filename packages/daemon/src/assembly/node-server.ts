@@ -6,6 +6,7 @@ import { randomFillSync } from "node:crypto";
 import type { ConsulSettings } from "@quorate/consul";
 import { clusterIdOf } from "@quorate/member";
 import { warnOfUnknownOptions } from "@quorate/options";
+import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
   type Logger,
   loggerFor,
@@ -36,6 +37,7 @@ export async function startNodeServer(
   settings: ServerSettings,
   options: ServerOptions,
   consul: ConsulSettings | null = null,
+  earlyPorts: EarlyPorts | null = null,
 ): Promise<Server> {
   warnOfUnknownOptions("startServer", settings, serverSettingNames);
   warnOfUnknownOptions<ServerOptions>("startServer", options, {
@@ -52,6 +54,7 @@ export async function startNodeServer(
     ...host,
     fillRandom: randomFillSync,
     simulatedSockets: null,
+    earlyPorts,
     openPasswords: (cost) => new WorkerThread(cost),
     keyStore: nodeKeyStore,
     backupFiles: nodeBackupFiles,

@@ -58,22 +58,25 @@ const remedies: Readonly<Record<string, string>> = {
 };
 
 /**
- * Starts listening. `onError` receives later failures.
+ * Starts listening. `onError` receives later failures. If `bound` already listens there, `server` takes over its socket.
  * @throws Error that names the URL and the remedy
  */
 export async function listenAt(
   server: Server,
   { place, url }: ListenUrl,
   onError: (error: Error) => void,
+  bound: Server | null = null,
 ): Promise<void> {
   const listen = (): Promise<void> =>
     new Promise((resolve, reject) => {
       server.once("error", reject);
-      server.listen("path" in place ? place : { ...place, backlog }, () => {
+      const onListening = (): void => {
         server.removeAllListeners("error");
         server.on("error", onError);
         resolve();
-      });
+      };
+      if (bound === null) server.listen("path" in place ? place : { ...place, backlog }, onListening);
+      else server.listen(bound, backlog, onListening);
     });
   try {
     await listen().catch(async (error: unknown) => {

@@ -19,6 +19,7 @@ import { nodeRpcClock, type RpcClock } from "../rpc-clock.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
 import { admitConnection, connectionBudget } from "./descriptor-budget.ts";
+import type { EarlyPort } from "./early-ports.ts";
 import { closeWithConnection, isResponding } from "./pipelined-responses.ts";
 import type { RpcEventSink } from "./rpc-event.ts";
 import type { TlsCredentials } from "./tls-credentials.ts";
@@ -122,7 +123,7 @@ export class Listener {
 
   /**
    * Starts listening. With a `host` listener, it shares that listener's port, so that `http` and `https` work on one
-   * port.
+   * port. With an `early` port, it takes over that port and its connections.
    * @throws Error that names the URL and the remedy
    */
   static async open(
@@ -130,15 +131,17 @@ export class Listener {
     target: ListenerTarget,
     credentials: TlsCredentials | null,
     host: Listener | null = null,
+    early: EarlyPort | null = null,
   ): Promise<Listener> {
     const listener = new Listener(address, target, credentials);
-    if (host === null) listener.guardDescriptors();
-    if (host === null)
-      await listenAt(listener.acceptor, address, (error) =>
-        listener.reportRejection("a connection", error.message),
-      );
-    else host.share(listener);
+    if (host === null) {
+      listener.guardDescriptors();
+      const onError = (error: Error): void => listener.reportRejection("a connection", error.message);
+      await listenAt(listener.acceptor, address, onError, early?.server);
+    } else host.share(listener);
     if (listener.server instanceof TlsServer) credentials?.serve(listener.server);
+    // Deferred, so that a listener that shares the port is attached first.
+    if (early !== null) listener.clock.defer(() => listener.adopt(early.connections));
     return listener;
   }
 
@@ -169,6 +172,17 @@ export class Listener {
   destroy(): void {
     this.close();
     for (const socket of this.sockets) socket.destroy();
+  }
+
+  /** Serves connections that were accepted before this listener existed. */
+  private adopt(connections: ReadonlySet<Socket>): void {
+    for (const socket of connections) {
+      if (socket.readable && this.acceptor.listening) {
+        // The options with which this listener accepts connections.
+        socket.allowHalfOpen = this.credentials === null;
+        this.server.emit("connection", socket.setNoDelay(true).setKeepAlive(true, keepAliveMs));
+      } else socket.destroy();
+    }
   }
 
   /** Delays each handshake until changed certificate files have been loaded. */

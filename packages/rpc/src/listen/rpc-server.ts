@@ -17,6 +17,7 @@ import { makeCommonResponse } from "../http2/hpack-encoder.ts";
 import { nodeRpcClock } from "../rpc-clock.ts";
 import { type RpcLimits, rpcLimitsDefault } from "../rpc-limits.ts";
 import { type ListenUrl, parseListenUrl } from "./address.ts";
+import type { EarlyPorts } from "./early-ports.ts";
 import { Http2Connection, type Http2Target } from "./http2-connection.ts";
 import { Listener, type ListenerTarget, type RpcSeams } from "./listener.ts";
 import type { RpcEventSink } from "./rpc-event.ts";
@@ -42,6 +43,11 @@ export type RpcServerOptions = {
   readonly httpUrls?: readonly string[];
   /** URLs that serve only metrics and health checks. Default none. */
   readonly metricsUrls?: readonly string[];
+  /**
+   * Ports that are already open, and that the listeners take over. Default none.
+   * @internal
+   */
+  readonly earlyPorts?: EarlyPorts | null;
   /** Required if any URL uses TLS. Default null. */
   readonly tls?: TlsSettings | null;
   readonly router: Router;
@@ -316,7 +322,9 @@ export class RpcServer {
       onUpgrade: upgrade,
       isForProbes,
     };
-    const listener = await Listener.open(address, handlers, address.isTls ? this.credentials : null, host);
+    const credentials = address.isTls ? this.credentials : null;
+    const early = this.options.earlyPorts?.take(address) ?? null;
+    const listener = await Listener.open(address, handlers, credentials, host, early);
     this.listeners.push(listener);
     // Emitted after the push: if the sink throws, the failed start must find this listener to close it.
     this.emit({ kind: "listening", url: listener.url });

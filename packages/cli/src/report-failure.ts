@@ -1,0 +1,18 @@
+/**
+ * Prints the exception that ended a command.
+ */
+
+import { CommandError } from "./command-error.ts";
+import { ExitCode } from "./exit-code.ts";
+import { writeError } from "./terminal-text.ts";
+
+/** Prints an expected failure on one line, and any other with its stack. Returns the exit code. */
+export function reportFailure(error: unknown): ExitCode {
+  if (error instanceof CommandError) {
+    writeError(`quorate: ${error.message}\n`);
+    return error.exitCode;
+  }
+  const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+  writeError(`quorate: internal error; please report it:\n${text}\n`);
+  return ExitCode.failure;
+}
