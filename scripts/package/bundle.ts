@@ -1,6 +1,9 @@
 /**
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
  * share, with source maps. Dependencies from npm stay dependencies.
+ *
+ * `quorate serve` is bundled separately. Shared parts contain whatever any entry uses, and a server that loaded them would start
+ * more slowly.
  */
 
 import { execFileSync } from "node:child_process";
@@ -8,6 +11,7 @@ import { cpSync, readFileSync, rmSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type BuildOptions, build, type OnLoadArgs, type OnLoadResult, type Plugin } from "esbuild";
+import { lazyImports } from "./lazy-imports.ts";
 import { readDependencies } from "./workspace.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -19,6 +23,16 @@ const buildModule = join(root, "packages/cli/src/packaged-build.ts");
 const pageModules = new Set(
   ["dashboard", "playground"].map((name) => join(root, "packages", name, "src/built-page.ts")),
 );
+
+/** The entry of `quorate serve`. */
+const serveModule = join(root, "packages/cli/src/serve/run-serve.ts");
+
+/** Makes the command import the separate bundle of `quorate serve`. */
+const linkServe: Plugin = {
+  name: "serve",
+  setup: (setup) =>
+    setup.onResolve({ filter: /\/run-serve\.ts$/ }, () => ({ path: "./serve.js", external: true })),
+};
 
 /** Files that run in a thread or process of their own, and folders that are read, as sources name them. */
 const urlPattern = /new URL\("([^"]+(?:\.ts|\/))", import\.meta\.url\)/g;
@@ -95,14 +109,26 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     sourcesContent: false,
     chunkNames: "shared-[hash]",
     logLevel: "warning",
-    plugins: [placeUrls(programs, folders)],
   };
+  const urls = placeUrls(programs, folders);
   // What runs beside is known only when everything has been read once.
   let known = 0;
   while (known !== programs.size) {
     known = programs.size;
     rmSync(outputDir, { recursive: true, force: true });
-    await build({ ...options, entryPoints: { ...entries, ...Object.fromEntries(programs) } });
+    await Promise.all([
+      build({
+        ...options,
+        entryPoints: { ...entries, ...Object.fromEntries(programs) },
+        plugins: [urls, linkServe],
+      }),
+      build({
+        ...options,
+        entryPoints: { serve: serveModule },
+        chunkNames: "serve-[hash]",
+        plugins: [urls, lazyImports(["bcryptjs", "lmdb"])],
+      }),
+    ]);
   }
   for (const folder of folders) cpSync(folder, join(outputDir, basename(folder)), { recursive: true });
 }

@@ -43,6 +43,8 @@ export type DaemonHost = {
   readonly isColoured: (stream: "stdout" | "stderr") => boolean;
   /** Shows a fatal error to the operator, wherever the log goes. */
   readonly printError: (line: string) => void;
+  /** Called once, when the member has opened its data and before it replays its log. By then a start has loaded all its code. */
+  readonly onLoaded?: () => void;
   /** Registers a listener for requests to reopen files and reload keys. */
   readonly onReload: (listener: () => void) => void;
   /** Called once, as soon as the log is open. Resolves when the member should shut down. */
@@ -155,6 +157,7 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
       log: log.forServer,
       recentLog: () => recent.lines(),
       onEvent: (event) => {
+        if (event.source === "raft" && event.event.kind === "started") host.onLoaded?.();
         events.take(event);
         removal.take(event);
       },

@@ -2,6 +2,7 @@
  * Connects the daemon to this process: signals, standard error and the exit code.
  */
 
+import { flushCompileCache } from "node:module";
 import { type Log, runDaemon } from "@quorate/daemon";
 import { type EarlyPorts, failureReasonOf, type Given } from "@quorate/daemon/config";
 import { ExitCode } from "../exit-code.ts";
@@ -20,12 +21,17 @@ const shellWarning =
  * @throws DaemonError if the start fails before the log is open
  */
 export async function serve(given: Given, earlyPorts: EarlyPorts): Promise<void> {
-  applyV8Settings();
+  // Node writes its cache on exit, so a member that is only ever killed would compile everything at every start.
+  flushCompileCache();
   const outcome = await runDaemon(given, {
     versions: readVersions(),
     warnings: isUnderInitShell() ? [shellWarning] : [],
     environment: process.env,
     earlyPorts,
+    onLoaded: () => {
+      flushCompileCache();
+      applyV8Settings();
+    },
     isColoured: (stream) => (process.env["NO_COLOR"] ?? "") === "" && process[stream].isTTY,
     printError: (line) => writeError(`quorate: ${line}\n`),
     onReload: (listener) => process.on("SIGHUP", listener),

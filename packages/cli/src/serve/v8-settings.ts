@@ -2,7 +2,6 @@
  * V8's garbage collection settings for a member process.
  */
 
-import { flushCompileCache } from "node:module";
 import { availableParallelism } from "node:os";
 import { setFlagsFromString } from "node:v8";
 
@@ -15,8 +14,6 @@ const fewCores = 2;
  * keep the member from starting.
  */
 export function applyV8Settings(): void {
-  // Node writes its cache on exit, so a member that is only ever killed would compile everything at every start.
-  flushCompileCache();
   if (availableParallelism() <= fewCores) setFlagsFromString("--no-parallel-scavenge");
   // Calls in flight often outlive one collection. V8 would then allocate all later ones among the old objects, where they keep
   // what they point to alive long after their response.
