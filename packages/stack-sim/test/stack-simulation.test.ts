@@ -28,9 +28,11 @@ test("a server that exits for no known cause fails the run", options, async () =
 
 test("the memory of a finished run can be freed", options, async () => {
   setFlagsFromString("--expose-gc");
-  const collectGarbage = runInNewContext("gc");
+  const collectGarbage = runInNewContext("gc") as () => void;
   const run = async () => {
-    const simulation = new StackSimulation(stackPlan(7, { members: 1, workloads: ["keys", "locks", "consul-kv"] }));
+    const simulation = new StackSimulation(
+      stackPlan(7, { members: 1, workloads: ["keys", "locks", "consul-kv"] }),
+    );
     assert.deepEqual((await simulation.run()).verdict, { kind: "pass" });
     return new WeakRef(simulation.world.time);
   };
