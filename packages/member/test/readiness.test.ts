@@ -107,3 +107,17 @@ for (const fault of ["no quorum", "a leader that it cannot reach"] as const) {
     assert.equal(await cluster.run(ready, 3000), false);
   });
 }
+
+test("a sole voter that restarts from a snapshot does not wait for an election timeout", async () => {
+  const cluster = await VirtualCluster.started({
+    names: ["a"],
+    settings: { limits: { snapshotAgeMs: 200 } },
+  });
+  await cluster.propose("a", "stored");
+  await cluster.advance(1000);
+  const host = cluster.host("a");
+  host.crash();
+  await cluster.run(atStart(host, () => Promise.resolve()));
+  await cluster.advance(100);
+  assert.equal(cluster.findLeader(), host);
+});

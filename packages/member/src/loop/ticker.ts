@@ -18,11 +18,14 @@ export class Ticker {
   private ticksToDuty = dutyTicks;
   private cancel: (() => void) | null = null;
   private armedForMs = 0;
+  /** True until the first iteration of a member that started from stored state. */
+  private isRestarting: boolean;
 
   constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack">) {
     this.loop = loop;
     this.conditions = conditions;
     this.pacer = new Pacer(loop.clock.now());
+    this.isRestarting = loop.replica.applied > 0;
   }
 
   /** Starts an iteration. */
@@ -39,7 +42,12 @@ export class Ticker {
 
   /** Lets the core send due heartbeats or campaign. Called after the input, which may make that unnecessary. */
   act(): void {
-    if (!this.isHeld) this.loop.check(this.loop.node.actOnTime());
+    const { isRestarting } = this;
+    this.isRestarting = false;
+    if (this.isHeld) return;
+    // A sole voter has no leader to wait for. If the core rejects the campaign, the election timeout still applies.
+    if (isRestarting && this.isSoleVoter) this.loop.check(this.loop.node.campaign());
+    this.loop.check(this.loop.node.actOnTime());
   }
 
   /** Counts the quiet ticks that have passed since the last iteration. */
@@ -78,6 +86,11 @@ export class Ticker {
     this.cancel = null;
     this.loop.wake();
   };
+
+  private get isSoleVoter(): boolean {
+    const { voters, votersOutgoing } = this.loop.node.config;
+    return voters.length === 1 && voters[0] === this.loop.id && votersOutgoing.length === 0;
+  }
 
   /** A member whose disk stalls must not campaign: it could not even vote for itself. */
   private get isHeld(): boolean {
