@@ -140,6 +140,29 @@ test("a removal is refused if the rest would have no quorum", async () => {
   assert.equal(lead.running.members().length, 2);
 });
 
+for (const moment of ["the caller", "the removed member"]) {
+  test(`the survivor of two voters leads again after a crash just as ${moment} learns of the removal`, async () => {
+    const cluster = await VirtualCluster.started({ names: ["a", "b"] });
+    const survivor = await cluster.leader();
+    const [removed] = cluster.followers();
+    assert.ok(removed);
+    survivor.syncMs = 30;
+    let isAcknowledged = false;
+    survivor.running.removeMember(removed.id).then(
+      () => (isAcknowledged = true),
+      () => undefined,
+    );
+    const isKnown = () =>
+      moment === "the caller" ? isAcknowledged : removed.running.isRemovedMember(removed.id);
+    assert.ok(await cluster.clock.until(isKnown, 5000));
+    survivor.crash();
+    removed.kill();
+    survivor.start();
+    assert.equal(await cluster.leader(), survivor);
+    await cluster.propose(survivor.name, "after");
+  });
+}
+
 test("the last voter cannot be removed", async () => {
   const cluster = await VirtualCluster.started({ names: ["a"] });
   const member = cluster.member("a");

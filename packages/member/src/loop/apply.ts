@@ -2,10 +2,10 @@
  * Applies committed entries to the replica in order, a slice at a time. Membership changes take effect here, and
  * callers get their results.
  *
- * Three things can delay entries: the event-loop iteration has used its time (heartbeats and votes must not wait, so a
- * single slow command is applied in parts); the machine's disk is behind and its buffer is full; or the leader's
- * snapshot is about to replace the state. The core limits the entries that are not yet reported as applied, so the
- * queue is bounded by `messageBytesMax`.
+ * Four things can delay entries: the event-loop iteration has used its time (heartbeats and votes must not wait, so a
+ * single slow command is applied in parts); the machine's disk is behind and its buffer is full; the commit of a
+ * membership change is not on disk yet; or the leader's snapshot is about to replace the state. The core limits the
+ * entries that are not yet reported as applied, so the queue is bounded by `messageBytesMax`.
  */
 
 import {
@@ -18,6 +18,7 @@ import {
   type Message,
 } from "@quorate/raft";
 import { decodeChangeContext } from "../replica/roster.ts";
+import type { CommitGate } from "./commit-gate.ts";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
 import type { PeerLinks } from "./peer-links.ts";
@@ -37,6 +38,7 @@ const partMsMax = 1000;
 /** The callbacks that receive results and control backpressure. */
 export type ApplierDeps = {
   readonly flusher: Pick<StateFlusher, "hasRoom" | "afterApply">;
+  readonly gate: Pick<CommitGate, "limit">;
   readonly proposals: Pick<Proposals, "settle">;
   readonly conditions: Pick<Conditions, "noteMembership">;
   readonly links: Pick<PeerLinks, "follow">;
@@ -75,7 +77,7 @@ export class Applier {
   /** Applies as much as is allowed now and reports it to the core. Returns whether anything was applied. */
   run(): boolean {
     const { loop } = this;
-    const { flusher } = this.around;
+    const { flusher, gate } = this.around;
     let hasApplied = false;
     for (let first = this.messages[0]; first !== undefined && !this.isHeld; first = this.messages[0]) {
       const nowMs = loop.clock.now();
@@ -84,9 +86,11 @@ export class Applier {
         return hasApplied;
       }
       if (!flusher.hasRoom()) return hasApplied;
-      this.isFirstSlice = false;
       const { entries } = first;
-      const end = Math.min(this.done + sliceEntries, entries.length);
+      const allowed = gate.limit - (entries[0]?.index ?? 0) + 1;
+      if (allowed <= this.done) return hasApplied;
+      this.isFirstSlice = false;
+      const end = Math.min(this.done + sliceEntries, entries.length, allowed);
       const isWhole = this.done === 0 && end === entries.length;
       const done = this.apply(isWhole ? entries : entries.slice(this.done, end));
       this.done += done;

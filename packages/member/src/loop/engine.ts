@@ -30,6 +30,7 @@ import { describeMember } from "../replica/roster.ts";
 import { type TickTiming, tickMs } from "../timing.ts";
 import type { MemberTracer } from "../tracer.ts";
 import { Applier } from "./apply.ts";
+import { CommitGate } from "./commit-gate.ts";
 import { CommitNotices } from "./commit-notices.ts";
 import { Conditions } from "./conditions.ts";
 import type { EngineDeps, LoopContext } from "./context.ts";
@@ -80,6 +81,7 @@ export class Engine implements LoopContext {
   private readonly snapshotter: Snapshotter;
   private readonly leadership: LeadershipWatch;
   private readonly heartbeats: HeartbeatWatch;
+  private readonly gate: CommitGate;
   private readonly notices: CommitNotices;
 
   private inbox: Message[] = [];
@@ -129,10 +131,12 @@ export class Engine implements LoopContext {
     this.flusher = new StateFlusher(this);
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;
-    this.applier = new Applier(this, { flusher, links, proposals, conditions });
+    const gate = new CommitGate(log.storage.initialState().hardState.commit, this.node.lastIndex);
+    this.gate = gate;
+    this.applier = new Applier(this, { flusher, gate, links, proposals, conditions });
     this.reads = new Reads(this);
     this.recovery = new Recovery(this);
-    this.writer = new LogWriter(log, () => clock.now(), {
+    this.writer = new LogWriter(log, gate, () => clock.now(), {
       onDurable: (responses, report) => this.writeFinished(responses, report),
       onSnapshot: (snapshot, hardState) => this.snapshotter.restore(snapshot, hardState),
       onFailure: (error) => this.fail("the log could not be written", error),
@@ -311,7 +315,8 @@ export class Engine implements LoopContext {
     this.fail("this data directory belongs to an earlier cluster with the same token", error);
   }
 
-  private send(messages: readonly Message[]): void {
+  private send(outgoing: readonly Message[]): void {
+    const messages = this.gate.filter(outgoing);
     if (messages.length === 0) return;
     if (this.tracer !== null) this.tracer.send(messages);
     const marked = this.incarnationGuard.mark(messages, this.transport.deliversClusterIncarnation === true);

@@ -2,11 +2,13 @@
  * The log writer: one write is in flight, and everything that waits goes into the next (group commit).
  *
  * The core's storage messages are processed and acknowledged in order. A change of only the commit index gets no write
- * of its own and joins the next one, because a lost commit index is learned again from the leader.
+ * of its own and joins the next one, because a lost commit index is learned again from the leader. The exception is
+ * the commit of a membership change: see `commit-gate.ts`.
  */
 
 import type { Entry, HardState, Message, Snapshot } from "@quorate/raft";
 import type { MemberLog } from "../member-log.ts";
+import type { CommitGate } from "./commit-gate.ts";
 
 const noMessages: readonly Message[] = [];
 /**
@@ -37,6 +39,7 @@ export type WriterHandlers = {
 /** Persists the output of one member's core. */
 export class LogWriter {
   private readonly log: MemberLog;
+  private readonly gate: CommitGate;
   private readonly now: () => number;
   private readonly handlers: WriterHandlers;
   private queue: Message[] = [];
@@ -49,8 +52,9 @@ export class LogWriter {
   private isUnconfirmed = false;
   private endedAtMs = 0;
 
-  constructor(log: MemberLog, now: () => number, handlers: WriterHandlers) {
+  constructor(log: MemberLog, gate: CommitGate, now: () => number, handlers: WriterHandlers) {
     this.log = log;
+    this.gate = gate;
     this.now = now;
     this.handlers = handlers;
     const { hardState } = log.storage.initialState();
@@ -68,6 +72,7 @@ export class LogWriter {
 
   /** Takes a storage message of the core. */
   add(message: Message): void {
+    this.gate.noteAppend(message);
     this.queue.push(message);
   }
 
@@ -107,6 +112,7 @@ export class LogWriter {
 
   private needsWrite(message: Message): boolean {
     if (message.entries.length > 0 || message.snapshot !== null) return true;
+    if (message.commit > this.gate.limit) return true;
     return (
       hasHardState(message) && (message.term !== this.written.term || message.vote !== this.written.vote)
     );
@@ -134,8 +140,9 @@ export class LogWriter {
         startedAtMs = this.now();
         if (entries.length > 0) await this.log.append({ hardState, entries });
       } else {
-        await this.log.append({ hardState, entries });
+        await this.log.append({ hardState, entries, mustSync: true });
       }
+      if (hardState !== null) this.gate.noteStored(hardState.commit);
       this.startedAtMs = null;
       this.isUnconfirmed = true;
       this.endedAtMs = this.now();
