@@ -41,6 +41,9 @@ export function forbiddenProbes(random: RandomStream, administrator: Administrat
     ...[call(auth.userAdd, root), call(auth.userDelete, root), call(auth.userGrantRole, root)],
     ...[call(auth.userRevokeRole, root), call(auth.roleDelete, root)],
     ...[call(auth.roleGrantPermission, root), call(auth.roleRevokePermission, root)],
+    // No caller may log in with these, so they are sent whenever the caller is not root.
+    call(auth.authenticate, root, { name: administrator.user, password: "" }),
+    call(auth.authenticate, root, { name: "nobody", password: "password" }),
     call(auth.userChangePassword, root, { name: administrator.user }),
     ...[call(cluster.memberAdd, root), call(cluster.memberUpdate, root), call(cluster.memberPromote, root)],
     ...[call(maintenance.defragment, root), call(maintenance.hash, root)],

@@ -12,6 +12,7 @@ import {
 } from "@quorate/etcd-api";
 import { verifyCluster } from "@quorate/operations";
 import type { ServerMachine } from "../../testbed.ts";
+import { noteCompaction } from "../../workloads/keys/retention.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 
 const { methods } = maintenanceService;
@@ -67,6 +68,7 @@ export async function compact(session: OperatorSession): Promise<void> {
   const { round, client } = session;
   const revision = ((await currentRevision(session)) ?? 0) - round.random.below(20);
   if (revision < 3) return;
+  noteCompaction(round, revision);
   const outcome = await session.attempt(
     `compact ${revision}`,
     client.compact(revision, { physical: round.random.chance(500_000) }),

@@ -44,6 +44,7 @@ export const maintenanceOperator: Workload = {
     XM10: "members report equal hashes",
     XM11: "status and maintenance results are true",
     XM12: "a minority confirms nothing",
+    XM13: "no membership change costs the quorum",
   },
   async run(round) {
     const application = round.startApplication("operator");

@@ -3,8 +3,10 @@
  */
 
 import { op } from "@quorate/client";
+import { LeaseKeepAliveRequest, leaseService, type Member } from "@quorate/etcd-api";
 import type { ServerMachine } from "../../testbed.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
+import { memberOn } from "../provisioning.ts";
 
 /** Restarts a server gracefully, and waits until it responds. */
 export async function restart(session: OperatorSession, machine: ServerMachine): Promise<void> {
@@ -47,6 +49,8 @@ export async function stopLeader(session: OperatorSession): Promise<void> {
   round.mark("leader stopped");
   const [last, ...others] = round.enabledMachines;
   if (last !== undefined && others.length === 0 && members.length >= 3) await expectNoQuorum(session, last);
+  if (others.length === 1 && members.length === 3 && machines.length === 3 && round.testbed.isSimulated)
+    await expectQuorumKept(session, members, leader.machine);
   for (const machine of stopped) machine.start();
 }
 
@@ -66,9 +70,53 @@ async function expectNoQuorum(session: OperatorSession, machine: ServerMachine):
     "a write": succeeds(client.put(operatorKey, "value", options)),
     "the member list": succeeds(client.cluster.members(options)),
     "a lease's remaining time": succeeds(client.leaseInfo(1n, options)),
+    "a renewal": isRenewalAnswered(session, machine),
     "the status of authentication": succeeds(client.auth.status(options)),
   };
   for (const [what, check] of Object.entries(checks))
     if (await check) round.fail("XM12", `${machine.name} confirmed ${what} without a quorum`);
   round.mark("no quorum");
+}
+
+async function isRenewalAnswered(
+  { round, client }: OperatorSession,
+  { clientUrl }: ServerMachine,
+): Promise<boolean> {
+  const timeout = new AbortController();
+  const cancel = round.testbed.clock.after(500, () => timeout.abort());
+  const exchange = async (): Promise<boolean> => {
+    const options = { endpoint: clientUrl, requiresLeader: false, signal: timeout.signal };
+    const { stream } = await client.rpcDuplex(leaseService.methods.leaseKeepAlive, options);
+    stream.send(LeaseKeepAliveRequest.create({ id: 1n }));
+    for await (const _ of stream) return true;
+    return false;
+  };
+  const outcome = await round.attempt(exchange()).finally(cancel);
+  return outcome.kind === "ok" && outcome.value;
+}
+
+/** With one of three voters down, the running ones would be no quorum after a removal or an addition. */
+async function expectQuorumKept(
+  session: OperatorSession,
+  members: readonly Member[],
+  down: ServerMachine,
+): Promise<void> {
+  const { round, client } = session;
+  // The failure detector needs an election timeout.
+  await round.sleep(3000);
+  const leader = await session.leader();
+  const follower = round.enabledMachines.find((machine) => machine !== leader?.machine);
+  const member = follower === undefined ? undefined : memberOn(follower, members);
+  if (leader === null || member === undefined) return;
+  // The request must not outlast this check.
+  const options = { ...onlyAt(leader.machine), timeoutMs: 30_000 };
+  const changes = {
+    [`removing ${member.name}`]: () => client.cluster.remove(member.id, options),
+    "adding a voter": () => client.cluster.add([down.otherPeerUrl], options),
+  };
+  for (const [what, change] of Object.entries(changes)) {
+    const outcome = await session.attempt<unknown>(what, change());
+    if (outcome.kind === "ok") round.fail("XM13", `${what} succeeded while ${down.name} was down`);
+  }
+  round.mark("quorum kept");
 }

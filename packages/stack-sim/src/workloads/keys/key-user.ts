@@ -12,6 +12,7 @@ import { isEnvironmental, rejectionOf } from "./errors.ts";
 import type { Ledger } from "./ledger.ts";
 import { lossyDial } from "./lossy-dial.ts";
 import { readSimply, readStream, type SendOptions, scopeRequest, send } from "./requests.ts";
+import { noteCompaction } from "./retention.ts";
 
 /** The lowest and highest value that a numeric flag has on any machine. */
 export function flagRange(round: Round, flag: string, fallback: number): readonly [number, number] {
@@ -143,6 +144,7 @@ export class KeyUser {
     const { round, known, history } = ledger;
     const revision = Math.max(1, history.revision - random.below(20));
     const before = known.compactRevision;
+    noteCompaction(round, revision);
     const outcome = await round.attempt(this.client.compact(revision, { physical: random.chance(500_000) }));
     round.note(`compaction to revision ${revision}: ${outcome.kind}`);
     if (outcome.kind === "ok") {

@@ -7,6 +7,7 @@ import { compare, deleteRangeRequest, rangeRequest, txnRequest } from "@quorate/
 import type { Round, Workload } from "../../run/round.ts";
 import { flagRange, KeyUser, requestBytesDefault } from "./key-user.ts";
 import { Ledger, ledgerInvariants } from "./ledger.ts";
+import { checkRetention } from "./retention.ts";
 import { Watcher } from "./watchers.ts";
 
 /** Random requests and watches on a few keys, so that all of them interact. */
@@ -18,12 +19,15 @@ export const keysWorkload: Workload = {
     withLedger(round, (ledger) => {
       const watchers = ["w1", "w2"].map((name) => new Watcher(ledger, name));
       return {
-        users: ["u1", "u2", "u3"].map((name) =>
-          keepCalling(
-            round,
-            new KeyUser(ledger, name, { losesResponses: name !== "u1" && round.testbed.isSimulated }),
+        users: [
+          ...["u1", "u2", "u3"].map((name) =>
+            keepCalling(
+              round,
+              new KeyUser(ledger, name, { losesResponses: name !== "u1" && round.testbed.isSimulated }),
+            ),
           ),
-        ),
+          checkRetention(round),
+        ],
         watchers: watchers.flatMap((one) => [
           one.keepWatching(),
           one.keepWatching(),
