@@ -46,7 +46,11 @@ export const authOperator: Workload = {
     if (isCertain && !round.isRolledBack && round.random.chance(600_000)) {
       await administrator.demote();
       const intruder = new Prober(round, administrator);
-      await intruder.tryForbidden().finally(() => intruder.close());
+      try {
+        await intruder.tryForbidden();
+      } finally {
+        await intruder.close();
+      }
     }
     if (round.testbed.isSimulated && isCertain) await checkTokens(round, administrator);
     await administrator.deleteUser();
