@@ -139,6 +139,8 @@ export const house: ReadonlyMap<string, Layer> = new Map([
       "registry",
       "registry-server",
       "etcd-api",
+      "rpc",
+      "server",
       "client",
       "discovery",
     ]),

@@ -23,4 +23,10 @@ export {
   type RegistryStream,
   routeRegistry,
 } from "./registry-handlers.ts";
-export { assembleRegistry, type RegistryHost, type RegistryHostDeps } from "./registry-host.ts";
+export {
+  assembleRegistry,
+  type JournaledHostDeps,
+  openRegistryHost,
+  type RegistryHost,
+  type RegistryHostDeps,
+} from "./registry-host.ts";

@@ -1,6 +1,6 @@
 /**
  * The handlers of quorate.registry.Registry. They take decoded messages and know no sockets: a server binds them to gRPC and the
- * JSON gateway, and the simulator to its simulated connections.
+ * JSON gateway.
  */
 
 import {

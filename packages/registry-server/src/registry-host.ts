@@ -11,6 +11,7 @@ import {
   type RegistrySettings,
 } from "@quorate/registry";
 import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
+import { type JournalSettings, type OpenJournal, openJournal } from "./journal.ts";
 import type { RegistryMeters } from "./meters.ts";
 import { RegistryApi } from "./registry-api.ts";
 
@@ -32,6 +33,32 @@ export type RegistryHost = {
   /** Sends pending changes to the other members and closes the journal. The member must still be running. */
   readonly stop: () => Promise<void>;
 };
+
+/** The dependencies of {@link openRegistryHost}. */
+export type JournaledHostDeps = Omit<RegistryHostDeps, "journal" | "restored"> &
+  Pick<JournalSettings, "disk" | "directory" | "onWarning"> & {
+    /** Sees the opened journal before the registry does, and returns what the registry writes to. Default: the journal itself. */
+    readonly watchJournal?: (file: OpenJournal) => RegistrySeams["journal"];
+  };
+
+/** Opens the journal, and adds the registry to a running member. If the journal cannot be synced later, the member fails. */
+export async function openRegistryHost(deps: JournaledHostDeps): Promise<RegistryHost> {
+  const { disk, directory, onWarning, watchJournal, ...others } = deps;
+  const { storeMember, clock, wallNow } = others;
+  const file = await openJournal({
+    ...{ directory, disk, clock, wallNow, onWarning },
+    onFailure: (error) => storeMember.member.fail("the registry's journal could not be synced", error),
+  });
+  const journal = watchJournal?.(file) ?? file.journal;
+  const { api, stop } = assembleRegistry({ ...others, journal, restored: file.restored });
+  return {
+    api,
+    stop: async () => {
+      await stop();
+      await file.close();
+    },
+  };
+}
 
 /** Adds the registry to a running member. */
 export function assembleRegistry({

@@ -2,6 +2,8 @@
  * The exports of `@quorate/rpc`: a gRPC server with its own HTTP/2, a JSON gateway and rate limits.
  */
 
+export { acceptCall, type CallHead } from "./calls/accept-call.ts";
+export { ByteBudget } from "./calls/byte-budget.ts";
 export type {
   CallContext,
   DuplexHandler,
@@ -9,8 +11,9 @@ export type {
   ServerStreamHandler,
   UnaryHandler,
 } from "./calls/call.ts";
-export type { CallObserver } from "./calls/call-environment.ts";
+export { type CallEnvironment, type CallObserver, makeCallEnvironment } from "./calls/call-environment.ts";
 export type { CallTracer, TracedCall } from "./calls/call-tracer.ts";
+export type { CallReceiver, CallWire } from "./calls/call-wire.ts";
 export type { Identity, IdentityProof } from "./calls/identity.ts";
 export { type AdmissionCheck, type Route, Router } from "./calls/router.ts";
 export { codeName, httpStatusOf, RpcCode, RpcError } from "./calls/rpc-error.ts";

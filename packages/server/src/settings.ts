@@ -89,6 +89,12 @@ export type ServerSettings = HandedSettings & {
   readonly encryption?: ServerEncryption;
 };
 
+/** The settings that admission, the registry service and the maintenance service need. */
+export type BaseSettings = Pick<
+  ServerSettings,
+  "auth" | "electionMaxMs" | "quotaBytes" | "corsOrigins" | "hostWhitelist" | "advertiseClientUrls"
+>;
+
 /** The quota in bytes, as it is shown; negative: none. */
 export function effectiveQuotaBytes({ quotaBytes }: Pick<ServerSettings, "quotaBytes">): number {
   return quotaBytes === 0 ? defaultQuotaBytes : quotaBytes;

@@ -4,6 +4,8 @@
 
 import type { DecodeLimits } from "@quorate/etcd-api";
 import type { RpcClock } from "../rpc-clock.ts";
+import type { RpcLimits } from "../rpc-limits.ts";
+import type { ByteBudget } from "./byte-budget.ts";
 import type { CallContext } from "./call.ts";
 import type { FrameLimits } from "./call-codec.ts";
 import type { CallTracer } from "./call-tracer.ts";
@@ -48,6 +50,41 @@ export type CallEnvironment = {
   /** Receives unexpected errors of handlers and of the server itself. */
   readonly report: (path: string, error: unknown) => void;
 };
+
+/** The options of {@link makeCallEnvironment}; see `RpcServerOptions` for those that may be left out. */
+export type CallEnvironmentOptions = Pick<CallEnvironment, "clock" | "report"> &
+  Partial<
+    Pick<CallEnvironment, "toRpcError" | "observer" | "tracer"> & Pick<CallGate, "refusal" | "gatekeeper">
+  >;
+
+/** The maximum nesting depth of a request message. Transactions nest. */
+const requestDepthMax = 100;
+
+const noObserver: CallObserver = {
+  started: () => undefined,
+  ended: () => undefined,
+  received: () => undefined,
+  sent: () => undefined,
+};
+
+/** Creates the state that the calls of one server share. Buffered requests are charged to `budget`. */
+export function makeCallEnvironment(
+  options: CallEnvironmentOptions,
+  limits: RpcLimits,
+  budget: ByteBudget,
+): CallEnvironment {
+  return {
+    clock: options.clock,
+    gate: { refusal: options.refusal ?? null, gatekeeper: options.gatekeeper ?? null, streams: new Set() },
+    frameLimits: { messageBytesMax: limits.messageBytesMax, budget },
+    decodeLimits: { depthMax: requestDepthMax, elementsMax: limits.requestElementsMax },
+    requestMs: limits.requestMs,
+    toRpcError: options.toRpcError ?? (() => null),
+    observer: options.observer ?? noObserver,
+    tracer: options.tracer ?? null,
+    report: options.report,
+  };
+}
 
 /** Converts a thrown value to a status. An unexpected error is reported, and becomes UNKNOWN with its message. */
 export function statusOf(environment: CallEnvironment, path: string, error: unknown): RpcError {

@@ -4,7 +4,7 @@
 
 import type { Socket } from "node:net";
 import { ByteBudget } from "../calls/byte-budget.ts";
-import type { CallEnvironment, CallObserver } from "../calls/call-environment.ts";
+import { type CallEnvironment, type CallObserver, makeCallEnvironment } from "../calls/call-environment.ts";
 import type { CallTracer } from "../calls/call-tracer.ts";
 import type { CallConnection } from "../calls/call-wire.ts";
 import { usualContentType } from "../calls/http2-wire.ts";
@@ -71,9 +71,6 @@ export type RpcServerOptions = {
 /** The headers and trailers of most responses. */
 const commonResponse = makeCommonResponse(["content-type", usualContentType], ["grpc-status", "0"]);
 
-/** The maximum nesting depth of a request message. Transactions nest. */
-const requestDepthMax = 100;
-
 const notFound: HttpHandler = (request, response) => {
   response.writeHead(404, { "content-type": "text/plain; charset=utf-8" });
   response.end(`there is nothing at ${request.url}\n`);
@@ -92,13 +89,6 @@ function placeOf({ place, url }: ListenUrl, isTls: boolean): string {
   const isAny = "port" in place && place.port === 0;
   return `${isTls} ${isAny ? url : JSON.stringify(place)}`;
 }
-
-const noObserver: CallObserver = {
-  started: () => undefined,
-  ended: () => undefined,
-  received: () => undefined,
-  sent: () => undefined,
-};
 
 /** A gRPC and HTTP server on any number of URLs. */
 export class RpcServer {
@@ -127,21 +117,8 @@ export class RpcServer {
     this.limits = { ...rpcLimitsDefault, ...options.limits };
     this.emit = options.onEvent ?? (() => undefined);
     this.budget = new ByteBudget(this.limits.bufferedRequestBytesMax);
-    this.environment = {
-      clock,
-      gate: {
-        refusal: options.refusal ?? null,
-        gatekeeper: options.gatekeeper ?? null,
-        streams: new Set(),
-      },
-      frameLimits: { messageBytesMax: this.limits.messageBytesMax, budget: this.budget },
-      decodeLimits: { depthMax: requestDepthMax, elementsMax: this.limits.requestElementsMax },
-      requestMs: this.limits.requestMs,
-      toRpcError: options.toRpcError ?? (() => null),
-      observer: options.observer ?? noObserver,
-      tracer: options.tracer ?? null,
-      report: (path, error) => this.emit({ kind: "handler-failed", path, error }),
-    };
+    const report = (path: string, error: unknown): void => this.emit({ kind: "handler-failed", path, error });
+    this.environment = makeCallEnvironment({ ...options, clock, report }, this.limits, this.budget);
     const { router } = options;
     const { environment, limits } = this;
     this.http = options.http?.({ environment, router, limits }) ?? { client: notFound, metrics: notFound };

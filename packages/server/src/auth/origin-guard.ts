@@ -6,7 +6,7 @@
  */
 
 import { type HttpRequest, type HttpResponse, respondText } from "@quorate/rpc";
-import type { ServerSettings } from "../settings.ts";
+import type { BaseSettings } from "../settings.ts";
 import { needsNamedOrigin } from "./access-table.ts";
 
 /** The part of a request that is checked. */
@@ -17,7 +17,7 @@ export function originGuardOf({
   corsOrigins,
   hostWhitelist,
   advertiseClientUrls,
-}: ServerSettings): OriginGuard {
+}: BaseSettings): OriginGuard {
   const ownHosts = advertiseClientUrls.flatMap((url) => URL.parse(url)?.hostname ?? []);
   return new OriginGuard(corsOrigins, hostWhitelist, ownHosts);
 }

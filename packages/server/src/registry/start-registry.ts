@@ -4,8 +4,8 @@
 
 import type { Sockets } from "@quorate/member/node";
 import {
-  assembleRegistry,
-  openJournal,
+  type JournaledHostDeps,
+  openRegistryHost,
   type RegistryHost,
   type RegistryHostDeps,
 } from "@quorate/registry-server";
@@ -28,7 +28,7 @@ export type StartRegistryDeps = Pick<
   /** For health checks. Null selects Node's. */
   readonly sockets: Sockets | null;
   readonly interfaceAddresses: HostAddressSeams["interfaceAddresses"];
-  readonly disk: Parameters<typeof openJournal>[0]["disk"];
+  readonly disk: JournaledHostDeps["disk"];
   readonly dataDir: string;
   readonly log: Logger;
 };
@@ -36,15 +36,6 @@ export type StartRegistryDeps = Pick<
 /** Starts the registry, with its journal in the data directory. */
 export async function startRegistry(deps: StartRegistryDeps): Promise<RegistryHost> {
   const { disk, dataDir, settings, sockets, interfaceAddresses, log, ...others } = deps;
-  const file = await openJournal({
-    directory: dataDir,
-    disk,
-    clock: deps.clock,
-    wallNow: deps.wallNow,
-    onWarning: (error, kind) =>
-      log(kind === "damaged" ? "registry-journal-damaged" : "registry-journal-failed", error, { error }),
-    onFailure: (error) => deps.storeMember.member.fail("the registry's journal could not be synced", error),
-  });
   const {
     clock,
     storeMember: { member },
@@ -57,13 +48,9 @@ export async function startRegistry(deps: StartRegistryDeps): Promise<RegistryHo
     allowedNetworks: settings.checkNetworks,
     host: { member: member.id, addresses },
   });
-  const { journal, restored } = file;
-  const { api, stop } = assembleRegistry({ ...others, journal, restored, prober });
-  return {
-    api,
-    stop: async () => {
-      await stop();
-      await file.close();
-    },
-  };
+  return await openRegistryHost({
+    ...{ ...others, disk, prober, directory: dataDir },
+    onWarning: (error, kind) =>
+      log(kind === "damaged" ? "registry-journal-damaged" : "registry-journal-failed", error, { error }),
+  });
 }

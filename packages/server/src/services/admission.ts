@@ -13,10 +13,10 @@ import {
 } from "@quorate/etcd-api";
 import type { AdmissionCheck, CallContext, Route } from "@quorate/rpc";
 import { etcdError } from "../protocol/error-table.ts";
-import type { ServerCore } from "./core.ts";
+import type { BaseCore } from "./core.ts";
 
 /** Creates a server's admission check. */
-export function makeAdmissionCheck(core: ServerCore): AdmissionCheck {
+export function makeAdmissionCheck(core: BaseCore): AdmissionCheck {
   // Rejections are audited here. Those of handlers are audited by their routes.
   const admit: AdmissionCheck = (route, request, context) => {
     try {

@@ -15,7 +15,7 @@ import { outsidePath, outsideRegistryMark } from "../auth/access-table.ts";
 import { type OriginGuard, originGuardOf } from "../auth/origin-guard.ts";
 import { splitCredentials } from "../auth/password-logins.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
-import type { ServerCore } from "./core.ts";
+import type { BaseCore } from "./core.ts";
 import { makeCaller } from "./registry-caller.ts";
 
 /** A request of another API, before authentication. */
@@ -53,12 +53,12 @@ const loginsMax = 1000;
 export class Callers {
   /** Which web pages may call. */
   readonly origins: OriginGuard;
-  private readonly core: ServerCore;
+  private readonly core: BaseCore;
   private readonly key: Uint8Array;
   /** Tokens by digest of the credentials, least recently used first. */
   private readonly logins = new Map<string, string>();
 
-  constructor(core: ServerCore) {
+  constructor(core: BaseCore) {
     this.core = core;
     this.key = core.fillRandom(new Uint8Array(32));
     this.origins = originGuardOf(core.settings);

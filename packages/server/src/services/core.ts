@@ -15,7 +15,7 @@ import { makeAuth } from "../auth/make-auth.ts";
 import type { PasswordThread } from "../auth/password-thread.ts";
 import type { FillRandom } from "../encryption/value-cipher.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
-import { requestTimeoutMs, type ServerSettings } from "../settings.ts";
+import { type BaseSettings, requestTimeoutMs, type ServerSettings } from "../settings.ts";
 
 /** How long this member's role is cached: longer than a call takes, shorter than a role change. */
 const viewAgeMsMax = 20;
@@ -23,9 +23,9 @@ const viewAgeMsMax = 20;
 const noOptions: StoreCallOptions = {};
 
 /** The dependencies of {@link ServerCore}. */
-export type ServerCoreDeps = {
+export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
   readonly storeMember: StoreMember;
-  readonly settings: ServerSettings;
+  readonly settings: Settings;
   readonly clock: MemberClock;
   /** Unix time in milliseconds, for the expiry of signed tokens. */
   readonly wallNow: () => number;
@@ -39,10 +39,13 @@ export type ServerCoreDeps = {
   readonly auditSink: AuditSink | null;
 };
 
+/** A core for the services that need only the base settings. */
+export type BaseCore = ServerCore<BaseSettings>;
+
 /** The core of one server. */
-export class ServerCore {
+export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly storeMember: StoreMember;
-  readonly settings: ServerSettings;
+  readonly settings: Settings;
   readonly clock: MemberClock;
   readonly random: MemberSeams["random"];
   readonly fillRandom: FillRandom;
@@ -57,7 +60,7 @@ export class ServerCore {
   private viewedAtMs = Number.NEGATIVE_INFINITY;
   private isLearnerNow = false;
 
-  constructor(deps: ServerCoreDeps) {
+  constructor(deps: ServerCoreDeps<Settings>) {
     this.storeMember = deps.storeMember;
     this.settings = deps.settings;
     this.clock = deps.clock;

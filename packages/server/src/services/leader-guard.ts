@@ -9,7 +9,7 @@
 import type { CallContext } from "@quorate/rpc";
 import { etcdError } from "../protocol/error-table.ts";
 import { wantsLeader } from "./admission.ts";
-import type { ServerCore } from "./core.ts";
+import type { BaseCore } from "./core.ts";
 
 /** The polling interval, unless an election can take longer. */
 const pollEveryMsMin = 1000;
@@ -18,12 +18,12 @@ const furtherLooks = 3;
 
 /** One for all streams of a server. */
 export class LeaderGuard {
-  private readonly core: ServerCore;
+  private readonly core: BaseCore;
   private readonly streams = new Set<AbortController>();
   private silentLooks = 0;
   private isArmed = false;
 
-  constructor(core: ServerCore) {
+  constructor(core: BaseCore) {
     this.core = core;
   }
 

@@ -9,12 +9,12 @@ import type { Alarm } from "@quorate/store";
 import { snapshotBlobs } from "@quorate/store-member/node";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { effectiveQuotaBytes } from "../settings.ts";
-import { ofKind, type ServerCore } from "./core.ts";
+import { type BaseCore, ofKind } from "./core.ts";
 import type { LeaderGuard } from "./leader-guard.ts";
 import { clusterVersion, serverVersion, storageVersion } from "./version.ts";
 
 /** Registers the service. */
-export function registerMaintenance(router: Router, core: ServerCore, guard: LeaderGuard): void {
+export function registerMaintenance(router: Router, core: BaseCore, guard: LeaderGuard): void {
   const { methods } = maintenanceService;
   router.unary(methods.alarm, async (request, context) => {
     const { action, memberID: memberId, alarm: type } = request;
@@ -98,21 +98,21 @@ export function registerMaintenance(router: Router, core: ServerCore, guard: Lea
 }
 
 /** Describes the problems that this member knows of. */
-export function statusErrorsOf(core: ServerCore): string[] {
+export function statusErrorsOf(core: BaseCore): string[] {
   const { hasLeader, alarms } = core.storeMember.status();
   const errors = hasLeader ? [] : [etcdError("noLeader").message, ...notFound(core)];
   return [...isolated(core), ...errors, ...alarms.map(describeAlarm), ...clocksOff(core)];
 }
 
 /** Lists the unreachable members and their addresses, the first thing to check when there is no leader. */
-function notFound(core: ServerCore): readonly string[] {
+function notFound(core: BaseCore): readonly string[] {
   return core.storeMember.member
     .status()
     .peers.flatMap(({ id, name, trouble }) => (trouble === null ? [] : [`member ${name || id} ${trouble}`]));
 }
 
 /** Lists the members that an operator isolated, including this one. */
-function isolated(core: ServerCore): readonly string[] {
+function isolated(core: BaseCore): readonly string[] {
   const { member } = core.storeMember;
   return member.status().peers.flatMap(({ id, name, isIsolated }) => {
     if (!isIsolated) return [];
@@ -121,7 +121,7 @@ function isolated(core: ServerCore): readonly string[] {
 }
 
 /** Members whose wall clocks are off from this one's. */
-function clocksOff(core: ServerCore): readonly string[] {
+function clocksOff(core: BaseCore): readonly string[] {
   return core.storeMember.member
     .status()
     .peers.flatMap(({ id, name, isClockOff, clockOffsetMs }) =>
@@ -143,7 +143,7 @@ function describeAlarm({ memberId, alarm: type }: Alarm): string {
  * known before all of the state was read, and clients show it as progress only.
  */
 async function snapshot(
-  core: ServerCore,
+  core: BaseCore,
   context: CallContext,
   sink: ResponseSink<etcd.SnapshotResponse>,
 ): Promise<void> {

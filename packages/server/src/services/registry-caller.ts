@@ -6,10 +6,10 @@ import type { RegistryCaller } from "@quorate/registry-server";
 import type { CallContext } from "@quorate/rpc";
 import { hostOf } from "@quorate/rpc";
 import { rejectionError } from "../protocol/error-table.ts";
-import type { ServerCore } from "./core.ts";
+import type { BaseCore } from "./core.ts";
 
 /** Returns the registry's view of an admitted caller. */
-export function makeCaller(core: ServerCore, context: CallContext): RegistryCaller {
+export function makeCaller(core: BaseCore, context: CallContext): RegistryCaller {
   return {
     address: hostOf(context.peer),
     ask: (ask) => core.asCaller(context, ask),

@@ -10,12 +10,12 @@ import {
 } from "@quorate/registry-server";
 import type { CallContext, Router } from "@quorate/rpc";
 import { rejectionError } from "../protocol/error-table.ts";
-import type { ServerCore } from "./core.ts";
+import type { BaseCore } from "./core.ts";
 import { LeaderGuard } from "./leader-guard.ts";
 import { makeCaller } from "./registry-caller.ts";
 
 /** Registers the service quorate.registry.Registry. */
-export function registerRegistry(router: Router, core: ServerCore, api: RegistryApi): void {
+export function registerRegistry(router: Router, core: BaseCore, api: RegistryApi): void {
   // A client with several endpoints requires a leader, so that it leaves a partitioned member.
   const guard = new LeaderGuard(core);
   const binding: RegistryRouter = {
@@ -39,7 +39,7 @@ export function registerRegistry(router: Router, core: ServerCore, api: Registry
   });
 }
 
-function callOf(core: ServerCore, context: CallContext): RegistryCall {
+function callOf(core: BaseCore, context: CallContext): RegistryCall {
   return {
     ...makeCaller(core, context),
     peer: context.peer,

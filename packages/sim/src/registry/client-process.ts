@@ -12,8 +12,9 @@ import { MachineClock } from "../world/machine-clock.ts";
 import { ProcessGate } from "../world/process-gate.ts";
 import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
-import { type Dialer, SimConnection } from "./connection.ts";
-import { type HostedRegistry, statusOf } from "./hosted-registry.ts";
+import { SimulatedConnection } from "./client-connection.ts";
+import { type Dialer, DirectChannel } from "./direct-channel.ts";
+import { failRunIfBug, type HostedRegistry } from "./hosted-registry.ts";
 import { addressOfProcess, cpNamespace, type ProcessKind } from "./names.ts";
 
 /** The members of a run, as clients find them. */
@@ -30,7 +31,7 @@ export class ClientProcess implements Dialer {
   /** The machine that it calls first. */
   readonly home: Machine;
   readonly registryAt: Cluster["registryAt"];
-  private readonly connections: SimConnection[] = [];
+  private channels: DirectChannel[] = [];
 
   /** `home` null: it runs elsewhere, and reaches both sides of a partition. */
   constructor({ world, registryAt }: Cluster, kind: ProcessKind, number: number, home: Machine | null) {
@@ -64,11 +65,15 @@ export class ClientProcess implements Dialer {
       clock: this.clock,
       // The client draws its first endpoint while it is opened.
       random: () => (isOpen ? random.below(2 ** 30) / 2 ** 30 : 0),
-      dial: (url) => {
-        const connection = new SimConnection(this, machines.get(url) ?? first, url);
-        this.connections.push(connection);
-        return connection;
-      },
+      dial: (url) =>
+        new SimulatedConnection(url, {
+          clock: this.clock,
+          openChannel: (listener) => {
+            const channel = new DirectChannel(this, machines.get(url) ?? first, listener);
+            this.channels = [...this.channels.filter(({ acceptsCalls }) => acceptsCalls), channel];
+            return channel;
+          },
+        }),
       onEvent,
     });
     isOpen = true;
@@ -87,9 +92,8 @@ export class ClientProcess implements Dialer {
     const calling = this.client.callMember(async () => {
       const registry = this.registryAt(machine);
       if (registry === null) throw new NotConnected(`${machine.name} has no registry yet`);
-      const running = run(registry.registryApi, registry.callFrom(this.address));
-      // A bug becomes an unhandled rejection, which fails the run.
-      void running.catch(statusOf);
+      const running = run(registry.registryApi, await registry.admit(this.address));
+      void running.catch(failRunIfBug);
       return running;
     }, machine);
     return new Promise((resolve) => {
@@ -123,6 +127,6 @@ export class ClientProcess implements Dialer {
 
   /** Closes all sockets, as a proxy does that restarts, or the kernel after the process has died. */
   resetConnections(): void {
-    for (const connection of this.connections) connection.close();
+    for (const channel of this.channels) channel.close();
   }
 }

@@ -1,29 +1,23 @@
 /**
- * The production registry beside one simulated member: `assembleRegistry`, the journal on the machine's disk, and the RPC handlers.
- *
- * This file stands in for the `server` package, which binds the same handlers to sockets. It has no authentication.
+ * The production registry beside one simulated member, with its journal on the machine's disk. Calls pass through the server's own
+ * code from gRPC's message framing on: admission, the leader guard, the handlers and the error table. This file adds observers.
  */
 
-import {
-  type ListInstancesResponse,
-  type Method,
-  maintenanceService,
-  RpcCode,
-  RpcError,
-  registryService,
-  StatusResponse,
-} from "@quorate/etcd-api";
+import { decode, RpcCode, registryService } from "@quorate/etcd-api";
 import { type MemberClock, MemberError } from "@quorate/member";
-import type { Prober, RegistryJournal, RegistrySettings } from "@quorate/registry";
+import type { Prober, RegistrySettings } from "@quorate/registry";
+import { openRegistryHost, type RegistryApi, type RegistryCaller } from "@quorate/registry-server";
 import {
-  assembleRegistry,
-  openJournal,
-  type RegistryApi,
-  type RegistryCall,
-  type RegistryStream,
-  routeRegistry,
-} from "@quorate/registry-server";
-import { systemPrincipal } from "@quorate/store";
+  acceptCall,
+  ByteBudget,
+  type CallEnvironment,
+  type CallHead,
+  type CallReceiver,
+  type CallWire,
+  makeCallEnvironment,
+  rpcLimitsDefault,
+} from "@quorate/rpc";
+import { type BaseServices, makeBaseServices, toRpcError } from "@quorate/server/base-services";
 import type { StoreMember } from "@quorate/store-member";
 import type { See } from "../observe/witness.ts";
 import type { RandomStream } from "../random-streams.ts";
@@ -51,58 +45,41 @@ export type HostDeps = {
   readonly options: RegistryOptions;
 };
 
-/** The head of a request. */
-export type RequestHead = {
-  readonly method: Method;
-  readonly address: string;
-  readonly requiresLeader: boolean;
+/** Carries the responses of one call to its client. */
+export type ResponsePath = {
+  /** `onArrival` runs in the client's process, just before it takes the message. */
+  send(message: Uint8Array, onArrival?: () => void): void;
+  end(code: RpcCode, text: string): void;
 };
 
-/** The member's end of a stream. */
-export type ServedStream = {
-  readonly requests: AsyncIterable<object>;
-  readonly signal: AbortSignal;
-  /** `onArrival` runs in the client's process, just before it takes the response. */
-  readonly send: (response: object, onArrival?: () => void) => void;
-};
-
-type UnaryHandler = (request: object, call: RegistryCall) => object | Promise<object>;
-type DuplexHandler = (stream: RegistryStream<object, object>, call: RegistryCall) => Promise<void>;
-
+/** The bytes before every gRPC message: a flag and the length. */
+export const messagePrefixBytes = 5;
 const dataDirectory = "data";
-/** As in a server: the longest wait for the store, and how long a stream that requires a leader goes on without one. */
-const requestTimeoutMs = 7000;
-const leaderlessSecondsMax = 3;
-const noLeader = new RpcError(RpcCode.unavailable, "etcdserver: no leader");
 
 /** Opens the journal and starts the registry. Never settles if the process dies first. */
 export async function hostRegistry(deps: HostDeps): Promise<HostedRegistry> {
   const { machine, gate, storeMember, clock, wallNow, random, prober, see, options } = deps;
-  const file = await openJournal({
+  watchRevocations(storeMember, see);
+  const { api } = await openRegistryHost({
+    ...{ storeMember, clock, wallNow, random, prober, settings: options },
     directory: dataDirectory,
     disk: machine.disk.attach(gate),
-    clock,
-    wallNow,
     onWarning: () => undefined,
-    onFailure: (error) => storeMember.member.fail("the registry's journal could not be synced", error),
-  });
-  const { restored } = file;
-  const journal: RegistryJournal = {
-    append: (records, all) => {
-      file.journal.append(records, all);
-      for (const record of records) see({ kind: "registry-kept", record });
-    },
-    sync: () => file.journal.sync(),
-  };
-  see({ kind: "registry-began", records: restored.records });
-  watchRevocations(storeMember, see);
-  const { api: registryApi } = assembleRegistry({
-    ...{ storeMember, clock, wallNow, journal, restored, prober, settings: options },
-    random: { below: (bound) => random.below(bound) },
     onEvent: (event) => see({ kind: "registry", event }),
+    watchJournal({ journal, restored }) {
+      see({ kind: "registry-began", records: restored.records });
+      return {
+        sync: () => journal.sync(),
+        reserveIndex: (index) => journal.reserveIndex(index),
+        append(records, all) {
+          journal.append(records, all);
+          for (const record of records) see({ kind: "registry-kept", record });
+        },
+      };
+    },
   });
-  watchRegistryApi(registryApi, deps);
-  return new HostedRegistry(registryApi, deps);
+  watchRegistryApi(api, deps);
+  return new HostedRegistry(api, deps);
 }
 
 /** Empties the journal of a machine whose process is down. */
@@ -121,113 +98,101 @@ export class HostedRegistry {
   readonly registryApi: RegistryApi;
   readonly gate: ProcessGate;
   private readonly deps: HostDeps;
-  private readonly unaries = new Map<string, UnaryHandler>();
-  private readonly duplexes = new Map<string, DuplexHandler>();
+  private readonly environment: CallEnvironment;
+  private readonly services: BaseServices;
 
   constructor(registryApi: RegistryApi, deps: HostDeps) {
+    const { storeMember, clock, wallNow, random } = deps;
     this.registryApi = registryApi;
     this.gate = deps.gate;
     this.deps = deps;
-    // Clients only use it to learn whether this member knows a leader.
-    this.unaries.set(maintenanceService.methods.status.path, () => StatusResponse.create());
-    routeRegistry(
+    // Authentication stays disabled, so no secret is ever used.
+    const fillRandom = <Bytes extends Uint8Array>(bytes: Bytes): Bytes => bytes;
+    this.services = makeBaseServices(
+      { storeMember, clock, wallNow, random, fillRandom, clusterId: 1n },
+      registryApi,
+    );
+    const defer = (callback: () => void): void => clock.defer(callback);
+    this.environment = makeCallEnvironment(
       {
-        unary: ({ path }, handle) => this.unaries.set(path, handle as unknown as UnaryHandler),
-        duplex: ({ path }, handle) => this.duplexes.set(path, handle as unknown as DuplexHandler),
+        clock: {
+          ...{ now: () => clock.now(), wallNow, defer, afterTask: defer },
+          setTimer: (callback, delayMs) => clock.setTimer(callback, delayMs),
+        },
+        gatekeeper: this.services.gatekeeper,
+        toRpcError,
+        report: (_path, error) => failRunIfBug(error),
       },
-      {
-        api: registryApi,
-        member: deps.storeMember.member,
-        clock: deps.clock,
-        onAccessChange: () => () => undefined,
-      },
+      rpcLimitsDefault,
+      new ByteBudget(rpcLimitsDefault.bufferedRequestBytesMax),
     );
   }
 
-  /** A caller that may do everything. */
-  callFrom(address: string): RegistryCall {
+  /** Admits a request that does not come over gRPC, as the Consul API does. */
+  async admit(address: string): Promise<RegistryCaller> {
+    const request = { what: "registry", credentials: null, peer: `${address}:1`, isForRegistry: true };
+    return (await this.services.callers.admit(request)).registry;
+  }
+
+  /** Starts a gRPC call. Returns the receiver of its requests, or null if it was rejected. */
+  accept(head: CallHead, address: string, path: ResponsePath): CallReceiver | null {
+    const follower = head.path === registryService.methods.follow.path ? processAt(address).number : null;
+    let isOver = false;
+    const noteEnd = (): void => {
+      if (!isOver && follower !== null) this.deps.see({ kind: "follower-lost", follower });
+      isOver = true;
+    };
+    const write = (frame: Uint8Array): boolean => {
+      const message = frame.subarray(messagePrefixBytes);
+      const report = follower === null ? null : this.reportList(follower, message);
+      path.send(message, () => (isOver ? undefined : report?.()));
+      return true;
+    };
+    const wire: CallWire = {
+      write,
+      end(frame, code, text) {
+        if (frame !== null) write(frame);
+        noteEnd();
+        path.end(code, text);
+      },
+      pause: () => undefined,
+      resume: () => undefined,
+      bufferedBytes: 0,
+    };
+    const call = acceptCall(
+      this.environment,
+      this.services.router,
+      head,
+      { peer: `${address}:1`, certificateName: null },
+      wire,
+    );
+    if (call === null || follower === null) return call;
     return {
-      address,
-      peer: `${address}:1`,
-      user: null,
-      demand: () => undefined,
-      demandAdmin: () => undefined,
-      ask: async (ask) => {
-        const result = await ask({ principal: systemPrincipal, timeoutMs: requestTimeoutMs });
-        if (result.ok) return result.response;
-        throw new RpcError(RpcCode.failedPrecondition, `the store rejected the request: ${result.code}`);
+      onBytes: (bytes) => call.onBytes(bytes),
+      onHalfClose: () => call.onHalfClose(),
+      onDrain: () => call.onDrain(),
+      onClose() {
+        call.onClose();
+        noteEnd();
       },
     };
   }
 
-  /** Handles one request. */
-  async unary({ method, address, requiresLeader }: RequestHead, request: object): Promise<object> {
-    const handle = this.unaries.get(method.path);
-    if (handle === undefined) throw new RangeError(`the simulator does not serve ${method.path}`);
-    if (requiresLeader && !this.hasLeader) throw noLeader;
-    return handle(request, this.callFrom(address));
-  }
-
-  /** Handles one stream until it ends. */
-  async duplex({ method, address, requiresLeader }: RequestHead, stream: ServedStream): Promise<void> {
-    const handle = this.duplexes.get(method.path);
-    if (handle === undefined) throw new RangeError(`the simulator does not serve ${method.path}`);
-    if (requiresLeader && !this.hasLeader) throw noLeader;
-    const lost = new AbortController();
-    const cancelGuard = requiresLeader ? this.guardLeader(lost) : null;
-    const signal = AbortSignal.any([stream.signal, lost.signal]);
-    const isFollow = method.path === registryService.methods.follow.path;
-    const follower = processAt(address).number;
-    let isOver = false;
-    const write = (response: object): boolean => {
-      const report = isFollow ? this.reportList(follower, response as ListInstancesResponse) : null;
-      stream.send(response, () => (isOver ? undefined : report?.()));
-      return true;
-    };
-    const sink = { write, drained: () => Promise.resolve() };
-    try {
-      await handle(
-        { requests: stream.requests, signal, sink, isGivenUp: () => false },
-        this.callFrom(address),
-      );
-    } finally {
-      isOver = true;
-      cancelGuard?.();
-      if (isFollow) this.deps.see({ kind: "follower-lost", follower });
-    }
-    if (lost.signal.aborted) throw noLeader;
-  }
-
-  private get hasLeader(): boolean {
-    return this.deps.storeMember.member.lead !== 0;
-  }
-
   /** Takes the records behind a list now; the returned function reports them when the list has arrived. */
-  private reportList(follower: number, { index, unchanged }: ListInstancesResponse): (() => void) | null {
+  private reportList(follower: number, message: Uint8Array): (() => void) | null {
+    const { index, unchanged } = decode(registryService.methods.follow.response, message);
     if (unchanged) return null;
     const service = this.deps.followedBy(follower);
     const instances = this.registryApi.directory.instances(apNamespace, service);
     return () => this.deps.machine.see({ kind: "service-told", follower, service, index, instances });
   }
-
-  private guardLeader(lost: AbortController): () => void {
-    let cancel = (): void => undefined;
-    const poll = (leaderlessSeconds: number): void => {
-      if (leaderlessSeconds > leaderlessSecondsMax) lost.abort();
-      else cancel = this.deps.clock.setTimer(() => poll(this.hasLeader ? 0 : leaderlessSeconds + 1), 1000);
-    };
-    poll(0);
-    return () => cancel();
-  }
 }
 
-/** The status with which a server reports an error of a handler. @throws the error if it is a bug, such as a TypeError */
-export function statusOf(error: unknown): RpcError {
-  if (error instanceof RpcError) return error;
-  if (error instanceof Error && error.name === "Error") return new RpcError(RpcCode.unknown, error.message);
-  if (!(error instanceof MemberError)) throw error;
-  const isLeaderless = error.definite && ["no-leader", "no-quorum", "isolated"].includes(error.code);
-  return isLeaderless ? noLeader : new RpcError(RpcCode.unavailable, "etcdserver: request timed out");
+/** Turns a handler's bug, such as a TypeError, into an unhandled rejection, which fails the run. */
+export function failRunIfBug(thrown: unknown): void {
+  if (toRpcError(thrown).code !== RpcCode.unknown || thrown instanceof MemberError) return;
+  if (!(thrown instanceof Error)) void Promise.reject(new Error(`a handler threw ${String(thrown)}`));
+  else if (thrown.name !== "Error" && thrown.name !== "RpcError") void Promise.reject(thrown);
 }
 
 /** The invariants about leases must know which revocations were requested. */

@@ -17,20 +17,7 @@ import {
   SettingId,
   windowBytesDefault,
 } from "@quorate/rpc";
-
-/** Receives the responses and the status of one call. */
-export type CallListener = { onMessage(bytes: Buffer): void; onStatus(code: number, text: string): void };
-
-/** A call in progress. */
-export type ChannelCall = {
-  send(message: Uint8Array): void;
-  /** Closes the request stream. */
-  end(): void;
-  /** Resets the stream. The listener is not called again. */
-  cancel(): void;
-  /** While paused, the call grants the server no more flow-control window. */
-  setPaused(isPaused: boolean): void;
-};
+import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/sim/connection";
 
 /** The idle time before a ping and the timeout for its acknowledgement, in milliseconds. */
 export type Keepalive = { readonly keepaliveTimeMs: number; readonly keepaliveTimeoutMs: number };
@@ -46,7 +33,7 @@ type Stream = {
   isPaused: boolean;
 };
 
-export const unavailable = 14;
+const unavailable = 14;
 const internal = 13;
 const refusedStream = 7;
 const cancelStream = 8;
@@ -54,7 +41,7 @@ const messagePrefixBytes = 5;
 const headerBytesMax = 1024 * 1024;
 const noBytes: Buffer = Buffer.alloc(0);
 
-export class GrpcChannel {
+export class GrpcChannel implements Channel {
   /** False after GOAWAY and after the connection has closed. */
   acceptsCalls = true;
   private readonly socket: Socket;
@@ -70,13 +57,20 @@ export class GrpcChannel {
   private output: Buffer[] = [];
   private cancelKeepalive: () => void = () => undefined;
 
-  /** `onReady` is called when the server's settings have arrived. */
-  constructor(socket: Socket, clock: Clock, keepalive: Keepalive, onReady: () => void) {
+  /** The channel is ready when the server's settings have arrived. */
+  constructor(socket: Socket, clock: Clock, keepalive: Keepalive, listener: ChannelListener) {
     this.socket = socket;
     this.clock = clock;
     this.keepalive = keepalive;
-    socket.on("data", (bytes: Buffer) => this.onBytes(bytes, onReady));
-    socket.on("error", () => undefined).on("close", () => this.onClosed());
+    socket.on("data", (bytes: Buffer) => this.onBytes(bytes, () => listener.onReady()));
+    let reason = "the connection was closed";
+    socket.on("error", ({ message }) => {
+      reason = message;
+    });
+    socket.on("close", () => {
+      this.onClosed();
+      listener.onClosed(reason);
+    });
     socket.on("end", () => socket.destroy());
     this.output.push(Buffer.from(clientPreface, "latin1"));
     this.frame(FrameType.settings, 0, 0, noBytes);

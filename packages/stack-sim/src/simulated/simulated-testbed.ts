@@ -25,11 +25,12 @@ import {
   type Running,
   World,
 } from "@quorate/sim";
+import { SimulatedConnection } from "@quorate/sim/connection";
 import { DiskError, MemoryDisk } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import type { Recorder } from "../run/round.ts";
 import { type Application, founderFlags, type ServerMachine, type Testbed } from "../testbed.ts";
-import { SimulatedConnection } from "./client-connection.ts";
+import { GrpcChannel } from "./grpc-channel.ts";
 import { retransmitUs, TcpNetwork } from "./tcp.ts";
 
 /** Machines beyond the founders, for new members. */
@@ -113,7 +114,14 @@ export class SimulatedTestbed implements Testbed {
         clock,
         random: () => random.next() / 2 ** 32,
         dial: (url) =>
-          new SimulatedConnection(url, { sockets: host.sockets, clock, keepaliveTimeMs, keepaliveTimeoutMs }),
+          new SimulatedConnection(url, {
+            clock,
+            openChannel(listener) {
+              const { hostname, port: remotePort } = new URL(url);
+              const socket = host.sockets.connect({ host: hostname, port: Number(remotePort) });
+              return new GrpcChannel(socket, clock, { keepaliveTimeMs, keepaliveTimeoutMs }, listener);
+            },
+          }),
       }),
       pause() {
         gate.pause();

@@ -1,5 +1,6 @@
 /**
- * The client's `Connection` seam on simulated sockets. Retries, failover and everything above them are the client's own code.
+ * The client's `Connection` seam on a simulated {@link Channel}, which takes the place of `@grpc/grpc-js`. Registry runs and
+ * whole-stack runs share it, as `@quorate/sim/connection` (not published). Retries and failover are the client's own code.
  */
 
 import {
@@ -12,20 +13,42 @@ import {
   type StreamListener,
   statusError,
 } from "@quorate/client";
-import { decode, encode, type Method } from "@quorate/etcd-api";
-import type { Sockets } from "@quorate/member/node";
-import {
-  type CallListener,
-  type ChannelCall,
-  GrpcChannel,
-  type Keepalive,
-  unavailable,
-} from "./grpc-channel.ts";
+import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
+import type { Field } from "@quorate/rpc";
 
 type Metadata = Parameters<Connection["unary"]>[2];
 
+/** Receives the responses and the status of one call. */
+export type CallListener = { onMessage(bytes: Uint8Array): void; onStatus(code: number, text: string): void };
+
+/** A call in progress. */
+export type ChannelCall = {
+  send(message: Uint8Array): void;
+  /** Closes the request stream. */
+  end(): void;
+  /** Resets the stream. The listener is not called again. */
+  cancel(): void;
+  /** While paused, the call grants the server no more flow-control window. */
+  setPaused(isPaused: boolean): void;
+};
+
+/** Carries the calls of one TCP connection. When it closes, they end with UNAVAILABLE. */
+export type Channel = {
+  /** False once the connection is closing or closed. */
+  readonly acceptsCalls: boolean;
+  start(path: string, metadata: readonly Field[], listener: CallListener): ChannelCall;
+  close(): void;
+};
+
+/** Receives the state of a channel, never from inside the call that opens it. */
+export type ChannelListener = { onReady(): void; onClosed(reason: string): void };
+
 /** What a connection needs from its process. */
-export type ConnectionOptions = Keepalive & { readonly sockets: Sockets; readonly clock: Clock };
+export type ConnectionOptions = {
+  readonly clock: Clock;
+  /** Begins to connect. */
+  readonly openChannel: (listener: ChannelListener) => Channel;
+};
 
 /** After a failed attempt the library rejects calls at once for about this long. */
 const reconnectMs = 100;
@@ -35,8 +58,8 @@ const connectTimeoutMs = 20_000;
 export class SimulatedConnection implements Connection {
   private readonly url: string;
   private readonly options: ConnectionOptions;
-  private readonly channels = new Set<GrpcChannel>();
-  private channel: GrpcChannel | null = null;
+  private readonly channels = new Set<Channel>();
+  private channel: Channel | null = null;
   /** Resolves with the reason for a failure, or null. */
   private attempt: Promise<string | null> | null = null;
   /** Ends each call in progress when the client is closed. */
@@ -147,34 +170,30 @@ export class SimulatedConnection implements Connection {
   }
 
   private connect(): Promise<string | null> {
-    const { sockets, clock } = this.options;
-    const { hostname, port } = new URL(this.url);
+    const { openChannel, clock } = this.options;
     const { promise, resolve } = Promise.withResolvers<string | null>();
-    const socket = sockets.connect({ host: hostname, port: Number(port) });
-    const cancelTimer = clock.after(connectTimeoutMs, () => socket.destroy());
+    const cancelTimer = clock.after(connectTimeoutMs, () => channel.close());
     let isConnecting = true;
-    let reason = "the connection was closed";
-    const channel = new GrpcChannel(socket, clock, this.options, () => {
-      if (!isConnecting) return;
-      isConnecting = false;
-      cancelTimer();
-      this.channel = channel;
-      this.attempt = null;
-      resolve(null);
+    const channel = openChannel({
+      onReady: () => {
+        if (!isConnecting) return;
+        isConnecting = false;
+        cancelTimer();
+        this.channel = channel;
+        this.attempt = null;
+        resolve(null);
+      },
+      onClosed: (reason) => {
+        this.channels.delete(channel);
+        if (!isConnecting) return;
+        cancelTimer();
+        resolve(reason);
+        clock.after(reconnectMs, () => {
+          this.attempt = null;
+        });
+      },
     });
     this.channels.add(channel);
-    socket.on("error", ({ message }) => {
-      reason = message;
-    });
-    socket.on("close", () => {
-      this.channels.delete(channel);
-      if (!isConnecting) return;
-      cancelTimer();
-      resolve(reason);
-      clock.after(reconnectMs, () => {
-        this.attempt = null;
-      });
-    });
     return promise;
   }
 
@@ -182,7 +201,7 @@ export class SimulatedConnection implements Connection {
     const fields = Object.entries(metadata.getMap()).map(([name, value]) => [name, String(value)] as const);
     if (this.channel?.acceptsCalls === true) return this.channel.start(path, fields, listener);
     const cancel = this.options.clock.after(0, () =>
-      listener.onStatus(unavailable, "No connection established"),
+      listener.onStatus(RpcCode.unavailable, "No connection established"),
     );
     return { send: ignore, end: ignore, setPaused: ignore, cancel };
   }
@@ -194,7 +213,7 @@ export class SimulatedConnection implements Connection {
     signal: AbortSignal | null,
     failsIfInterrupted: boolean,
   ) {
-    const queue: Buffer[] = [];
+    const queue: Uint8Array[] = [];
     let outcome: { readonly error: ClientError | null } | null = null;
     let wake = ignore;
     const finish = (error: ClientError | null): void => {
