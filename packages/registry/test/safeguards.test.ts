@@ -4,7 +4,14 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { type Health, isOffered, keyOf, type Registration, reportedHealthOf } from "../src/index.ts";
+import {
+  type Health,
+  type Instance,
+  isOffered,
+  keyOf,
+  type Registration,
+  reportedHealthOf,
+} from "../src/index.ts";
 import { alive, dead, lookedAt, RegistryCluster, reporting } from "./registry-cluster.ts";
 
 const timedOut = { ...dead, output: "no response within 1000 ms" };
@@ -176,6 +183,30 @@ describe("hung instances", () => {
     service.cluster.looks = () => alive;
     await service.run(1500);
     service.expect("abc", "");
+  });
+
+  test("keep their new checks when a member that has heard from them disputes the silence", async () => {
+    const at = (id: string, target: string): Registration => {
+      const probed = lookedAt(id).checks.map((check) => ({
+        ...check,
+        probe: { kind: "tcp", target, tls: null } as const,
+      }));
+      return { ...lasting(id), checks: [...lasting(id, 30_000).checks, ...probed] };
+    };
+    const service = await Service.start((id) => at(id, "10.0.0.1:80"), "abc");
+    const { cluster } = service;
+    await service.run(3000, "abc");
+    cluster.isolate(3);
+    cluster.looks = (from) => (from.id === 1 ? timedOut : alive);
+    await cluster.clock.advance(2000);
+    for (const id of "abc") cluster.node(1).register(at(id, "10.0.0.2:80"));
+    cluster.heal();
+    await cluster.clock.advance(10_000);
+    for (const member of [1, 2, 3]) {
+      const isMoved = ({ checks }: Instance) =>
+        checks.some(({ probe }) => probe.kind === "tcp" && probe.target === "10.0.0.2:80");
+      assert.equal(cluster.seen(member, "web", isMoved), "a b c", `at m${member}`);
+    }
   });
 });
 

@@ -592,11 +592,14 @@ export class HealthChecker {
   }
 }
 
-/** A record without the silence that another member found: its silent checks are as they were here. */
+/** A record without the silence that another member found. Its silent checks keep their definitions, and get the state that they had here. */
 function withoutSilence(record: Instance, former: Instance): Instance {
-  const checks = record.checks.map((check) =>
-    check.isSilent ? (former.checks.find(({ id }) => id === check.id) ?? check) : check,
-  );
+  const checks = record.checks.map((check) => {
+    const known = check.isSilent ? former.checks.find(({ id }) => id === check.id) : undefined;
+    if (known === undefined) return check;
+    const { status, output, sinceMs, isSilent } = known;
+    return { ...check, status, output, sinceMs, isSilent };
+  });
   const isSilent = checks.some((check) => check.isSilent);
   return { ...record, checks, protection: isSilent ? (former.protection ?? record.protection) : null };
 }
