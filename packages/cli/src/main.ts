@@ -16,8 +16,8 @@ const args = rawArguments();
 if (args[0] === "serve") {
   followLauncher();
   endWithReader();
-  const { runServe } = await import("./serve/run-serve.ts");
-  await runServe(args.slice(1));
+  const { runServeAndReport } = await import("./serve/run-serve.ts");
+  await runServeAndReport(args.slice(1));
 } else if (args.length === 1 && /^(?:version|--?version|-V)$/.test(args[0] ?? "")) {
   const { printVersions } = await import("./version-text.ts");
   printVersions();

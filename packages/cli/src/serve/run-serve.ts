@@ -18,12 +18,21 @@ import { reportFailure } from "../report-failure.ts";
 import { exitCodeOf } from "./daemon-exit-code.ts";
 
 /** Runs the command with the arguments after `serve`, and sets the exit code; does not throw. */
-export async function runServe(args: readonly string[]): Promise<void> {
+export async function runServeAndReport(args: readonly string[]): Promise<void> {
   try {
-    if (!args.every(isText)) throw invalidTextError("serve");
+    await runServe(args);
+  } catch (error) {
+    process.exitCode = reportFailure(error);
+  }
+}
+
+/** Runs the command with the arguments after `serve`. @throws CommandError */
+export async function runServe(args: readonly string[]): Promise<void> {
+  if (!args.every(isText)) throw invalidTextError("serve");
+  try {
     await run(args[0] === "--" ? args.slice(1) : args);
   } catch (error) {
-    process.exitCode = reportFailure(withEventCode(error));
+    throw withEventCode(error);
   }
 }
 

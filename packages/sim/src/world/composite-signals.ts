@@ -7,10 +7,10 @@
 
 type Listener = (event: Event) => void;
 type NodeEvents = { getEventListeners(target: EventTarget, type: string): Listener[] };
-type Runtime = { readonly process?: { getBuiltinModule?(name: "node:events"): NodeEvents } };
+type Runtime = { readonly process?: { getBuiltinModule?(name: "events"): NodeEvents } };
 
 /** Undefined in a browser, which frees such signals by itself. */
-const nodeEvents = (globalThis as Runtime).process?.getBuiltinModule?.("node:events");
+const nodeEvents = (globalThis as Runtime).process?.getBuiltinModule?.("events");
 
 /** The composite signals that one run has created. */
 export class CompositeSignals {
