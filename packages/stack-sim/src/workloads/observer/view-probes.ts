@@ -64,16 +64,21 @@ export const probeDigest: Probe = async (visit) => {
     await at.expect(200, { path: "/readyz/linearizable_read" });
     const path = `/state/sha256?revision=${wanted}`;
     const { sha256 } = await at.json<{ sha256: string }>({ path, headers: at.as("root") });
-    at.agree(`the hash of revision ${wanted}`, sha256);
     return sha256;
   };
-  const isChanged = (await hashAt(visit, revision)) !== (await hashAt(visit, revision - 1));
+  const own = await hashAt(visit, revision);
+  const isChanged = own !== (await hashAt(visit, revision - 1));
   visit.checkUnlessRolledBack(isChanged, "XH4", `the write of revision ${revision} did not change the hash`);
   const other = new Visit(
     observer,
     round.random.pick(round.testbed.machines.filter((one) => one.isEnabled || one === visit.machine)),
   );
-  await hashAt(other, revision).finally(() => other.session.close());
+  const theirs = await hashAt(other, revision).finally(() => other.session.close());
+  // Re-encryption changes the hash of a revision on every member, so it may differ only if it has changed here too.
+  const isReencrypted =
+    theirs !== own && round.features.encryption !== "off" && (await hashAt(visit, revision)) !== own;
+  const text = `the hash of revision ${revision} is ${own}, but ${theirs} at ${other.machine.name}`;
+  visit.checkUnlessRolledBack(theirs === own || isReencrypted, "XH4", text);
 };
 
 export const probeDashboard: Probe = async (visit) => {
