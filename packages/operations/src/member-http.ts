@@ -9,6 +9,9 @@ import type { ClientOptions } from "@quorate/client";
 import type { StoreHost } from "@quorate/store-member/node";
 import { OperationError } from "./operation-error.ts";
 
+/** The idle time before TCP keepalive probes. Without them, a request to a machine that has lost power waits for its whole timeout. */
+const keepAliveMs = 10_000;
+
 /** An HTTP request to a member. */
 export type MemberRequest = {
   readonly endpoint: string;
@@ -71,6 +74,7 @@ export function requestMember(
       response.on("error", ({ message }) => fail(message));
       response.on("end", () => resolve({ status, body: Buffer.concat(pieces), ...times }));
     });
+    request.on("socket", (socket) => socket.setKeepAlive(true, keepAliveMs));
     request.on("timeout", () => request.destroy(new Error(`no response within ${timeoutMs} ms`)));
     // For a name with several addresses the error has a code and no message.
     request.on("error", ({ message, code }: NodeJS.ErrnoException) => fail(message || String(code)));

@@ -261,7 +261,11 @@ class End {
     const unchanged = (): Socket => this.socket;
     this.socket = Object.assign(stream, {
       ...{ localAddress: process.ip, localPort, remoteAddress: remoteIp, remotePort, remoteFamily: "IPv4" },
-      ...{ setNoDelay: unchanged, setKeepAlive: unchanged, ref: unchanged, unref: unchanged },
+      ...{ setNoDelay: unchanged, ref: unchanged, unref: unchanged },
+      setKeepAlive: (isEnabled = false, intervalMs = 0) => {
+        if (isEnabled && intervalMs > 0) this.keepAlive(intervalMs);
+        return this.socket;
+      },
       bytesRead: 0,
       destroySoon: () => stream.end(() => stream.destroy()),
       setTimeout: (idleMs: number, onTimeout?: () => void) => {
@@ -346,6 +350,16 @@ class End {
     if (peer === null || resume === null || this.unreadBytes >= windowBytes) return;
     peer.resumeWrite = null;
     this.outbound.send(() => peer.process.gate.enter("arrivals", resume));
+  }
+
+  /** Sends keepalive probes. A machine that no longer knows the connection responds with a reset. */
+  private keepAlive(intervalMs: number): void {
+    this.network.time.after(1000 * intervalMs, Priority.arrival, () => {
+      const { peer } = this;
+      if (this.isClosed) return;
+      if (peer?.isClosed === true) this.outbound.send(() => peer.sendReset());
+      this.keepAlive(intervalMs);
+    });
   }
 
   private noteActivity(): void {
