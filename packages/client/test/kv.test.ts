@@ -55,20 +55,23 @@ suite("keys", { skip: noEtcd }, () => {
     assert.deepEqual(await client.getAll("range/"), []);
   });
 
-  test("pages are of one revision, whatever is written between them", async () => {
-    const keys = Array.from({ length: 25 }, (_, index) => `page/${String(index).padStart(2, "0")}`);
-    for (const key of keys) await client.put(key, "old");
-    const seen: string[] = [];
-    for await (const found of client.iterate({ prefix: "page/" }, { pageSize: 4 })) {
-      if (seen.length % 4 === 0) await client.put(`page/${seen.length}x`, "new");
-      await client.put(found.keyText(), "new");
-      seen.push(`${found.keyText()} ${found.text()}`);
-    }
-    assert.deepEqual(
-      seen,
-      keys.map((key) => `${key} old`),
-    );
-  });
+  for (const options of [{}, { revision: 0 }, { revision: -1 }]) {
+    test(`pages are of one revision, whatever is written between them (${JSON.stringify(options)})`, async () => {
+      const keys = Array.from({ length: 25 }, (_, index) => `page/${String(index).padStart(2, "0")}`);
+      await client.delete({ prefix: "page/" });
+      for (const key of keys) await client.put(key, "old");
+      const seen: string[] = [];
+      for await (const found of client.iterate({ prefix: "page/" }, { ...options, pageSize: 4 })) {
+        if (seen.length % 4 === 0) await client.put(`page/${seen.length}x`, "new");
+        await client.put(found.keyText(), "new");
+        seen.push(`${found.keyText()} ${found.text()}`);
+      }
+      assert.deepEqual(
+        seen,
+        keys.map((key) => `${key} old`),
+      );
+    });
+  }
 
   test("a transaction does one side, and tells each result in its type", async () => {
     const txn = (expected: number) =>

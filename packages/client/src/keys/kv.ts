@@ -93,8 +93,8 @@ export async function* iterate(
   options: IterateOptions,
 ): AsyncGenerator<KeyValue, void, undefined> {
   const { pageSize = defaultPageSize, ...readOptions } = options;
-  // Zero asks for the newest, like none.
-  let revision = options.revision === 0 ? undefined : options.revision;
+  // As in etcd, zero and negative revisions mean the newest.
+  let revision = (options.revision ?? 0) <= 0 ? undefined : options.revision;
   let rest: Selection = selection;
   const end = endOf(selection);
   for (;;) {
