@@ -121,6 +121,14 @@ describe("a service that is registered from its member's host", () => {
     assert.equal(hosts.member(3).node.instance("consul-nodes", "n1"), null);
   });
 
+  it("is rejected with the reason by a member that was removed", async () => {
+    const hosts = await Hosts.started();
+    hosts.cluster.remove(1);
+    await hosts.wait(1000);
+    const { status, text } = await hosts.member(1).send("PUT /v1/agent/service/register", { Name: "web" });
+    assert.deepEqual([status, text], [500, "this member is not in the cluster; use another member"]);
+  });
+
   it("leaves a session's check unchecked when its member dies, unlike a floating service", async () => {
     const hosts = await Hosts.started();
     await hosts.register(1, local, { Check: ttl });

@@ -17,6 +17,7 @@ import {
   type RegistryNode,
   registeredAtAttribute,
 } from "@quorate/registry";
+import { ConsulError } from "../http/response.ts";
 import {
   type CatalogNode,
   definitionIndexes,
@@ -91,10 +92,11 @@ export class Nodes {
     this.refresh();
   }
 
-  /** This member's host. */
+  /** This member's host. @throws ConsulError once this member has been removed */
   get self(): CatalogNode {
     const self = [...this.members.values()].find(({ health }) => health === "self");
-    if (self === undefined) throw new RangeError("this member is not in its own cluster");
+    if (self === undefined)
+      throw new ConsulError(500, "this member is not in the cluster; use another member");
     return self.node;
   }
 
