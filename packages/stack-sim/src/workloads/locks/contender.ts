@@ -83,7 +83,9 @@ export class Contender {
         round.mark(`granted by ${recipe}`);
         contention.noteValue(token, isElection(recipe) ? who : "");
         const position = contention.positions.get(Buffer.from(held.key).toString()) ?? token;
-        if (lease === null && position !== token)
+        // A service rejects a waiting call that is no longer authenticated. The client logs in, and queues again.
+        const isRepeated = isService(recipe) && round.features.auth !== "off" && token > position;
+        if (lease === null && position !== token && !isRepeated)
           round.failUnlessRolledBack("XL4", `${who} was queued at ${position}, and granted at ${token}`);
         await this.work(name, who, held, granted(token, held.lease.ttlSeconds));
         got.isLost = held.signal.aborted;
