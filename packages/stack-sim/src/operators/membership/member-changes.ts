@@ -5,6 +5,7 @@
 import type { Member } from "@quorate/etcd-api";
 import type { Outcome } from "../../run/round.ts";
 import type { ServerMachine } from "../../testbed.ts";
+import { missingKeyText } from "../encryption/secrets.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { listenAt, memberOn, readMembership, removedExit, retire, startJoiner } from "../provisioning.ts";
 
@@ -113,7 +114,10 @@ export async function decommission(session: OperatorSession, machine: ServerMach
   if (machine.isEnabled && round.random.chance(300_000)) {
     round.mark("removed member restarted");
     await machine.stop(round.random.pick(["gracefully", "kill"] as const));
+    // Its data may need an encryption key that the cluster has retired since.
+    machine.expectedExits.add(missingKeyText);
     await expectNoService(session, machine, "removed");
+    machine.expectedExits.delete(missingKeyText);
   }
   await retire(round, machine);
 }
