@@ -62,10 +62,12 @@ const tasks: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     const { round } = session;
     const old = await pickLeaderOrAny(session, voters);
     const { machine, member } = old;
-    // Only a member that has taken part can be known to have lost something. A moved founder's flags name another member.
+    // Only a member that has taken part can be known to have lost something. A moved founder's flags name another member,
+    // and those of a sole founder, as after a rescue, tell it to start a new cluster without asking anyone.
     const isWiped =
       round.random.chance(500_000) &&
       member.peerURLs.includes(machine.peerUrl) &&
+      machine.flags.get("initial-cluster")?.includes(",") === true &&
       (await session.write(machine)).kind === "ok";
     await machine.stop("kill");
     if (isWiped) {
