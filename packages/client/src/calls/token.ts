@@ -18,6 +18,7 @@ export class TokenSource {
   private readonly authenticate: () => Promise<string>;
   /** The token, or the attempt to get one. Null: none is at hand. */
   private token: Promise<string> | null = null;
+  private isFetching = false;
 
   /** `authenticate` asks a server for a token; throws ClientError. */
   constructor(authenticate: () => Promise<string>) {
@@ -27,8 +28,12 @@ export class TokenSource {
 
   /** The token; empty if the cluster requires none. Concurrent callers share one attempt. Throws ClientError. */
   get(): Promise<string> {
-    this.token ??= this.fetch();
-    return this.token;
+    if (this.token === null || !this.isFetching) return (this.token ??= this.fetch());
+    // The attempt began before this call, perhaps before the user was added or the password was changed.
+    return this.token.catch((error: unknown) => {
+      if (!(error instanceof ClientError && error.serverText.includes("authentication failed"))) throw error;
+      return (this.token ??= this.fetch());
+    });
   }
 
   /** A server rejected the token. The next {@link get} fetches another, unless that has already happened. */
@@ -40,6 +45,7 @@ export class TokenSource {
   }
 
   private async fetch(): Promise<string> {
+    this.isFetching = true;
     try {
       return await this.authenticate();
     } catch (error) {
@@ -49,6 +55,8 @@ export class TokenSource {
         return "";
       this.token = null;
       throw error;
+    } finally {
+      this.isFetching = false;
     }
   }
 }

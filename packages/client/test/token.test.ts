@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { TokenSource } from "../src/calls/token.ts";
+import { ClientError } from "../src/client-error.ts";
+
+const serverText = "etcdserver: authentication failed, invalid user ID or password";
+const wrongPassword = new ClientError("unauthenticated", serverText, { serverText });
+
+test("calls do not fail because of a login that began before them", { timeout: 5000 }, async () => {
+  const early = Promise.withResolvers<string>();
+  let logins = 0;
+  const tokens = new TokenSource(() => (++logins === 1 ? early.promise : Promise.resolve("token")));
+  const first = tokens.get();
+  // The password becomes valid here, while the rejection is still on its way.
+  const later = Promise.all([tokens.get(), tokens.get()]);
+  early.reject(wrongPassword);
+  await assert.rejects(first, wrongPassword);
+  assert.deepEqual(await later, ["token", "token"]);
+  assert.equal(logins, 2);
+});
+
+test("concurrent calls with a wrong password cause two logins in all", { timeout: 5000 }, async () => {
+  let logins = 0;
+  const tokens = new TokenSource(() => {
+    logins++;
+    return Promise.reject(wrongPassword);
+  });
+  await Promise.all(Array.from({ length: 20 }, () => assert.rejects(tokens.get(), wrongPassword)));
+  assert.equal(logins, 2);
+});
