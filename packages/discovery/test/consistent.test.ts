@@ -118,6 +118,23 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     await stopped.promise;
   });
 
+  test("gives a primary its time to stop before it takes the role again itself", async (context) => {
+    const members = await startMembers(1);
+    await makeConsistent(members, "core");
+    const { registry } = open(context, urlsOf(members), { namespace: "core" });
+    const times: number[] = [];
+    const note = () => void times.push(performance.now());
+    const registration = await registry.register({
+      ...{ service: "web", id: "a", address: "127.0.0.1", port: 0, role: "primary" },
+      ...{ ttlMs: 2000, stopMs: 1000, onRegistered: note, onLost: note },
+    });
+    await deregister(registry.client, "a");
+    registration.report("passing");
+    await until(() => times.length >= 3);
+    const [, lostMs = 0, againMs = 0] = times;
+    assert.ok(againMs - lostMs >= 950, `primary again after ${againMs - lostMs} ms`);
+  });
+
   for (const [name, code] of [
     ["CORRUPT", "corrupt"],
     ["NOSPACE", "no-space"],

@@ -252,20 +252,23 @@ export class Registration implements AsyncDisposable {
   /** Starts one incarnation after another until the registration is ended. Never throws. */
   private async persist(first: Incarnation | null): Promise<void> {
     const { emit, clock, random } = this.context;
+    const { role = "", stopMs = 0 } = this.options;
     const ended = this.ending.signal;
     for (let incarnation = first; ; ) {
       incarnation ??= await this.claimAgain();
       if (incarnation === null) return;
       const started = this.tell("onRegistered", () => this.options.onRegistered?.(this));
       // The time to stop is short, and work that is still starting must stop too.
-      if ((this.options.stopMs ?? 0) === 0) await started;
+      if (stopMs === 0) await started;
       await untilAborted(incarnation.signal, ended);
       if (ended.aborted) return;
       const error = incarnation.signal.reason as Error;
+      // The work under a role has this time to stop, also if its successor is this process.
+      const stoppedAtMs = clock.nowMs() + (role === "" ? 0 : stopMs);
       emit({ type: "registration-lost", id: this.id, error });
       await this.tell("onLost", () => this.options.onLost?.(error));
       await started;
-      await pause(clock, this.ttlMs * returnShare * random(), ended);
+      await pause(clock, Math.max(stoppedAtMs - clock.nowMs(), this.ttlMs * returnShare * random()), ended);
       incarnation = null;
     }
   }
