@@ -128,7 +128,7 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
       ...{ service: "web", id: "a", address: "127.0.0.1", port: 0, role: "primary" },
       ...{ ttlMs: 2000, stopMs: 1000, onRegistered: note, onLost: note },
     });
-    await deregister(registry.client, "a");
+    await registry.client.rpc(methods.deregister, DeregisterRequest.create({ namespace: "core", id: "a" }));
     registration.report("passing");
     await until(() => times.length >= 3);
     const [, lostMs = 0, againMs = 0] = times;
