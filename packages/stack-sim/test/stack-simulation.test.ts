@@ -31,7 +31,7 @@ test("the memory of a finished run can be freed", options, async () => {
   const collectGarbage = runInNewContext("gc") as () => void;
   const run = async () => {
     const simulation = new StackSimulation(
-      stackPlan(7, { members: 1, workloads: ["keys", "locks", "consul-kv"] }),
+      stackPlan(7, { members: 1, workloads: ["keys", "locks", "consul-kv", "observer"] }),
     );
     assert.deepEqual((await simulation.run()).verdict, { kind: "pass" });
     return new WeakRef(simulation.world.time);

@@ -40,8 +40,8 @@ export class TcpNetwork {
   writes = 0;
   private readonly listeners = new Map<string, Listener>();
   private readonly ends = new Set<End>();
-  /** Accepted sockets that their process has not closed, also if it has died. */
-  private readonly accepted = new Set<Socket>();
+  /** Sockets that their process has not closed, also if it has died. */
+  private readonly unclosed = new Set<Socket>();
   private nextPort = firstEphemeralPort;
 
   constructor(time: VirtualTime, random: RandomStream, route: Route) {
@@ -73,13 +73,15 @@ export class TcpNetwork {
 
   /** Call after the run. The native parser that `node:http` attaches to an open socket would keep the whole run in memory. */
   end(): void {
-    for (const socket of this.accepted) (socket as { parser?: { close(): void } | null }).parser?.close();
-    this.accepted.clear();
+    for (const socket of this.unclosed) (socket as { parser?: { close(): void } | null }).parser?.close();
+    this.unclosed.clear();
   }
 
   private open(process: TcpProcess, addresses: Addresses, allowHalfOpen: boolean): End {
     const end = new End(this, process, addresses, allowHalfOpen, () => this.ends.delete(end));
     this.ends.add(end);
+    this.unclosed.add(end.socket);
+    end.socket.once("close", () => this.unclosed.delete(end.socket));
     return end;
   }
 
@@ -116,9 +118,7 @@ export class TcpNetwork {
         return;
       }
       connections.add(end);
-      this.accepted.add(end.socket);
       end.socket.once("close", () => {
-        this.accepted.delete(end.socket);
         connections.delete(end);
         closeIfIdle();
       });
