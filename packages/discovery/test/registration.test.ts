@@ -5,9 +5,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { ClientError } from "@quorate/client";
-import { DeregisterRequest, registryService } from "@quorate/etcd-api";
+import { Proxy } from "@quorate/client/test/proxy";
+import { DeregisterRequest, RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { freePort } from "@quorate/member/test/free-ports";
 import { until } from "@quorate/member/test/until";
+import { closeLater } from "@quorate/rpc/test/rpc-fixture";
 import type { Registry } from "../src/index.ts";
 import { makeConsistent, offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
@@ -97,6 +99,25 @@ describe("an instance", () => {
     await present.deregister();
     await until(() => former.isRegistered);
     assert.ok(former.fence > present.fence);
+  });
+
+  test("takes its ID back from its own registration that a paused member executed late", async (context) => {
+    const [url = ""] = urlsOf(await startMembers(1));
+    const proxy = new Proxy(url);
+    await proxy.start();
+    closeLater(() => proxy.stop());
+    const { registry, events } = open(context, [proxy.url], { random: () => 0 });
+    await registry.register({ ...web, id: "opens-the-stream", ttlMs: 3_600_000 });
+    proxy.cutsLeft = 1;
+    const registration = await registry.register({ ...web, id: "one", ttlMs: 3_600_000 });
+    assert.equal(proxy.connections, 2, "the first attempt got no response");
+    const { instance: late } = await registry.client.rpc(
+      registryService.methods.register,
+      RegisterRequest.create({ registration: Registration.create({ ...web, id: "one" }), newLife: true }),
+    );
+    registration.report("passing");
+    await until(() => registration.fence > (late?.fence ?? Infinity));
+    assert.ok(!events.some(({ type }) => type === "registration-refused"));
   });
 
   test("that was replaced neither drains, changes nor removes its successor", async (context) => {

@@ -29,7 +29,7 @@ export class RegistryBackend implements Backend {
   private readonly context: Context;
   private readonly mode: NamespaceMode;
   private readonly heartbeats: Heartbeats;
-  /** Instances that a call with an unknown outcome may have registered. */
+  /** Instances that a call with an unknown outcome may have registered, or may still register. */
   private readonly uncertain = new Set<string>();
 
   constructor(context: Context, mode: NamespaceMode) {
@@ -54,7 +54,8 @@ export class RegistryBackend implements Backend {
       if (own === 0) throw error;
       response = await this.send({ ...application, formerFence: own }, { newLife: true }, place.endpoint);
     }
-    this.uncertain.delete(id);
+    // In an AP namespace, a paused or partitioned member can still execute that call and replace this incarnation.
+    if (this.mode === "cp") this.uncertain.delete(id);
     return this.heartbeats.begin(application, response.instance, sentMs);
   }
 
