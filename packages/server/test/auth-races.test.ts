@@ -86,6 +86,14 @@ describe("a member that has not applied the latest change of users", () => {
     await kit.time.run(callers.administer(request(root.metadata?.["token"] ?? ""), true, async () => null));
   });
 
+  it("is unavailable without a quorum, instead of denying what was just granted", async () => {
+    const { kit, leader, lagging, root, rita } = await started();
+    kit.cutOff(lagging);
+    await leader.call(userGrantRole, { user: "rita", role: "root" }, root);
+    assert.match(await failureOf(lagging.call(authService.methods.roleList, {}, rita)), /^14 /);
+    assert.equal(await failureOf(lagging.call(defragment, {}, rita)), "7 etcdserver: permission denied");
+  });
+
   it("does not deny another API's request what was just granted", async () => {
     const { kit, leader, lagging, root, rita, missing, callers } = await started();
     const outside = request(rita.metadata?.["token"] ?? "");

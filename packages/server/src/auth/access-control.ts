@@ -224,7 +224,9 @@ export class AccessControl {
     if (code === null && !rule.isLocal) return;
     // Without a quorum, this member cannot learn anything newer.
     const isBrief = code === null || usesLocalUsers(context);
-    const confirmed = isBrief ? this.deps.catchUp() : this.deps.confirm().catch(() => undefined);
+    let confirmed = isBrief ? this.deps.catchUp() : this.deps.confirm();
+    // A user's other requests fail for lack of a quorum, which is retried, and not for a permission that may have been granted.
+    if (identity === null || rule.isLocal) confirmed = confirmed.catch(() => undefined);
     return confirmed.then(() => this.recheck(rule, request, context, bound));
   }
 
