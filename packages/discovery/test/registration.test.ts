@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { ClientError } from "@quorate/client";
+import { ClientError, type Clock } from "@quorate/client";
 import { Proxy } from "@quorate/client/test/proxy";
 import { DeregisterRequest, RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { freePort } from "@quorate/member/test/free-ports";
@@ -118,6 +118,26 @@ describe("an instance", () => {
     registration.report("passing");
     await until(() => registration.fence > (late?.fence ?? Infinity));
     assert.ok(!events.some(({ type }) => type === "registration-refused"));
+  });
+
+  test("is lost as soon as its connection breaks after a long pause, before any timer runs", async (context) => {
+    const [url = ""] = urlsOf(await startMembers(1));
+    const proxy = new Proxy(url);
+    await proxy.start();
+    let pausedMs = 0;
+    const clock: Clock = {
+      nowMs: () => performance.now() + pausedMs,
+      after(delayMs, callback) {
+        const timer = setTimeout(() => pausedMs === 0 && callback(), delayMs);
+        return () => clearTimeout(timer);
+      },
+    };
+    const { registry } = open(context, [proxy.url], { clock });
+    const { signal } = await registry.register({ ...web, ttlMs: 60_000 });
+    pausedMs = 60_000;
+    await proxy.stop();
+    await until(() => signal.aborted);
+    await registry.close();
   });
 
   test("that was replaced neither drains, changes nor removes its successor", async (context) => {

@@ -258,6 +258,8 @@ class ReportedIncarnation implements Incarnation {
 
   /** The outstanding heartbeats will get no response. */
   interrupted(): void {
+    // After a process pause, a new timer would run behind those of the application.
+    if (this.isOver()) return;
     this.sentMs = [];
     this.misses = 0;
     this.dueMs = Number.POSITIVE_INFINITY;
