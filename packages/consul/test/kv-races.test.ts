@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { deleteRangeRequest } from "@quorate/store";
+import { AlarmAction, AlarmType, deleteRangeRequest } from "@quorate/store";
 import { EntryReader } from "../src/store/entry.ts";
 import { type KvOperation, KvTrial } from "../src/store/kv-trial.ts";
 import { sessionAt } from "../src/store/layout.ts";
@@ -42,14 +42,25 @@ describe("a request that is overtaken by another write", () => {
   it("reports the create index that its write has left", async () => {
     const cluster = await ConsulCluster.started({ names: ["a"] });
     const storeMember = cluster.all.on(cluster.hosts[0] as ConsulCluster["hosts"][0]);
-    for (const overtaking of ["PUT /v1/kv/key", "DELETE /v1/kv/key"]) {
-      const set = { ...blank, verb: "set", key: "key", value: Buffer.from(overtaking) };
+    const alarm = (action: AlarmAction) =>
+      cluster.all.run(storeMember.execute({ kind: "alarm", action, memberId: 1n, alarm: AlarmType.corrupt }));
+    for (const [overtaking, afterwards] of [
+      ["PUT /v1/kv/key", "nothing"],
+      ["DELETE /v1/kv/key", "nothing"],
+      ["DELETE /v1/kv/key", "compaction"],
+      ["DELETE /v1/kv/key", "alarm"],
+    ] as const) {
+      const set = { ...blank, verb: "set", key: "key", value: Buffer.from(`${overtaking} ${afterwards}`) };
       const trial = new KvTrial(storeMember.store, [set]);
       const request = trial.request() ?? assert.fail();
       await cluster.told(overtaking);
       const outcome = await cluster.all.run(storeMember.execute(request));
       assert.ok(outcome.ok && outcome.response.kind === "txn" && outcome.response.succeeded);
+      if (afterwards === "alarm") await alarm(AlarmAction.activate);
+      if (afterwards === "compaction")
+        await cluster.all.run(storeMember.compact(outcome.response.revision, false));
       const [result] = trial.resultsAt(outcome.response.revision);
+      await alarm(AlarmAction.deactivate);
       assert.equal(
         result?.entry.createIndex,
         new EntryReader(storeMember.store).read("key").entry?.createIndex,

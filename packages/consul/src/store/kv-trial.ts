@@ -141,10 +141,17 @@ export class KvTrial {
   /** An unconditional write may have been overtaken by the creation or deletion of its key. */
   private createIndexAt({ key, createIndex }: Entry, revision: number): number {
     if (this.drafts.get(key)?.guard === "meta") {
-      const before = this.store.range(
-        rangeRequest({ ...valueAt(key), keysOnly: true, revision: revision - 1 }),
-      );
+      // The write has succeeded, even if an alarm was raised since.
+      const readAt = (at: number) =>
+        this.store.range(rangeRequest({ ...valueAt(key), keysOnly: true, revision: at }), {
+          ignoresAlarm: true,
+        });
+      const before = readAt(revision - 1);
       if (before.ok) return before.response.kvs[0]?.createRevision ?? revision;
+      // That revision was compacted meanwhile. The key still shows its creation, unless it has been deleted since.
+      const now = readAt(0);
+      const created = now.ok ? now.response.kvs[0]?.createRevision : undefined;
+      if (created !== undefined && created <= revision) return created;
     }
     return createIndex === pending ? revision : createIndex;
   }
