@@ -112,6 +112,25 @@ test("a state without the member's part, as older versions left it, is made anew
   assert.deepEqual(host.machine.texts, cluster.host("a").machine.texts);
 });
 
+test("a survey knows a member whose addition and name are only in the log", async () => {
+  const { cluster, host } = await grown();
+  await cluster.converged();
+  host.flushMs = 1e6;
+  const added = { id: memberIdOf("quorate", "d"), addresses: ["d:7000"] };
+  await cluster.run(cluster.member("a").addMember(added, { as: "learner" }));
+  cluster.addHost("d", { join: true, peers: cluster.addresses(), clientUrls: ["http://d:2379"] }).start();
+  assert.ok(await cluster.clock.until(() => host.running.members().some(({ name }) => name === "d"), 5000));
+  await cluster.advance(200);
+  for (const one of cluster.hosts.values()) one.crash();
+  const identity = { clusterId: clusterIdOf("quorate"), memberId: host.id };
+  const log = await cluster.run(
+    LogStore.open(host.disk, logDirectory, { identity, segmentBytes: 256 * 1024 }),
+  );
+  const state = new StoreTally(host.stateDisk?.attach((callback) => callback()) ?? assert.fail());
+  const { members } = await cluster.run(survey(log, state));
+  assert.deepEqual(members.map(({ name }) => name).sort(), ["a", "b", "c", "d"]);
+});
+
 test("rescue goes on from a copy of the survivor's state, and the survey changes nothing", async () => {
   const { cluster, host } = await grown();
   const texts = await cluster.converged();

@@ -27,6 +27,7 @@ import {
 } from "@quorate/raft";
 import { definiteError } from "../member-error.ts";
 import type { MemberLog } from "../member-log.ts";
+import { decodeEnvelope } from "../replica/envelope.ts";
 import { flushed } from "../replica/first-state.ts";
 import { Replica } from "../replica/replica.ts";
 import { decodeChangeContext, type MemberInfo, type NewMember } from "../replica/roster.ts";
@@ -79,6 +80,15 @@ export async function survey<Result>(log: MemberLog, machine: StateMachine<Resul
   } else {
     // A survey needs only the member list, and must not change anything.
     await adoptHead(replica, log);
+  }
+  // The state may be older than the addition of a member, or its name.
+  for (const entries of entriesAfter(replica.applied, log)) {
+    for (const entry of entries) {
+      noteMembers(replica, entry);
+      const body =
+        entry.type === EntryType.normal && entry.data.length > 0 ? decodeEnvelope(entry.data) : null;
+      if (body?.kind === "publish-member") replica.roster.publish(body.id, body.name, body.clientUrls);
+    }
   }
   return describe(log, replica);
 }
@@ -169,19 +179,25 @@ function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Sur
 /** Applies every entry after the snapshot. Of membership changes, only the member data is used. */
 async function applyAll<Result>(
   replica: Replica<Result>,
-  { storage }: MemberLog,
+  log: MemberLog,
   waitingBytesMax: number,
 ): Promise<void> {
+  for (const entries of entriesAfter(replica.applied, log)) {
+    for (const entry of entries) noteMembers(replica, entry);
+    replica.apply(entries);
+    const { durable } = replica;
+    if (durable !== null && durable.bufferedBytes > waitingBytesMax) await flushed(replica, durable);
+  }
+}
+
+function* entriesAfter(index: number, { storage }: MemberLog): Generator<readonly Entry[], void, void> {
   const end = storage.lastIndex() + 1;
-  for (let next = replica.applied + 1; next < end; ) {
+  for (let next = index + 1; next < end; ) {
     const entries = storage.entries(next, end, pageBytes);
     if (typeof entries === "string")
       throw definiteError("failed", `entries from ${next} on cannot be read: ${entries}`);
-    for (const entry of entries) noteMembers(replica, entry);
-    replica.apply(entries);
+    yield entries;
     next += entries.length;
-    const { durable } = replica;
-    if (durable !== null && durable.bufferedBytes > waitingBytesMax) await flushed(replica, durable);
   }
 }
 
