@@ -4,20 +4,11 @@
  */
 
 import assert from "node:assert/strict";
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  watch,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, watch } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { freePorts } from "@quorate/member/test/free-ports";
+import { replaceStoredText } from "@quorate/store/test/divergence";
 import { runCommand, startCommand } from "./run-client-command.ts";
 import { serveHere } from "./serve-here.ts";
 import { onlyMember, scratch } from "./serve-process.ts";
@@ -170,12 +161,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
       const members = await Promise.all(names.map((name) => start(name)));
       await call("c", "put", "k", "the right value");
       await members[2]?.stop();
-      const file = path("c/state/data.mdb");
-      writeFileSync(
-        file,
-        readFileSync(file, "latin1").replaceAll("the right value", "the wrong value"),
-        "latin1",
-      );
+      await replaceStoredText(path("c/state/data.mdb"), "the right value", "the wrong value");
       await start("c");
       const { code, stdout } = await run("a", "verify");
       assert.equal(code, 8, stdout);

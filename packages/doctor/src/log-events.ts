@@ -117,6 +117,8 @@ export const logEvents = {
   "alarm-raised": ["warn", "A NOSPACE or CORRUPT alarm is active", "alarm"],
   "alarm-cleared": ["info", "An alarm was disarmed", "alarm"],
   compacted: ["info", "The key history was compacted", "revision"],
+  "state-damaged": ["error", "A record in the database is damaged; reads of it fail", "error"],
+  "state-migration": ["info", "The state of an earlier release is converted at startup", "step", "percent"],
   "snapshot-needed": ["info", "A follower is too far behind for the log", "peer"],
   "snapshot-transfer": ["info", "A snapshot transfer began or ended", "peer", "step"],
   "snapshot-transfer-failed": ["warn", "A snapshot transfer failed and is retried", "peer", "error"],

@@ -63,6 +63,7 @@ export type {
   Command,
   PacedWriter,
   ResultCodec,
+  SnapshotPurpose,
   SnapshotReader,
   SnapshotWriter,
   StateMachine,

@@ -41,6 +41,8 @@ export type MemberLimits = {
   /** Entries, or bytes, applied since a durable state machine's last commit that trigger the next; 10 000, 16 MiB. */
   readonly flushEntries: number;
   readonly flushBytes: number;
+  /** The longest time for which applied entries wait for such a commit; 1000. The log has made them durable already. */
+  readonly flushIntervalMs?: number;
   /** Uncommitted bytes that a durable state machine may hold in memory before applying pauses; 128 MiB. */
   readonly bufferedBytesMax: number;
   /** Default timeout of a call, excluding the time spent on commands that are applied in parts; 5 s. */
@@ -79,6 +81,7 @@ export const memberLimitsDefault: MemberLimits = Object.freeze({
   laggardBytesMax: 1024 * 1024 * 1024,
   flushEntries: 10_000,
   flushBytes: 16 * 1024 * 1024,
+  flushIntervalMs: 1000,
   bufferedBytesMax: 128 * 1024 * 1024,
   requestTimeoutMs: 5_000,
   quorumLossMs: 3_000,

@@ -40,7 +40,7 @@ test("a restart does again only what was not durable", async () => {
   const [host] = cluster.followers();
   assert.ok(host);
   await write(cluster, "a", 100);
-  await cluster.advance(300);
+  await cluster.advance(1300);
   host.flushMs = 1e6;
   const durable = machineOf(host).store.durableIndex();
   await write(cluster, "b", 40);
@@ -110,7 +110,7 @@ test("a commit that fails ends the member, and the others go on", async () => {
   assert.ok(host);
   diskOf(host).failure = new Error("the disk is full");
   await write(cluster, "a", 30);
-  await cluster.advance(500);
+  await cluster.advance(1500);
   assert.match(host.failure?.message ?? "", /state could not be written.*the disk is full/);
   assert.equal(host.isUp, false);
   diskOf(host).failure = null;
@@ -324,31 +324,35 @@ test("crashes of all members around a membership change leave one configuration,
   }
 });
 
-test("whoever is added finds a full snapshot ready when it starts, and there is no other one", async () => {
-  const cluster = await start();
-  const lead = await cluster.leader();
-  await write(cluster, lead.name, 200);
-  const added = { id: memberIdOf("quorate", "d"), name: "d", addresses: ["d:7000"] };
-  await cluster.run(lead.running.addMember(added, { as: "learner" }));
-  await cluster.advance(1000);
-  const made = (): number => cluster.events.of("snapshot-done", lead.name).length;
-  assert.equal(made(), 1);
-  for (const host of cluster.followers())
-    assert.equal(cluster.events.of("snapshot-done", host.name).length, 0, host.name);
-  const joiner = cluster.startJoiner("d");
-  await cluster.clock.until(() => cluster.events.of("snapshot-restored", "d").length > 0, 5000);
-  await write(cluster, lead.name, 10);
-  assert.equal((await cluster.converged()).length, 210);
-  assert.deepEqual(joiner.machine.texts, lead.machine.texts);
-  assert.equal(made(), 1);
-});
+for (const isAnyUnreached of [false, true]) {
+  test(`a new member gets one snapshot, ${isAnyUnreached ? "a portable one while another has never been reached" : "in the current format"}`, async () => {
+    const cluster = await start();
+    const lead = await cluster.leader();
+    await write(cluster, lead.name, 200);
+    for (const name of isAnyUnreached ? ["d", "e"] : ["d"]) {
+      const added = { id: memberIdOf("quorate", name), name, addresses: [`${name}:7000`] };
+      await cluster.run(lead.running.addMember(added, { as: "learner" }));
+    }
+    await cluster.advance(3000);
+    const joiner = cluster.startJoiner("d");
+    await cluster.clock.until(() => cluster.events.of("snapshot-restored", "d").length > 0, 5000);
+    await write(cluster, lead.name, 10);
+    assert.equal((await cluster.converged()).length, 210);
+    assert.deepEqual(joiner.machine.texts, lead.machine.texts);
+    assert.deepEqual(machineOf(lead).snapshotPurposes.filter(Boolean), [
+      { isForCurrentPeers: !isAnyUnreached },
+    ]);
+    for (const host of cluster.followers())
+      assert.equal(cluster.events.of("snapshot-done", host.name).length, 0, host.name);
+  });
+}
 
 for (const bound of [{ flushEntries: 20 }, { flushBytes: 2000 }]) {
   test(`a commit begins before its time when enough is gathered: ${JSON.stringify(bound)}`, async () => {
     const commitsWith = async (more: object): Promise<number> => {
       const cluster = await start(more);
       const { name } = await cluster.leader();
-      await write(cluster, name, 300);
+      await write(cluster, name, 1000);
       return cluster.events.of("state-flushed", name).length;
     };
     assert.ok((await commitsWith(bound)) > (await commitsWith({})) + 2);

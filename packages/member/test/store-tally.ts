@@ -12,7 +12,7 @@ import {
   Store,
   StoreMachine,
 } from "@quorate/store";
-import type { Command, StateMachine } from "../src/index.ts";
+import type { Command, SnapshotPurpose, StateMachine } from "../src/index.ts";
 
 /** What these tests ask of a machine, whatever it keeps its texts in. */
 export type TextMachine = StateMachine<number> & { readonly texts: readonly string[] };
@@ -22,6 +22,7 @@ const decoder = new TextDecoder();
 
 /** A tally in a store. The result of a command is its position, from 1. */
 export class StoreTally implements TextMachine {
+  readonly snapshotPurposes: (SnapshotPurpose | undefined)[] = [];
   readonly store: Store;
   readonly durable: StoreMachine["durable"];
   /** Entries that this object was given, for tests of what a restart does again. */
@@ -55,8 +56,9 @@ export class StoreTally implements TextMachine {
     });
   }
 
-  snapshot(): SnapshotReader {
-    return this.machine.snapshot();
+  snapshot(purpose?: SnapshotPurpose): SnapshotReader {
+    this.snapshotPurposes.push(purpose);
+    return this.machine.snapshot(purpose);
   }
 
   restore(): SnapshotRestore {

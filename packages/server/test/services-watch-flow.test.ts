@@ -260,7 +260,7 @@ describe("a slow client", () => {
 
   it("that is left behind a compaction hears of it", async () => {
     const kit = await ServerKit.started({
-      store: { watchLimits: { bufferEventsMax: 2, recentRevisionsMax: 2 } },
+      store: { watchLimits: { bufferEventsMax: 2 } },
     });
     const server = kit.server();
     const stream = server.stream(watch).send(create(all));

@@ -13,7 +13,9 @@ import {
 import {
   type Backend,
   type Hasher,
+  migrateState,
   type Outcome,
+  type StorageTuning,
   Store,
   type StoreEvent,
   StoreMachine,
@@ -60,6 +62,8 @@ export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> 
 /** The opened dependencies of a store member: those of a member, and the backend. */
 export type StoreMemberSeams = MemberSeams & {
   readonly backend: Backend;
+  /** For the simulator. @internal */
+  readonly storageTuning?: Partial<StorageTuning>;
   /** Wraps the state machine in an observer, which must behave like the machine. Default: none. */
   readonly observeMachine?: (machine: StateMachine<Outcome>) => StateMachine<Outcome>;
   /** Receives the member as soon as it participates, before it has compared its data and starts to serve. */
@@ -81,6 +85,10 @@ export async function assembleStoreMember(
   let storeMember: StoreMember | null = null;
   let quotaWatch: QuotaWatch | null = null;
   try {
+    await new Promise<void>((resolve, reject) => {
+      const sink = settings.onStoreEvent ?? (() => undefined);
+      migrateState(seams.backend, sink, (error) => (error === null ? resolve() : reject(error)));
+    });
     const store = new Store({
       backend: seams.backend,
       sink: (event) => {
@@ -93,6 +101,7 @@ export async function assembleStoreMember(
       ...(settings.quotaBytes === undefined ? {} : { quotaBytes: settings.quotaBytes }),
       ...(settings.flushEntriesMax === undefined ? {} : { flushEntriesMax: settings.flushEntriesMax }),
       ...(settings.watchLimits === undefined ? {} : { watchLimits: settings.watchLimits }),
+      ...(seams.storageTuning === undefined ? {} : { tuning: seams.storageTuning }),
       ...(settings.sha256 === undefined ? {} : { sha256: settings.sha256 }),
     });
     const { onWork } = settings;

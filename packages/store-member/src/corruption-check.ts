@@ -21,7 +21,7 @@ import {
   type MemberInfo,
 } from "@quorate/member";
 import { type NodeId, none } from "@quorate/raft";
-import type { KvHash, Outcome, Result, Store } from "@quorate/store";
+import { type KvHash, type Outcome, type Result, type Store, StoreError } from "@quorate/store";
 import { confirmLeadership } from "./leader-term.ts";
 import { decodeDigest, decodeKvHash, encodeStoreRequest } from "./peer-requests.ts";
 
@@ -215,8 +215,8 @@ export class CorruptionCheck {
       if (this.isStopped) return;
       look()
         .catch((error: unknown) => {
-          // There is no quorum, or the member is stopping. The next check runs regardless.
-          if (!(error instanceof MemberError)) throw error;
+          // There is no quorum, the member is stopping, or the store has reported damage. The next check runs regardless.
+          if (!(error instanceof MemberError || error instanceof StoreError)) throw error;
         })
         .finally(() => this.every(everyMs, look));
     }, everyMs);

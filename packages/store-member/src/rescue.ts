@@ -278,7 +278,11 @@ async function surveyOpen(
   identity: Identity,
   log: LogStore,
 ): Promise<StoreSurvey> {
-  const found = await withMachine(host, joinPath(place.dataDir, "state"), (machine) => survey(log, machine));
+  // The survivor's own directory must stay as it is, also if an earlier release wrote it.
+  const stateDir = joinPath(place.dataDir, "state");
+  const found = await withMachine(host, stateDir, (machine) => survey(log, machine), {
+    skipsMigration: true,
+  });
   return { ...found, identity, self: found.members.find(({ id }) => id === identity.memberId) ?? null };
 }
 
@@ -330,10 +334,11 @@ async function withMachine<Value>(
   host: StoreHost,
   stateDir: string,
   use: (machine: StoreMachine, store: Store) => Promise<Value>,
+  { skipsMigration = false } = {},
 ): Promise<Value> {
   const backend = await host.openBackend({ path: joinPath(stateDir, stateName) });
   try {
-    const store = new Store({ backend, sha256: nodeSha256 });
+    const store = new Store({ backend, sha256: nodeSha256, skipsMigration });
     return await use(new StoreMachine(store), store);
   } finally {
     await backend.close();

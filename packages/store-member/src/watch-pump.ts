@@ -70,11 +70,11 @@ export class WatchPump {
     };
     return {
       poll: () => {
-        const batch = watches.poll(watcher);
-        if (batch?.kind === "canceled") cancel();
-        else if (batch !== null && owner === "client")
-          for (const { events } of batch.groups) this.sentEvents += events.length;
         try {
+          const batch = watches.poll(watcher);
+          if (batch?.kind === "canceled") cancel();
+          else if (batch !== null && owner === "client")
+            for (const { events } of batch.groups) this.sentEvents += events.length;
           return batch === null ? null : this.store.openedBatch(batch);
         } catch (error) {
           // Owners poll in this pump's own callback, where an exception would end the process.

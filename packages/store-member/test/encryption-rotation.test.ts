@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { VirtualHost } from "@quorate/member/test/virtual-host";
 import { type Command, encodeCommand, encryptValue, putRequest, txnRequest } from "@quorate/store";
+import { storedVersions } from "@quorate/store/test/stored-state";
 import type { EncryptionSettings, EncryptionStatus } from "../src/index.ts";
 import { decodeEncryptionAnswer, encodeEncryptionAnswer } from "../src/peer-requests.ts";
 import { ToyKeys, toyName } from "./toy-keys.ts";
@@ -96,14 +97,10 @@ class Rotation {
   storedKeys(host: VirtualHost): readonly string[] {
     const backend = this.all.backends.get(host.name) ?? assert.fail();
     const found = new Set<string>();
-    const cursor = backend.cursor(Uint8Array.of(1), null, false);
-    while (cursor.next()) {
-      const record = Buffer.from(cursor.value);
+    for (const { value } of storedVersions(backend)) {
+      const record = Buffer.from(value);
       if (record.includes("value of")) found.add("plain");
-      for (const id of ["k1", "k2", "k3"]) {
-        const isVersion = cursor.key[1] === 2 || cursor.key[1] === 3;
-        if (isVersion && record.includes(`\x02${id}`)) found.add(id);
-      }
+      for (const id of ["k1", "k2", "k3"]) if (record.includes(`\x02${id}`)) found.add(id);
     }
     return [...found].sort();
   }
@@ -155,7 +152,7 @@ test("the first encryption leaves no plaintext under puts that keep the value", 
   const stop = rotation.keepCopying();
   await rotation.reach(() => rotation.status(host).isSwept && rotation.status(host).keys.length > 0);
   await stop();
-  await rotation.all.cluster.advance(500);
+  await rotation.all.cluster.advance(1500);
   assert.deepEqual(rotation.storedKeys(host), ["k1"]);
 });
 
@@ -282,7 +279,7 @@ test("plaintext that was wrongly recorded as encrypted is found and encrypted", 
   await rotation.claimRotated();
   assert.equal(rotation.status(host).isSwept, false);
   await rotation.reach(() => rotation.status(host).isSwept);
-  await rotation.all.cluster.advance(200);
+  await rotation.all.cluster.advance(1500);
   assert.deepEqual(rotation.storedKeys(host), ["k2"]);
 });
 

@@ -12,9 +12,10 @@ import {
   Store,
   txnRequest,
 } from "@quorate/store";
+import { replaceText } from "@quorate/store/test/divergence";
 import { blame } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
-import { bytesOf, StoreCluster, textOf } from "./virtual-store.ts";
+import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const minuteMs = 60_000;
 
@@ -29,7 +30,7 @@ test("a physical compaction resolves when the old versions are gone from the bac
   const all = await StoreCluster.started();
   const leader = await all.leader();
   await fill(all, leader, 500);
-  await all.cluster.advance(500);
+  await all.cluster.advance(1500);
   const before = leader.status().dbInUseBytes;
   await all.run(leader.compact(490, true));
   assert.ok(leader.status().dbInUseBytes < before / 4, `${leader.status().dbInUseBytes} of ${before}`);
@@ -155,23 +156,16 @@ test("compaction by revisions keeps as many", async () => {
   assert.equal((await all.leader()).status().compactRevision, 201);
 });
 
-/** Flips a bit of a value in one member's backend, behind the store's back. */
+/** Values get records of their own, which are not cached, so a change in the backend shows at once. */
+const storageTuning = { inlineValueBytes: 1 };
+
+/** Changes a value in one member's backend, as a bug would: its checksum is right. */
 function corrupt(backend: MemoryBackend, value: string): void {
-  const cursor = backend.cursor(Uint8Array.of(0), null, false);
-  while (cursor.next()) {
-    if (!textOf(cursor.value).endsWith(value)) continue;
-    const flipped = cursor.value.slice();
-    flipped[flipped.length - 1] = (flipped.at(-1) ?? 0) ^ 1;
-    const { key } = cursor;
-    backend.commitNow({ forEach: (change) => change(key, flipped) });
-    cursor.close();
-    return;
-  }
-  assert.fail("no such value");
+  assert.ok(replaceText(backend, value, value.toUpperCase()), "no such value");
 }
 
 test("the periodic check alarms the member that differs, and nobody while all agree", async () => {
-  const all = await StoreCluster.started({ store: { corruptCheckMs: minuteMs } });
+  const all = await StoreCluster.started({ store: { corruptCheckMs: minuteMs }, storageTuning });
   await fill(all, await all.leader(), 20);
   await all.put(await all.leader(), "victim", "the value");
   await all.cluster.advance(3 * minuteMs);
@@ -184,6 +178,22 @@ test("the periodic check alarms the member that differs, and nobody while all ag
     assert.deepEqual(all.on(host).status().alarms, [
       { memberId: BigInt(victim.id), alarm: AlarmType.corrupt },
     ]);
+});
+
+test("the periodic check makes a member with a damaged record report it, and stops nobody", async () => {
+  const all = await StoreCluster.started({ store: { corruptCheckMs: minuteMs }, storageTuning });
+  await all.put(await all.leader(), "victim", "the value");
+  await all.cluster.advance(1500);
+  const hosts = [all.cluster.followers()[0] ?? assert.fail(), await all.cluster.leader()];
+  for (const { name } of hosts) {
+    replaceText(all.backends.get(name) ?? assert.fail(), "the value", "THE VALUE", { fixesChecksums: false });
+    await all.cluster.advance(2 * minuteMs);
+  }
+  assert.deepEqual(
+    all.storeEvents.flatMap(({ host, event }) => (event.kind === "damaged" ? [host] : [])),
+    hosts.map(({ name }) => name),
+  );
+  await all.put(await all.leader(), "other", "still writable");
 });
 
 test("the server's own calls fail with typed errors, also under the CORRUPT alarm", async () => {
@@ -201,10 +211,10 @@ test("the server's own calls fail with typed errors, also under the CORRUPT alar
 });
 
 test("the check after a compaction finds what differs at the compacted revision", async () => {
-  const all = await StoreCluster.started({ store: { compactHashCheck: true } });
+  const all = await StoreCluster.started({ store: { compactHashCheck: true }, storageTuning });
   await all.put(await all.leader(), "victim", "the value");
   await fill(all, await all.leader(), 20);
-  await all.cluster.advance(1000);
+  await all.cluster.advance(1500);
   const [victim] = all.cluster.followers();
   assert.ok(victim);
   corrupt(all.backends.get(victim.name) as MemoryBackend, "the value");
@@ -218,11 +228,15 @@ test("the check after a compaction finds what differs at the compacted revision"
 });
 
 test("a member that is silent during the check after a compaction is compared when it is back", async () => {
-  const all = await StoreCluster.started({ store: { compactHashCheck: true }, keepsEvents: false });
+  const all = await StoreCluster.started({
+    store: { compactHashCheck: true },
+    keepsEvents: false,
+    storageTuning,
+  });
   const leader = await all.leader();
   await all.put(leader, "victim", "the value");
   await all.run(leader.compact(await all.put(leader, "other", "x"), false));
-  await all.cluster.advance(1000);
+  await all.cluster.advance(1500);
   const [victim] = all.cluster.followers();
   assert.ok(victim);
   corrupt(all.backends.get(victim.name) as MemoryBackend, "the value");
@@ -235,9 +249,9 @@ test("a member that is silent during the check after a compaction is compared wh
 });
 
 test("a member that differs does not serve when it compares itself at its start", async () => {
-  const all = await StoreCluster.started();
+  const all = await StoreCluster.started({ storageTuning });
   await all.put(await all.leader(), "victim", "the value");
-  await all.cluster.advance(1000);
+  await all.cluster.advance(1500);
   const [victim] = all.cluster.followers();
   assert.ok(victim);
   await all.run(all.on(victim).checkAtStart());

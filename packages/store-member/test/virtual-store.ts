@@ -12,6 +12,7 @@ import {
   putRequest,
   type Response,
   rangeRequest,
+  type StorageTuning,
   type StoreEvent,
 } from "@quorate/store";
 import {
@@ -24,6 +25,7 @@ import {
 /** What a test chooses. */
 export type StoreClusterOptions = ClusterOptions & {
   readonly store?: Partial<Omit<StoreMemberSettings, "name" | "peers" | "onEvent">>;
+  readonly storageTuning?: Partial<StorageTuning>;
   /** Quotas of single hosts, by name. */
   readonly quotaBytesOf?: Readonly<Record<string, number>>;
   /** What single hosts are told about encrypted values, by name. */
@@ -52,11 +54,13 @@ export class StoreCluster {
   readonly backends = new Map<string, MemoryBackend>();
   private readonly stores = new Map<string, StoreMember>();
   private readonly settings: NonNullable<StoreClusterOptions["store"]>;
+  private readonly storageTuning: Partial<StorageTuning>;
   private readonly quotaBytesOf: Readonly<Record<string, number>>;
   private readonly encryptionOf: Readonly<Record<string, EncryptionSettings>>;
 
   constructor(options: StoreClusterOptions = {}) {
     this.settings = options.store ?? {};
+    this.storageTuning = options.storageTuning ?? {};
     this.quotaBytesOf = options.quotaBytesOf ?? {};
     this.encryptionOf = options.encryptionOf ?? {};
     this.cluster = new VirtualCluster(options);
@@ -89,7 +93,7 @@ export class StoreCluster {
             if (event.kind !== "flushed") this.storeEvents.push({ atMs: this.nowMs, host: host.name, event });
           },
         },
-        { ...seams, backend },
+        { ...seams, backend, storageTuning: this.storageTuning },
       );
       this.stores.set(host.name, storeMember);
       // The host only stops it, and looks at its status.

@@ -147,6 +147,7 @@ test("a watch at a follower that gets a snapshot of a compacted state is told so
   all.cluster.cutOff(host);
   for (let count = 0; count < 60; count++) await all.put(other, `key ${count}`, "value");
   await all.run(other.compact(50, false));
+  await all.cluster.advance(1500);
   await all.run(other.member.snapshot());
   await all.cluster.advance(2000);
   all.cluster.heal();

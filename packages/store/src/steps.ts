@@ -23,11 +23,11 @@ export function costOfBytes(bytes: number): number {
 
 /** Decides when to yield. */
 export class Pace {
-  private readonly portion: number;
+  /** What may be spent between two yields. */
+  portion: number;
   private spent = 0;
   private mayYield = true;
 
-  /** `portion`: what may be spent between two yields. */
   constructor(portion: number) {
     this.portion = portion;
   }

@@ -43,5 +43,14 @@ export type StoreEvent =
   | { readonly kind: "encryption-changed"; readonly encryption: EncryptionState }
   /** A commit became durable. */
   | { readonly kind: "flushed"; readonly durableIndex: number; readonly entries: number }
+  /** A state of an earlier format is being converted while the store opens. `doneRecords` is above 0 at once if it continues. */
+  | {
+      readonly kind: "migration";
+      readonly step: "begun" | "progress" | "done";
+      readonly doneRecords: number;
+      readonly totalRecords: number;
+    }
+  /** A read has found a damaged block or value, and fails. Only the first is reported. */
+  | { readonly kind: "damaged"; readonly message: string }
   /** A snapshot replaced the state: leases, alarms and users must be read again. */
   | { readonly kind: "restored"; readonly appliedIndex: number };

@@ -7,7 +7,8 @@ import { type AttributedCommand, decodeAttributed } from "./commands/command-cod
 import { type Outcome, refused } from "./commands/outcome.ts";
 import { decodeOutcome, encodeOutcome, hexOfByte } from "./commands/outcome-codec.ts";
 import type { Command } from "./commands/request.ts";
-import type { SnapshotReader, SnapshotRestore } from "./state/snapshot.ts";
+import type { SnapshotReader } from "./state/snapshot.ts";
+import type { SnapshotRestore } from "./state/snapshot-restore.ts";
 import type { Flusher, Store } from "./store.ts";
 import { StoreError } from "./store-error.ts";
 
@@ -96,8 +97,8 @@ export class StoreMachine {
     return outcomes;
   }
 
-  snapshot(): SnapshotReader {
-    return this.store.snapshot();
+  snapshot(purpose?: { readonly isForCurrentPeers: boolean }): SnapshotReader {
+    return this.store.snapshot({ isNative: purpose?.isForCurrentPeers === true });
   }
 
   restore(): SnapshotRestore {

@@ -35,12 +35,18 @@ import { findUnswept, isStale, type SweepPortion } from "./encryption/sweep.ts";
 import { generationPointerKey, sidecarKey } from "./keys/key-layout.ts";
 import type { KeyValue } from "./keys/key-value.ts";
 import { type LessorView, leaseKeysJob } from "./keys/lessor.ts";
+import { changesForRows } from "./keys/row-tables.ts";
+import { type StorageTuning, storageTuning } from "./keys/storage-tuning.ts";
 import { newest } from "./keys/version-reader.ts";
 import { type KvHash, kvHashJob, liveShaJob } from "./state/digest.ts";
-import { closedMeta, encodeMeta, metaKey } from "./state/meta.ts";
+import { Sweeper } from "./state/generations.ts";
+import { closedMeta, encodeMeta, encodePortableMeta, metaKey } from "./state/meta.ts";
 import { type Hasher, sha256 } from "./state/sha256.ts";
-import { GenerationWriter, type Sidecars, SnapshotReader, type SnapshotRestore } from "./state/snapshot.ts";
-import { freeGeneration, loadState, type State, Sweeper } from "./state/state.ts";
+import { SnapshotReader } from "./state/snapshot.ts";
+import { SnapshotFormat } from "./state/snapshot-parser.ts";
+import { nativeRecords, portableRecords } from "./state/snapshot-records.ts";
+import { GenerationWriter, type Sidecars, type SnapshotRestore } from "./state/snapshot-restore.ts";
+import { loadState, prepareState, type State, type StateSettings } from "./state/state.ts";
 import {
   type DigestJob,
   finish,
@@ -84,6 +90,22 @@ export type StoreOptions = {
   readonly onWatchReady?: () => void;
   /** Bounds of the watches; what is left out has its default. */
   readonly watchLimits?: Partial<WatchLimits>;
+  /** @internal */
+  readonly tuning?: Partial<StorageTuning>;
+  /**
+   * Leaves a state of an earlier format as it is. Only its position and its sidecars may be read then, and nothing may be written.
+   * @internal
+   */
+  readonly skipsMigration?: boolean;
+};
+
+/** Options of {@link Store.snapshot}. */
+export type SnapshotOptions = {
+  /**
+   * The snapshot is only for stores of this release or later. It is then made and restored several times faster. Default false: every
+   * release can restore it.
+   */
+  readonly isNative?: boolean;
 };
 
 /** An entry of the log; null carries nothing for the store, and only moves the applied index. */
@@ -108,7 +130,7 @@ export type Flusher = {
 
 /** Statistics of a store: operation counts since it was opened, and its current state. */
 export type StoreStatistics = Readonly<OperationCounts> & {
-  /** Keys that live; null while they are still being counted, after a start. */
+  /** Live keys. Never null; earlier releases returned null while they counted after a start. */
   readonly keys: number | null;
   /** Views of a former state that reads, snapshots and hashes hold open. */
   readonly openReads: number;
@@ -119,8 +141,6 @@ export type StoreStatistics = Readonly<OperationCounts> & {
 export type ReadJob<Response> = DigestJob<Result<Response>>;
 
 const compactionTurnChanges = 1000;
-/** Records that wait for a commit, at most, when stretches of few keys are joined. */
-const calmRecords = 5000;
 
 /** The replicated state machine. One owner, one thread; nothing here waits. */
 export class Store {
@@ -142,6 +162,7 @@ export class Store {
   /** The compacted revision before the present one, and that. */
   private compactions: readonly [number, number] = [-1, -1];
   private readonly counts: OperationCounts = { ranges: 0, puts: 0, putBytes: 0, deletes: 0, txns: 0 };
+  private readonly settings: StateSettings;
   private state: State;
   /** Executes reads on the state as it is: unlike apply it opens encrypted values. */
   private reads: OperationExecutor;
@@ -154,10 +175,9 @@ export class Store {
   /** A command that takes several event-loop iterations, and the index of its entry. */
   private running: { readonly index: number; readonly steps: Steps<Outcome> } | null = null;
 
-  /** Opens the state that the backend holds, or begins a new one. Throws `corrupt` or `format`. */
+  /** Opens the state that the backend holds, migrating an earlier format, or begins a new one. Throws `corrupt`, `format` or `io`. */
   constructor(options: StoreOptions) {
     this.backend = options.backend;
-    recoverCommit(options.backend);
     this.buffer = new WriteBuffer(options.backend);
     this.flushEntriesMax = options.flushEntriesMax ?? 10_000;
     this.commitRecords = options.commitRecords ?? 12_000;
@@ -171,10 +191,17 @@ export class Store {
       if (event.kind === "encryption-changed") this.checkKeys();
       sink(event);
     };
-    this.state = loadState(this.buffer, this.sink, this.counts);
+    this.settings = { sink: this.sink, counts: this.counts, tuning: storageTuning(options.tuning) };
+    if (options.skipsMigration === true) recoverCommit(this.backend);
+    else prepareState(this.backend, this.settings);
+    this.state = loadState(this.buffer, this.settings);
     this.reads = this.makeReads();
     this.checkKeys();
     this.assertUsable();
+    this.buffer.onDamage = ({ message }) => {
+      this.buffer.onDamage = () => undefined;
+      this.sink({ kind: "damaged", message });
+    };
     this.compactions = [this.compactRevision, this.compactRevision];
     this.durableUpTo = this.state.meta.appliedIndex;
     this.auth = new Authorizer(() => this.state);
@@ -240,7 +267,7 @@ export class Store {
   apply(entries: readonly StoreEntry[]): Outcome[] {
     this.assertUsable();
     const outcomes = entries.map((entry) => this.applyOne(entry));
-    if (this.buffer.pendingEntries >= this.flushEntriesMax) this.flush();
+    if (this.pendingEntries >= this.flushEntriesMax) this.flush();
     return outcomes;
   }
 
@@ -248,7 +275,7 @@ export class Store {
   applyEntry(entry: StoreEntry): Outcome {
     this.assertUsable();
     const outcome = this.applyOne(entry);
-    if (this.buffer.pendingEntries >= this.flushEntriesMax) this.flush();
+    if (this.pendingEntries >= this.flushEntriesMax) this.flush();
     return outcome;
   }
 
@@ -285,7 +312,7 @@ export class Store {
       this.running = null;
       return this.complete(entry, step.value);
     }
-    this.watches.gather(keys.takeEvents());
+    this.watches.gather(keys.takeChanges());
     keys.suspend();
     this.running ??= { index: entry.index, steps };
     return null;
@@ -354,7 +381,7 @@ export class Store {
     const { keys, generation, meta } = this.state;
     const { encryption } = meta;
     invariant(encryption !== null && this.open !== null, "encryption is not configured");
-    return findUnswept(keys.reader.view, generation, encryption, this.open, { from, bytesMax, selects });
+    return findUnswept(keys, generation, encryption, this.open, { from, bytesMax, selects });
   }
 
   /** The live version of a key, decrypted, if it must be encrypted again and can be; otherwise null. */
@@ -455,13 +482,21 @@ export class Store {
 
   /** The bytes that count against the quota: those in use in the backend, and those buffered for it. */
   usedBytes(): number {
-    return this.backend.sizes().inUseBytes + this.buffer.bufferedBytes;
+    const { ownBytes, sweeper } = this.state;
+    // What a migration or a snapshot has replaced does not count while it is being deleted.
+    const storedBytes = ownBytes !== null && !sweeper.isDone ? ownBytes : this.backend.sizes().inUseBytes;
+    return storedBytes + this.buffer.bufferedBytes;
   }
 
   /** For metrics. */
   figures(): StoreStatistics {
     const { counts, buffer, defragmenting: isDefragmenting } = this;
-    return { ...counts, keys: this.state.keys.counts.total, openReads: buffer.pins, isDefragmenting };
+    return {
+      ...counts,
+      keys: this.state.keys.versions.index.liveKeys,
+      openReads: buffer.pins,
+      isDefragmenting,
+    };
   }
 
   /** The size of the backend's file at which writes are rejected whatever the quota; null: there is none. */
@@ -486,9 +521,9 @@ export class Store {
     return this.buffer.pressingBytes;
   }
 
-  /** Records that wait for a commit, excluding a commit in progress. */
+  /** Records and versions that wait for a commit, excluding a commit in progress. */
   get pendingEntries(): number {
-    return this.buffer.pendingEntries;
+    return this.buffer.pendingEntries + this.state.keys.versions.unsaved;
   }
 
   /**
@@ -558,10 +593,12 @@ export class Store {
     const mayBegin = !this.buffer.committing || this.isCommitFull;
     if (!mayBegin || this.defragmenting || this.restoring) return;
     this.flusher?.beforeFlush();
-    const { meta, generation } = this.state;
+    const { meta, generation, keys, rows } = this.state;
     const isMoved = this.placeMoved || meta.appliedIndex !== this.durableUpTo;
-    if (this.buffer.pendingEntries === 0 && !isMoved) return;
+    if (this.pendingEntries === 0 && !isMoved) return;
     this.placeMoved = false;
+    keys.versions.save();
+    rows.save();
     this.buffer.put(metaKey(generation), encodeMeta(meta));
     this.closed.push({ appliedIndex: meta.appliedIndex, entries: this.buffer.openEntries });
     this.buffer.close();
@@ -573,11 +610,10 @@ export class Store {
     const next = this.closed.shift();
     if (next === undefined) return;
     const { appliedIndex, entries } = next;
-    const { generation, keys } = this.state;
+    const { generation } = this.state;
     this.buffer.commit(
       (error, isCurrent) => {
         if (isCurrent) {
-          if (this.buffer.pendingEntries < calmRecords) keys.counts.tidy();
           this.durableUpTo = appliedIndex;
           this.sink({ kind: "flushed", durableIndex: appliedIndex, entries });
           this.commit();
@@ -612,7 +648,7 @@ export class Store {
   compactStep(changesMax: number = compactionTurnChanges): boolean {
     this.assertUsable();
     const { compactor, sweeper, keys } = this.state;
-    if (this.running !== null) return false;
+    if (this.running !== null || this.restoring) return false;
     if (!compactor.step(keys.compactRevision, changesMax)) return false;
     return (sweeper.isDone || !this.buffer.committing) && sweeper.step(changesMax);
   }
@@ -620,12 +656,12 @@ export class Store {
   /** Stores bytes of the owner's (configuration, sessions) with the next commit, under a name. Part of snapshots. */
   setSidecar(name: string, bytes: Uint8Array): void {
     this.assertUsable();
-    this.buffer.put(sidecarKey(this.state.generation, name), new Uint8Array(bytes));
+    this.state.rows.put(sidecarKey(this.state.generation, name), bytes);
   }
 
   /** Bytes that were stored under a name, or null. */
   sidecar(name: string): Uint8Array | null {
-    return this.buffer.get(sidecarKey(this.state.generation, name)) ?? null;
+    return this.state.sidecars.get(sidecarKey(this.state.generation, name)) ?? null;
   }
 
   /** Begins to list the keys of a lease as they are now, whatever is applied meanwhile; there may be very many. */
@@ -636,15 +672,10 @@ export class Store {
 
   /** Starts HashKV at a revision (0: the current one). */
   startKvHash(revision: number): Result<DigestJob<KvHash>> {
-    return this.startDigest(revision, (at) =>
-      kvHashJob(
-        this.buffer.pin(),
-        this.state.generation,
-        at,
-        this.compactRevision,
-        this.encryption?.resealings ?? 0,
-      ),
-    );
+    return this.startDigest(revision, (at) => {
+      const view = this.buffer.pin();
+      return kvHashJob(view, this.state.keys.pinned(view), at, this.encryption?.resealings ?? 0);
+    });
   }
 
   /** HashKV in one go. */
@@ -669,10 +700,16 @@ export class Store {
   }
 
   /** Captures the state now, to be read chunk by chunk while the store keeps running. */
-  snapshot(): SnapshotReader {
+  snapshot({ isNative = false }: SnapshotOptions = {}): SnapshotReader {
     this.assertUsable();
-    const { generation, meta } = this.state;
-    return new SnapshotReader(this.buffer.pin(), generation, meta, this.newHasher());
+    const { generation, meta, keys, rows } = this.state;
+    if (isNative) for (const part of [keys.versions, rows]) part.save();
+    const view = this.buffer.pin();
+    const source = isNative
+      ? nativeRecords(view, generation, encodeMeta(meta))
+      : portableRecords(view, generation, encodePortableMeta(meta), keys.pinned(view));
+    const format = isNative ? SnapshotFormat.native : SnapshotFormat.portable;
+    return new SnapshotReader(view, format, source, this.newHasher());
   }
 
   /**
@@ -683,10 +720,13 @@ export class Store {
     this.assertUsable();
     invariant(!this.restoring, "a snapshot is already being restored");
     if (this.defragmenting) throw new StoreError("busy", "the file is being defragmented");
-    const generation = freeGeneration(this.backend, this.state.generation);
-    invariant(generation > 0, "no generation is free: compactStep was never called");
+    const writer = new GenerationWriter(
+      this.backend,
+      this.state.generation,
+      this.newHasher(),
+      this.settings.tuning,
+    );
     this.restoring = true;
-    const writer = new GenerationWriter(this.backend, generation, this.newHasher());
     return {
       write: (chunk) => writer.write(chunk),
       settle: (isLast, done) => {
@@ -696,8 +736,7 @@ export class Store {
         else writer.settle(isLast, done);
       },
       finish: (sidecars) => {
-        writer.finish();
-        this.switchTo(generation, sidecars ?? new Map());
+        this.switchTo(writer.finish(), sidecars ?? new Map());
         this.restoring = false;
         // Now, before the snapshot is acknowledged: a learner that has caught up is promoted, and its exit could cost the quorum.
         this.assertUsable();
@@ -737,20 +776,21 @@ export class Store {
     meta.appliedIndex = entry.index;
     meta.appliedTerm = entry.term;
     const changes = keys.seal();
-    if (changes !== null) this.watches.notify(changes);
+    if (changes !== null) this.watches.notify(keys.revision, changes);
     return outcome;
   }
 
   /** Makes a restored generation the state, and the owner's bytes a part of it, in one transaction. */
   private switchTo(generation: number, sidecars: Sidecars): void {
-    const records = [...sidecars].map(([name, value]) => ({ key: sidecarKey(generation, name), value }));
+    const rows = [...sidecars].map(([name, value]) => ({ key: sidecarKey(generation, name), value }));
+    const records = changesForRows(this.backend, generation, rows);
     records.push({ key: generationPointerKey, value: Uint8Array.of(generation) });
     this.backend.commitNow(changesOf(records.sort((one, other) => compareBytes(one.key, other.key))));
     this.watches.settle();
     this.running = null;
     this.buffer.discard();
     this.closed = [];
-    this.state = loadState(this.buffer, this.sink, this.counts);
+    this.state = loadState(this.buffer, this.settings);
     this.reads = this.makeReads();
     this.checkKeys();
     this.compactions = [this.compactRevision, this.compactRevision];

@@ -128,3 +128,14 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
     }),
   },
 );
+
+/** Mostly so small that a few keys cause splits, merges and separately stored values. */
+export const tuning = fc.record({
+  blockBytes: fc.constantFrom(20, 100, 300, 4064),
+  pageRows: fc.constantFrom(1, 2, 5, 128),
+  inlineValueBytes: fc.constantFrom(1, 20, 1280),
+  blockDeltaEntries: fc.constantFrom(1, 4, 64),
+  deltaEntries: fc.constantFrom(1, 10, 300, 100_000),
+  deltaBytes: fc.constantFrom(200, 1_000_000, 1_000_000),
+  compactionBatch: fc.constantFrom(1, 10, 1000),
+});

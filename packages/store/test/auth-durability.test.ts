@@ -16,6 +16,7 @@ import { AuthDriver, user } from "./auth-driver.ts";
 import { b } from "./bytes-of.ts";
 import { feed, snapshotBytes } from "./harness.ts";
 import { property } from "./property-options.ts";
+import { earlierFormat } from "./stored-state.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 const root = user("root");
@@ -96,8 +97,9 @@ test("a crash goes back to the last commit with users and keys alike", () => {
   assert.deepEqual(again.apply(putRequest({ key: b("k") })), { code: "user-empty" });
 });
 
-test("a state that never had users is written as before there were any; one that has had them is not", () => {
-  const formatOf = (driver: AuthDriver): number | undefined => driver.flushed().get(metaKey(1))?.[0];
+test("the portable snapshot of a state that never had users has the format from before there were any", () => {
+  const formatOf = (driver: AuthDriver): number | undefined =>
+    earlierFormat(driver.store).get(metaKey(1))?.[0];
   const driver = new AuthDriver();
   driver.apply(putRequest({ key: b("k") }));
   assert.equal(formatOf(driver), 1);

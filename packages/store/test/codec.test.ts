@@ -4,7 +4,7 @@ import { putBefore } from "@quorate/bytes";
 import fc from "fast-check";
 import { decodeCommand, encodeCommand, encodeInSteps } from "../src/commands/command-codec.ts";
 import { putRequest, type TxnRequest } from "../src/commands/request.ts";
-import { decodeMeta } from "../src/state/meta.ts";
+import { decodePortableMeta } from "../src/state/meta.ts";
 import { StoreError } from "../src/store-error.ts";
 import { StoreMachine } from "../src/store-machine.ts";
 import { command } from "./arbitrary.ts";
@@ -94,7 +94,7 @@ test("damaged commands are decoded or refused, never worse: cuts, random flips, 
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.constantFrom(1, 3, 7), (bytes, kind) => {
       survives(() => decodeCommand(bytes));
       survives(() => decodeCommand(Uint8Array.of(1, kind, ...bytes)));
-      survives(() => decodeMeta(Uint8Array.of(1, ...bytes)));
+      survives(() => decodePortableMeta(Uint8Array.of(1, ...bytes)));
     }),
     property(500),
   );

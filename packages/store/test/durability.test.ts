@@ -10,10 +10,12 @@ import { fileURLToPath } from "node:url";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { putRequest } from "../src/commands/request.ts";
+import type { KeyValue } from "../src/keys/key-value.ts";
 import { Store } from "../src/store.ts";
 import { b } from "./bytes-of.ts";
 import { crashCommand } from "./crash-commands.ts";
 import { Driver } from "./driver.ts";
+import { indexedKeys, storedVersions } from "./stored-state.ts";
 
 test("the durable index is that of the last commit that was reported, not of what was applied since", () => {
   const backend = new MemoryBackend({ settling: "manual" });
@@ -52,7 +54,7 @@ test("a commit that fails ends the store: nothing is applied or answered any mor
 });
 
 test("the buffer commits by itself when it holds enough", () => {
-  const driver = new Driver({ flushEntriesMax: 10 });
+  const driver = new Driver({ flushEntriesMax: 5 });
   for (let at = 0; at < 5; at++) driver.put(`k${at}`);
   assert.equal(driver.store.durableIndex(), 5);
 });
@@ -103,18 +105,20 @@ test("compaction leaves exactly what can be asked for, however it was cut into s
   driver.compact(driver.store.revision);
   driver.compactFully();
   driver.store.flush();
-  const left: string[] = [];
-  const cursor = backend.cursor(new Uint8Array(0), null, false);
-  while (cursor.next()) left.push(`${cursor.key[1]}`);
-  assert.equal(left.filter((table) => table === "2").length, 0, "no living keys");
-  const tombstones = left.filter((table) => table === "3").length;
-  assert.equal(tombstones, left.filter((table) => table === "4").length, "the last revision's deletions");
-  assert.ok(tombstones > 0 && tombstones <= 7);
+  const kept = storedVersions(backend);
+  assert.ok(kept.length > 0 && kept.length <= 7);
+  const isLastDeletion = ({ version, modRevision }: KeyValue) =>
+    version === 0 && modRevision === driver.store.revision;
+  assert.ok(kept.every(isLastDeletion));
   driver.put("x");
   driver.compact(driver.store.revision);
   driver.compactFully();
   driver.store.flush();
-  assert.equal(backend.count(new Uint8Array(0), null), 3, "meta, one key, its change");
+  assert.deepEqual(
+    storedVersions(backend).map(({ key }) => key),
+    [b("x")],
+  );
+  assert.deepEqual(indexedKeys(backend), [b("x")]);
 });
 
 test("LMDB: a member that is killed comes back at its durable index or later, and replays to the same digests", async () => {

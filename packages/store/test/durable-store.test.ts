@@ -29,7 +29,7 @@ test("an entrusted store commits nothing by itself, and asks its flusher right b
 
 test("what is applied during a long commit is divided into commits, each of them a state as it was", () => {
   const backend = new MemoryBackend({ settling: "manual", isPersistent: true });
-  const driver = new Driver({ backend, commitRecords: 100 });
+  const driver = new Driver({ backend, commitRecords: 100, tuning: { blockBytes: 100 } });
   const { store } = driver;
   const durable: number[] = [];
   store.entrust({

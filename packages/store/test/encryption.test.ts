@@ -105,7 +105,7 @@ test("what apply does is the same with keys and without, and a new seal is no ch
   for (const command of commands) for (const driver of [one, other]) driver.apply(command);
   one.drain(watcher);
   const { versions, next } = one.store.findUnswept(null, 1_000_000);
-  assert.deepEqual([versions.map(({ value }) => text(value)), next], [["three", "one", "two"], null]);
+  assert.deepEqual([versions.map(({ value }) => text(value)), next], [["one", "two", "three"], null]);
   const values = versions.map(({ key, modRevision, value }) => {
     return { key, modRevision, value: encryptValue(keys, "k2", key, value) };
   });

@@ -7,6 +7,7 @@ import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { decodeCommand, encodeCommand } from "../src/commands/command-codec.ts";
 import type { Outcome } from "../src/commands/outcome.ts";
 import type { Command, RangeRequest } from "../src/commands/request.ts";
+import type { StorageTuning } from "../src/keys/storage-tuning.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../src/store.ts";
 import { command, key, range, rangeEnd } from "./arbitrary.ts";
 import { Model } from "./model.ts";
@@ -21,7 +22,7 @@ export type Step =
   | { kind: "crash" }
   | { kind: "compact-step"; most: number }
   | { kind: "digests"; revision: number }
-  | { kind: "replicate"; chunkBytes: number; adopt: boolean }
+  | { kind: "replicate"; chunkBytes: number; adopt: boolean; isNative: boolean }
   | {
       kind: "watch";
       key: Uint8Array;
@@ -56,6 +57,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
       kind: kindOf("replicate"),
       chunkBytes: fc.constantFrom(1, 7, 100_000),
       adopt: fc.boolean(),
+      isNative: fc.boolean(),
     }),
   },
   {
@@ -79,7 +81,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
 
 const options: Omit<StoreOptions, "backend"> = {
   flushEntriesMax: 25,
-  watchLimits: { bufferEventsMax: 3, catchUpRevisionsMax: 3, recentRevisionsMax: 4 },
+  watchLimits: { bufferEventsMax: 3, catchUpRevisionsMax: 3 },
 };
 
 export class Harness {
@@ -88,8 +90,11 @@ export class Harness {
   private readonly watches: WatchChecker;
   private store: Store;
 
-  constructor(backend: Backend) {
-    this.store = new Store({ backend, ...options });
+  private readonly tuning: Partial<StorageTuning>;
+
+  constructor(backend: Backend, tuning: Partial<StorageTuning>) {
+    this.tuning = tuning;
+    this.store = new Store({ backend, ...options, tuning: this.tuning });
     this.watches = new WatchChecker(this.model);
   }
 
@@ -108,7 +113,7 @@ export class Harness {
       case "digests":
         return this.compareWithReplay(action.revision);
       case "replicate":
-        return this.replicate(action.chunkBytes, action.adopt);
+        return this.replicate(action.chunkBytes, action.adopt, action.isNative);
       case "watch":
         return this.watches.watch(this.store, action);
       case "poll":
@@ -122,7 +127,7 @@ export class Harness {
 
   /** After a crash: a new store on what is left, and the log behind its durable index. */
   reopen(backend: Backend): void {
-    this.store = new Store({ backend, ...options });
+    this.store = new Store({ backend, ...options, tuning: this.tuning });
     this.watches.forgetAll();
     for (const { entry, outcome, digest } of this.log) {
       if (entry.index <= this.store.appliedIndex) continue;
@@ -201,8 +206,8 @@ export class Harness {
   }
 
   /** Sends a snapshot to a new member, which must then be indistinguishable; or goes on with its state. */
-  private replicate(chunkBytes: number, adopt: boolean): void {
-    const bytes = snapshotBytes(this.store);
+  private replicate(chunkBytes: number, adopt: boolean, isNative: boolean): void {
+    const bytes = snapshotBytes(this.store, isNative);
     const other = new Store({ backend: new MemoryBackend(), ...options });
     feed(other, bytes, chunkBytes);
     assert.equal(other.appliedIndex, this.store.appliedIndex);
@@ -217,8 +222,8 @@ export class Harness {
   }
 }
 
-export function snapshotBytes(store: Store): Uint8Array {
-  const reader = store.snapshot();
+export function snapshotBytes(store: Store, isNative = false): Uint8Array {
+  const reader = store.snapshot({ isNative });
   const chunks: Uint8Array[] = [];
   for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) chunks.push(chunk);
   reader.close();

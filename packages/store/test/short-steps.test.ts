@@ -22,7 +22,8 @@ const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 /** A store with the keys `a` and `z` at revision 3, and these commands behind them, all committed. */
 function storeAfter(commands: readonly Command[]) {
   const watch = watched(new MemoryBackend({ isPersistent: true }));
-  const store = new Store({ backend: watch.backend });
+  // With one entry per block, the records that are read show the work.
+  const store = new Store({ backend: watch.backend, tuning: { blockBytes: 1 } });
   store.entrust({ beforeFlush: () => undefined, flushEnded: () => undefined });
   const apply = (command: Command) => store.apply([{ index: store.appliedIndex + 1, term: 1, command }]);
   for (const command of [put("a"), put("z"), ...commands]) apply(command);

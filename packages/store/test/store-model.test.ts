@@ -1,15 +1,16 @@
 import { test } from "node:test";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
+import { tuning } from "./arbitrary.ts";
 import { Harness, step } from "./harness.ts";
 import { property } from "./property-options.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 test("the store is the naive model, through flushes, crashes, compaction and snapshots (memory)", () => {
   fc.assert(
-    fc.property(fc.array(step, { minLength: 10, maxLength: 90 }), (steps) => {
+    fc.property(fc.array(step, { minLength: 10, maxLength: 90 }), tuning, (steps, sizes) => {
       const backend = new MemoryBackend({ settling: "manual" });
-      const harness = new Harness(backend);
+      const harness = new Harness(backend, sizes);
       for (const action of steps) {
         if (action.kind === "settle") backend.settle();
         else if (action.kind === "crash") {
@@ -25,10 +26,10 @@ test("the store is the naive model, through flushes, crashes, compaction and sna
 
 test("the store is the naive model on LMDB", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), async (steps) => {
+    fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), tuning, async (steps, sizes) => {
       const { backend, close } = openLmdb();
       try {
-        const harness = new Harness(backend);
+        const harness = new Harness(backend, sizes);
         for (const action of steps) {
           if (action.kind === "settle") await harness.settled();
           else if (action.kind === "crash") {

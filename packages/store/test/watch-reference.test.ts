@@ -33,12 +33,8 @@ test("§3 a compacted or negative start is cancelled with the compact revision, 
 });
 
 test("§3 a watch may begin at the compact revision itself, deletions included, and has no previous values there", () => {
-  for (const [lagging, physically] of [
-    [false, true],
-    [true, true],
-    [true, false],
-  ] as const) {
-    const driver = new Driver(lagging ? { watchLimits: { recentRevisionsMax: 0 } } : {});
+  for (const physically of [true, false]) {
+    const driver = new Driver();
     driver.put("k", "1");
     driver.put("j", "1");
     driver.delete("k");
@@ -115,7 +111,7 @@ test("§3 filters leave out puts or deletions", () => {
 });
 
 test("§3 catch-up looks at a bounded number of revisions per poll, and progress waits for the end", () => {
-  const driver = new Driver({ watchLimits: { catchUpRevisionsMax: 10, recentRevisionsMax: 5 } });
+  const driver = new Driver({ watchLimits: { catchUpRevisionsMax: 10 } });
   for (let at = 0; at < 35; at++) driver.put(at % 2 === 0 ? "k" : "other", String(at));
   const watcher = driver.watch("k", { startRevision: 1 });
   assert.equal(driver.store.watches.progress(watcher), null);
@@ -138,7 +134,7 @@ test("§3 catch-up looks at a bounded number of revisions per poll, and progress
 });
 
 test("a slow consumer's buffer is bounded; it catches up without a gap, or is told that it cannot", () => {
-  const driver = new Driver({ watchLimits: { bufferEventsMax: 5, recentRevisionsMax: 3 } });
+  const driver = new Driver({ watchLimits: { bufferEventsMax: 5 } });
   const slow = driver.watch("k");
   const lost = driver.watch("k");
   const fast = driver.watch("k");

@@ -1,9 +1,14 @@
 import type { Backend, BackendView } from "../src/backend/backend.ts";
 
-/** A backend that counts the entries which its walks and counts pass over, and the bytes that walks read, in pinned views too. */
+/** A backend that counts the records which are read or passed over, and the bytes that are read, in pinned views too. */
 export function watched(inner: Backend): { readonly backend: Backend; passed: number; readBytes: number } {
   const counting = (view: BackendView): BackendView => ({
-    get: (at) => view.get(at),
+    get: (at) => {
+      const record = view.get(at);
+      watch.passed += 1;
+      watch.readBytes += record?.length ?? 0;
+      return record;
+    },
     count: (from, to) => {
       const count = view.count(from, to);
       watch.passed += count;

@@ -64,6 +64,11 @@ export type {
 } from "./transport.ts";
 export { TransportError, type TransportErrorCode, WireError, type WireFault } from "./transport-error.ts";
 export { ByteReader } from "./wire/byte-reader.ts";
-export { parseHandshake, protocolVersions, type VersionRange } from "./wire/handshake.ts";
+export {
+  nativeSnapshotsVersion,
+  parseHandshake,
+  protocolVersions,
+  type VersionRange,
+} from "./wire/handshake.ts";
 export { Lane, type LaneName, laneName, laneOf } from "./wire/lane.ts";
 export { decodeMessage, encodeMessage, messageBytes, messageCodecVersion } from "./wire/message-codec.ts";

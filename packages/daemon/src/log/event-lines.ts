@@ -252,6 +252,16 @@ const storeLines: Table<StoreEvent> = {
     "compacted the key history",
     { revision: compactRevision },
   ],
+  migration({ step, doneRecords, totalRecords }) {
+    const percent = totalRecords === 0 ? 100 : Math.floor((100 * doneRecords) / totalRecords);
+    const texts = {
+      begun: `${doneRecords === 0 ? "migrating" : "continuing to migrate"} the state to format 4; the member starts afterwards`,
+      progress: `migrated ${percent} % of the state`,
+      done: "migrated the state to format 4; earlier releases can no longer open it",
+    };
+    return ["state-migration", texts[step], { step, percent }];
+  },
+  damaged: ({ message }) => ["state-damaged", message, { error: message }],
   flushed: null,
   restored: null,
 };

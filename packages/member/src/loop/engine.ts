@@ -412,7 +412,7 @@ export class Engine implements LoopContext {
     this.reads.poll(nowMs, longWorkMs);
     this.recovery.expire(nowMs);
     this.conditions.poll(nowMs, this.writer.busySinceMs);
-    this.flusher.poll();
+    this.flusher.poll(nowMs);
     this.snapshotter.poll(nowMs);
     this.writer.rest(nowMs);
   }

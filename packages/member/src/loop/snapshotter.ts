@@ -7,7 +7,8 @@
  * and a *full* one is taken only when a follower needs it. The core never sees a light snapshot.
  */
 
-import { type HardState, Role, type Snapshot, type Storage } from "@quorate/raft";
+import type { HardState, Snapshot, Storage } from "@quorate/raft";
+import { nativeSnapshotsVersion } from "@quorate/transport";
 import { ownTurn } from "../clock.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
 import { restoreReplica } from "../replica/state-loading.ts";
@@ -52,8 +53,6 @@ export class Snapshotter {
   /** Machines with their own disk: the full snapshot that may be sent, and until when it is kept. */
   private full: Snapshot | null = null;
   private fullUntilMs = 0;
-  /** The last membership change that was checked for a member that will need a full snapshot. */
-  private preparedFor: number;
   private makingIndex: number | null = null;
   readonly storage: Storage;
 
@@ -65,7 +64,6 @@ export class Snapshotter {
     const latest = loop.log.storage.snapshot();
     this.lastIndex = typeof latest === "string" ? 0 : latest.metadata.index;
     this.lastAtMs = loop.clock.now();
-    this.preparedFor = this.changedAt;
     this.storage = this.makeView();
   }
 
@@ -134,7 +132,6 @@ export class Snapshotter {
   poll(nowMs: number): void {
     if (nowMs < this.notBeforeMs) return;
     if (this.hasOwnDisk) {
-      this.prepareForJoiner();
       this.checkLog(nowMs);
       return;
     }
@@ -143,16 +140,6 @@ export class Snapshotter {
     const isDue =
       news >= limits.snapshotEntries || (news > 0 && nowMs - this.lastAtMs >= limits.snapshotAgeMs);
     if (isDue) void this.take();
-  }
-
-  /** A newly added member will need a full snapshot, so one is taken while that member starts. */
-  private prepareForJoiner(): void {
-    const { changedAt, loop } = this;
-    if (changedAt === this.preparedFor || this.working !== null) return;
-    this.preparedFor = changedAt;
-    const { node, replica } = loop;
-    if (node.role !== Role.leader || node.config.learners.every((id) => replica.isActive(id))) return;
-    void this.take();
   }
 
   /**
@@ -191,13 +178,22 @@ export class Snapshotter {
     if (replica.applied <= (this.hasOwnDisk ? (this.full?.metadata.index ?? 0) : this.lastIndex))
       return Promise.resolve(null);
     // Captured synchronously between two iterations, so state, sessions and configuration are all those at `index`.
-    const reader = replica.snapshot();
+    const reader = replica.snapshot({ isForCurrentPeers: this.arePeersCurrent });
     const metadata = {
       index: replica.applied,
       term: replica.appliedTerm,
       confState: replica.config,
     };
     return this.begin(reader, metadata, "full");
+  }
+
+  /** A peer that has not been reached yet may run any release. One that is added later gets a later snapshot. */
+  private get arePeersCurrent(): boolean {
+    const { id, replica, transport } = this.loop;
+    const { voters, votersOutgoing, learners } = replica.config;
+    return [...voters, ...votersOutgoing, ...learners].every(
+      (peer) => peer === id || (transport.stats(peer)?.protocolVersion ?? 0) >= nativeSnapshotsVersion,
+    );
   }
 
   private begin(reader: SnapshotReader, metadata: Snapshot["metadata"], kind: Kind): Promise<Error | null> {

@@ -1,7 +1,7 @@
 /**
  * Decides when a durable state machine commits, and when applying must wait for it.
  *
- * A commit starts every 100 ms if anything was applied, or as soon as enough is buffered, one at a time. A large
+ * A commit starts once per interval if anything was applied, or as soon as enough is buffered, one at a time. A large
  * backlog that builds up during a commit is split into several. An in-memory machine needs none of this.
  */
 
@@ -14,6 +14,7 @@ export class StateFlusher {
   private readonly durable: DurableState | null;
   private begunAtMs: number | null = null;
   private begunAtIndex: number;
+  private nextDueMs = 0;
   private hasFailed = false;
   private isAwaited = false;
   private waiting: (() => void)[] = [];
@@ -51,9 +52,9 @@ export class StateFlusher {
   }
 
   /** The periodic check, ten times a second. */
-  poll(): void {
+  poll(nowMs: number): void {
     const { durable } = this;
-    if (durable === null || durable.isFlushing) return;
+    if (durable === null || durable.isFlushing || nowMs < this.nextDueMs) return;
     if (durable.pendingRecords > 0 || this.loop.replica.applied > durable.durableIndex) this.flush();
   }
 
@@ -84,6 +85,7 @@ export class StateFlusher {
     if (durable === null || !this.mayFlush || this.hasFailed) return;
     if (!durable.isFlushing) this.begunAtMs = this.loop.clock.now();
     this.begunAtIndex = this.loop.replica.applied;
+    this.nextDueMs = this.loop.clock.now() + (this.loop.limits.flushIntervalMs ?? 0);
     try {
       durable.flush();
     } catch (error) {

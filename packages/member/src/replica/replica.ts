@@ -18,6 +18,7 @@ import type {
   DurableState,
   PacedWriter,
   ResultCodec,
+  SnapshotPurpose,
   SnapshotReader,
   SnapshotWriter,
   StateMachine,
@@ -342,7 +343,7 @@ export class Replica<Result> {
   // --- snapshots
 
   /** Captures everything as of now. */
-  snapshot(): SnapshotReader {
+  snapshot(purpose?: SnapshotPurpose): SnapshotReader {
     this.settle();
     const { index, term } = this.appliedAt;
     const head = encodeHead({
@@ -352,7 +353,7 @@ export class Replica<Result> {
       sessions: this.sessions.encode(),
       roster: this.roster.encode(),
     });
-    const state = this.machine.snapshot();
+    const state = this.machine.snapshot(purpose);
     return concatenate(head, state instanceof Uint8Array ? readerOf(state) : state);
   }
 

@@ -23,6 +23,12 @@ export type SnapshotReader = {
   close(): void;
 };
 
+/** Who will read a snapshot. Without it, any release may. */
+export type SnapshotPurpose = {
+  /** Only members that run this release of Quorate or a later one. It says nothing about the application's own version. */
+  readonly isForCurrentPeers: boolean;
+};
+
 /** Restores a state chunk by chunk. */
 export type SnapshotWriter = {
   /** The chunk's memory is reused after the call, so copy what you keep (`chunk.slice()`). */
@@ -79,7 +85,7 @@ export type StateMachine<Result = unknown> = {
    */
   checkCommand?(command: Uint8Array): void;
   /** Captures the state now; later commands must not show in what is read, nor may bytes that are returned change. */
-  snapshot(): Uint8Array | SnapshotReader;
+  snapshot(purpose?: SnapshotPurpose): Uint8Array | SnapshotReader;
   /**
    * Starts to replace the state; nothing is applied until the writer has finished. For a state that is slow to store,
    * implement {@link PacedWriter.settle}.

@@ -267,7 +267,7 @@ export function watchMachine(machine: StateMachine<Outcome>, see: See): StateMac
   };
   return {
     apply: (commands) => commands.map(applyOne),
-    snapshot: () => machine.snapshot(),
+    snapshot: (purpose) => machine.snapshot(purpose),
     restore() {
       const writer: PacedWriter = machine.restore();
       const paced: PacedWriter = {

@@ -7,6 +7,7 @@
  * `encryption` (it needs key files).
  */
 
+import type { StorageTuning } from "@quorate/store";
 import type { RandomStream } from "../random-streams.ts";
 import type { Plan } from "./plan.ts";
 
@@ -25,9 +26,9 @@ const settings: Values = {
   flushEntriesMax: [1, 10, 100],
   rangePageRows: [1, 3],
   watchLimits: [
-    { bufferEventsMax: 1, catchUpRevisionsMax: 1, recentRevisionsMax: 1 },
-    { bufferBytesMax: 100, catchUpBytesMax: 1, recentBytesMax: 100 },
-    { recentRevisionsMax: 10 },
+    { bufferEventsMax: 1, catchUpRevisionsMax: 1 },
+    { bufferBytesMax: 100, catchUpBytesMax: 1 },
+    { catchUpRevisionsMax: 10 },
   ],
   autoCompaction: [
     { mode: "periodic", retentionMs: 100 },
@@ -66,6 +67,7 @@ const limits: Values = {
   changeTimeoutMs: [300, 3000],
   promotionLagMax: [0, 10],
   stepDownLagMax: [0, 10],
+  flushIntervalMs: [1000, 5000],
 };
 
 const messageBytesMaxDefault = 1024 * 1024;
@@ -84,6 +86,19 @@ export function withOddSettings(plan: Plan, random: RandomStream): Plan {
     );
   const others = { ...draw(settings), limits: draw(limits) };
   return { ...plan, settings: joinSettings(plan.settings, others) };
+}
+
+/** Sizes of the store's blocks, mostly so small that a few keys cause splits, merges and separately stored values. */
+export function drawStorageTuning(random: RandomStream): Partial<StorageTuning> {
+  if (random.below(4) === 0) return {};
+  return {
+    blockBytes: random.pick([100, 300, 1000]),
+    pageRows: random.pick([2, 5, 128]),
+    inlineValueBytes: random.pick([1, 20, 1000]),
+    blockDeltaEntries: random.pick([1, 4, 64]),
+    deltaEntries: random.pick([1, 10, 1000]),
+    compactionBatch: random.pick([1, 10, 1000]),
+  };
 }
 
 /** Settings with others in their place, and limits that fit together. */

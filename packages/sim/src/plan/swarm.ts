@@ -213,6 +213,8 @@ function drawSettings(random: RandomStream): Plan["settings"] {
     leaseCheckpointMs: random.chance(200_000) ? 700 : 0,
     segmentBytes: random.pick([16, 64, 256]) * 1024,
     limits: {
+      // Runs are short, and faults should often meet a commit.
+      flushIntervalMs: 100,
       snapshotEntries: random.pick([20, 60, 200, 1000]),
       catchUpEntries: random.pick([0, 10, 100]),
       catchUpBytes: random.pick([0, 2000, 20_000]),

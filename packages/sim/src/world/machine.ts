@@ -18,6 +18,7 @@ import type { LifecycleEvent, Seen } from "../observe/observation.ts";
 import { viewMember, watchEvents, watchLog, watchTransport } from "../observe/watched-member.ts";
 import type { Witness } from "../observe/witness.ts";
 import type { Plan } from "../plan/plan.ts";
+import { drawStorageTuning } from "../plan/settings.ts";
 import type { RandomStream, RandomStreams } from "../random-streams.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
 import { MachineClock } from "./machine-clock.ts";
@@ -268,6 +269,7 @@ export class Machine {
       random: { below: (bound) => random.below(bound) } satisfies Random,
       transport: watchTransport(transport, see),
       logPlace: this.logPlace(gate, see),
+      storageTuning: drawStorageTuning(world.streams.stream(`storage ${this.name} ${this.life}`)),
       attachBackend: () => this.state.attach(gate),
       onStoreEvent: (event) => {
         if (event.kind !== "flushed") see({ kind: "store", event });

@@ -4,7 +4,7 @@
 
 import type { Member, MemberSeams, MemberSettings } from "@quorate/member";
 import type { LogStoreOptions } from "@quorate/storage";
-import type { Backend, StoreEvent } from "@quorate/store";
+import type { Backend, StorageTuning, StoreEvent } from "@quorate/store";
 import type { StoreMember, StoreMemberSettings } from "@quorate/store-member";
 import type { See } from "../observe/witness.ts";
 import type { ProcessGate } from "./process-gate.ts";
@@ -46,6 +46,8 @@ export type SubjectSettings = Omit<MachineSettings, keyof MachineOwnSettings> &
 type SubjectSeams = MemberSeams & {
   /** Opens the disk of a machine that keeps its own state; called at most once. */
   readonly attachBackend: () => Backend;
+  /** @internal */
+  readonly storageTuning?: Partial<StorageTuning>;
   readonly onStoreEvent: (event: StoreEvent) => void;
   /** Told of a member that takes part before it serves, if there is time in between. */
   readonly onMember: (member: Member<unknown>) => void;

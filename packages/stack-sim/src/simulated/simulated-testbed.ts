@@ -12,6 +12,7 @@ import { type AuditRecord, auditLine } from "@quorate/server";
 import {
   attachHostDisk,
   type BegunProcess,
+  drawStorageTuning,
   type ListenToProcess,
   type Machine,
   MachineClock,
@@ -346,7 +347,8 @@ class SimulatedMachine implements ServerMachine {
       const version = files.get(path);
       return version === undefined ? host.disk.open(path, mode) : provisioned.open(version, mode);
     };
-    return { ...host, disk: { ...host.disk, open } };
+    const storageTuning = drawStorageTuning(this.testbed.world.streams.stream(`storage ${this.name}`));
+    return { ...host, disk: { ...host.disk, open }, observeSeams: (seams) => ({ ...seams, storageTuning }) };
   }
 
   private hasData(dataDir: string): boolean {

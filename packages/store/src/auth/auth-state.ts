@@ -9,7 +9,6 @@
  */
 
 import { ByteWriter, compareBytes, crc32c, decodeText, encodeText, noBytes } from "@quorate/bytes";
-import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { readPermission, writePermission } from "../commands/command-codec.ts";
 import type { AuthRejectionCode } from "../commands/outcome.ts";
 import {
@@ -25,6 +24,7 @@ import {
 } from "../commands/request.ts";
 import { plainKey, plainPart, Table, tableEnd, tableStart } from "../keys/key-layout.ts";
 import { isEmptyRange, type KeyRange, keyRange } from "../keys/key-range.ts";
+import type { Rows } from "../keys/row-tables.ts";
 import { ByteReader, StoreError } from "../store-error.ts";
 import { PermissionSet } from "./permission-set.ts";
 
@@ -80,7 +80,7 @@ function refuse(code: AuthRejectionCode): AuthChange {
 /** The users and roles of a generation. */
 export class AuthState {
   readonly meta: AuthMeta;
-  private readonly buffer: WriteBuffer;
+  private readonly rows: Rows;
   private readonly generation: number;
   private readonly users = new Map<string, UserRecord>();
   private readonly roles = new Map<string, AuthRole>();
@@ -88,9 +88,9 @@ export class AuthState {
   private readonly grants = new Map<string, Grants>();
 
   /** Loads them. Throws `corrupt`. */
-  constructor(buffer: WriteBuffer, generation: number, meta: AuthMeta) {
+  constructor(rows: Rows, generation: number, meta: AuthMeta) {
     this.meta = meta;
-    this.buffer = buffer;
+    this.rows = rows;
     this.generation = generation;
     this.load(Table.authUsers, (name, value) => this.users.set(name, decodeUser(name, value)));
     this.load(Table.authRoles, (name, value) => this.roles.set(name, decodeRole(name, value)));
@@ -209,7 +209,7 @@ export class AuthState {
   private deleteUser(name: string): AuthChange {
     if (this.meta.enabled && name === rootName) return refuse("invalid-auth-management");
     if (!this.users.delete(name)) return refuse("user-not-found");
-    this.buffer.delete(this.key(Table.authUsers, name));
+    this.rows.delete(this.key(Table.authUsers, name));
     return { kind: "changed", endedUsers: [name] };
   }
 
@@ -248,7 +248,7 @@ export class AuthState {
   private deleteRole(name: string): AuthChange {
     if (this.meta.enabled && name === rootName) return refuse("invalid-auth-management");
     if (!this.roles.delete(name)) return refuse("role-not-found");
-    this.buffer.delete(this.key(Table.authRoles, name));
+    this.rows.delete(this.key(Table.authRoles, name));
     for (const user of this.users.values())
       if (user.roles.includes(name)) this.putUser(withoutRole(user, name));
     return changed;
@@ -277,12 +277,12 @@ export class AuthState {
 
   private putUser(user: UserRecord): void {
     this.users.set(user.name, user);
-    this.buffer.put(this.key(Table.authUsers, user.name), encodeUser(user));
+    this.rows.put(this.key(Table.authUsers, user.name), encodeUser(user));
   }
 
   private putRole(role: AuthRole): void {
     this.roles.set(role.name, role);
-    this.buffer.put(this.key(Table.authRoles, role.name), encodeRole(role));
+    this.rows.put(this.key(Table.authRoles, role.name), encodeRole(role));
   }
 
   private merge(user: UserRecord): Grants {
@@ -303,7 +303,7 @@ export class AuthState {
   }
 
   private load(table: Table, take: (name: string, value: Uint8Array) => void): void {
-    const cursor = this.buffer.cursor(tableStart(this.generation, table), tableEnd(this.generation, table));
+    const cursor = this.rows.cursor(tableStart(this.generation, table), tableEnd(this.generation, table));
     while (cursor.next()) {
       const name = decodeText(plainPart(cursor.key));
       if (name === null) throw new StoreError("corrupt", "a name is not UTF-8");

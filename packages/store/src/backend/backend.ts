@@ -23,11 +23,17 @@ export type Cursor = {
 /** Read access to a backend. Neither the backend nor the reader ever changes a returned byte string. */
 export type BackendView = {
   get(key: Uint8Array): Uint8Array | undefined;
+  /** Like `get`, but the result may be overwritten by the next call to this view. Optional; it saves an allocation. */
+  peek?(key: Uint8Array): Uint8Array | undefined;
   /** Walks `[low, high)` up, or down when `reverse`. Null as `high` has no upper end. */
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor;
   /** Number of entries in `[low, high)`. */
   count(low: Uint8Array, high: Uint8Array | null): number;
 };
+
+export function peekAt(view: BackendView, key: Uint8Array): Uint8Array | undefined {
+  return view.peek === undefined ? view.get(key) : view.peek(key);
+}
 
 /** A view that later commits do not change. Must be closed: it may hold back the reuse of space. */
 export type PinnedView = BackendView & { close(): void };
@@ -36,6 +42,7 @@ export type PinnedView = BackendView & { close(): void };
 export function pinnedView(view: BackendView, close: () => void): PinnedView {
   return {
     get: (key) => view.get(key),
+    peek: (key) => peekAt(view, key),
     cursor: (low, high, reverse) => view.cursor(low, high, reverse),
     count: (low, high) => view.count(low, high),
     close,
@@ -102,10 +109,7 @@ export type Backend = BackendView & {
   commitNow(changes: Changes): void;
   /** Pins what is committed now. */
   pin(): PinnedView;
-  /**
-   * The key of `[low, high)` that about `entries` others lie before; null when there are not so many. Left out where skipping
-   * costs as much as walking.
-   */
+  /** @deprecated The store no longer calls it. */
   keyBehind?(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null;
   sizes(): BackendSizes;
   /**

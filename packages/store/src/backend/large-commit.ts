@@ -147,7 +147,11 @@ function countParts(view: BackendView): number {
   const cursor = view.cursor(journalStart, journalEnd, true);
   const last = cursor.next() ? cursor.key : null;
   cursor.close();
-  return last === null ? 0 : readU32be(last, 2) + 1;
+  if (last === null) return 0;
+  const parts = readU32be(last, 2) + 1;
+  if (last.length !== 6 || view.count(journalStart, journalEnd) !== parts)
+    throw new StoreError("corrupt", "the journal of a large commit is damaged");
+  return parts;
 }
 
 /** Passes on one part's worth of changes; false when none remain. */

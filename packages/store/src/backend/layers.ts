@@ -4,7 +4,7 @@
 
 import { compareBytes, noBytes } from "@quorate/bytes";
 import { portionKeys } from "../steps.ts";
-import type { BackendView, Cursor } from "./backend.ts";
+import { type BackendView, type Cursor, peekAt } from "./backend.ts";
 import type { ByteArena } from "./byte-arena.ts";
 import { type SplitCursor, SplitTree } from "./split-tree.ts";
 
@@ -41,11 +41,13 @@ export class Layer {
     return this.tree.size;
   }
 
-  get(key: Uint8Array): Uint8Array | null | undefined {
+  /** With `isLent`, the value is a view that is valid until the layer ends. */
+  get(key: Uint8Array, isLent = false): Uint8Array | null | undefined {
     if (this.tree.size === 0 || (this.filter !== null && !hasBit(this.filter, key))) return undefined;
     const place = this.tree.get(key);
     if (place === undefined) return undefined;
-    return place === deleted ? null : this.arena.bytesOf(place);
+    if (place === deleted) return null;
+    return isLent ? this.arena.viewOf(place) : this.arena.bytesOf(place);
   }
 
   /** Sets a value; returns the length of the one it replaced (0 of a deletion), or undefined. */
@@ -174,6 +176,15 @@ export class LayeredView implements BackendView {
       if (value !== undefined) return value ?? undefined;
     }
     return this.base.get(key);
+  }
+
+  peek(key: Uint8Array): Uint8Array | undefined {
+    const { layers } = this;
+    for (let at = 0; at < layers.length; at++) {
+      const value = (layers[at] as Layer).get(key, true);
+      if (value !== undefined) return value ?? undefined;
+    }
+    return peekAt(this.base, key);
   }
 
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor {

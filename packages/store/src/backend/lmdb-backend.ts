@@ -101,6 +101,10 @@ export class LmdbBackend implements Backend {
     return this.file.view.get(key);
   }
 
+  peek(key: Uint8Array): Uint8Array | undefined {
+    return this.file.view.peek(key);
+  }
+
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor {
     return this.file.view.cursor(low, high, reverse);
   }
@@ -109,6 +113,7 @@ export class LmdbBackend implements Backend {
     return this.file.view.count(low, high);
   }
 
+  /** @deprecated The store no longer calls it. */
   keyBehind(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
     return this.file.view.keyBehind(low, high, entries);
   }

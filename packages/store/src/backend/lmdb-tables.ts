@@ -210,6 +210,15 @@ export class TableView implements BackendView {
     );
   }
 
+  peek(key: Uint8Array): Uint8Array | undefined {
+    if (key.length > segmentBytes) return this.get(key);
+    // lmdb's types leave out the options, and it overrides the `length` of the buffer that it reuses.
+    const table: { getBinaryFast(key: Uint8Array, options?: object): Uint8Array | undefined } =
+      this.tables.state;
+    const shared = table.getBinaryFast(key, this.options);
+    return shared && new Uint8Array(shared.buffer, shared.byteOffset, shared.length);
+  }
+
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor {
     return new LmdbCursor(this.tables, this.options, low, high, reverse);
   }

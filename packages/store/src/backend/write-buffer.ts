@@ -15,8 +15,10 @@ import { invariant, StoreError } from "../store-error.ts";
 import {
   type Backend,
   type BackendView,
+  type Change,
   type Changes,
   type Cursor,
+  changesOf,
   type PinnedView,
   pinnedView,
 } from "./backend.ts";
@@ -38,6 +40,12 @@ type Content = { readonly layers: readonly Layer[]; readonly records: number; re
 export class WriteBuffer implements BackendView {
   /** Views that are held open. */
   pins = 0;
+  /** For readers that find a damaged record, before they throw. */
+  onDamage: (error: StoreError) => void = () => undefined;
+  /** A counter of the owner's that describes what is visible: a draft has its own. */
+  rowCount = 0;
+  /** The draft's count while it is closed, and the other one while it is open. */
+  private hiddenRowCount = 0;
   private readonly backend: Backend;
   private readonly pool = new ChunkPool();
   private active = new Layer(new ByteArena(this.pool));
@@ -67,23 +75,16 @@ export class WriteBuffer implements BackendView {
     return this.view.get(key);
   }
 
+  peek(key: Uint8Array): Uint8Array | undefined {
+    return this.view.peek(key);
+  }
+
   cursor(low: Uint8Array, high: Uint8Array | null, reverse = false): Cursor {
     return this.view.cursor(low, high, reverse);
   }
 
   count(low: Uint8Array, high: Uint8Array | null): number {
     return this.view.count(low, high);
-  }
-
-  /** The key of `[low, high)` that about `entries` others lie before; null when there are not so many. */
-  keyBehind(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
-    if (this.backend.keyBehind !== undefined) return this.backend.keyBehind(low, high, entries);
-    const cursor = this.cursor(low, high);
-    let left = entries;
-    while (left > 0 && cursor.next()) left--;
-    const key = left === 0 && cursor.next() ? cursor.key : null;
-    cursor.close();
-    return key;
   }
 
   /** Writes a record. The key is copied, and so is a value of up to 8 KiB; a longer one must not change. */
@@ -194,6 +195,16 @@ export class WriteBuffer implements BackendView {
     this.backend.commit({ forEach }, done);
   }
 
+  /** Commits everything synchronously. For a buffer without a draft or other commits. Throws `io`. */
+  commitNow(): void {
+    const cursor = new LayersCursor([this.active]);
+    const changes: Change[] = [];
+    while (cursor.next()) changes.push({ key: cursor.key, value: cursor.value });
+    this.backend.commitNow(changesOf(changes));
+    this.active.end();
+    this.discard();
+  }
+
   /** Discards everything that is not in the backend. A commit in progress may still complete. */
   discard(): void {
     this.active = new Layer(new ByteArena(this.pool));
@@ -210,6 +221,8 @@ export class WriteBuffer implements BackendView {
 
   /** Writes go to the draft from now on, and reads see it. The first time it is empty. */
   openDraft(): void {
+    if (this.draft === null) this.hiddenRowCount = this.rowCount;
+    [this.rowCount, this.hiddenRowCount] = [this.hiddenRowCount, this.rowCount];
     this.draft ??= new Layer(new ByteArena(this.pool));
     this.isDraftOpen = true;
     this.look();
@@ -217,6 +230,7 @@ export class WriteBuffer implements BackendView {
 
   /** Leaves the draft as it is, unseen. */
   closeDraft(): void {
+    [this.rowCount, this.hiddenRowCount] = [this.hiddenRowCount, this.rowCount];
     this.isDraftOpen = false;
     this.look();
   }

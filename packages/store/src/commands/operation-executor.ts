@@ -5,11 +5,12 @@
 import { compareBytes, noBytes } from "@quorate/bytes";
 import { type Decryptor, encryptionKeyId } from "../encryption/encrypted-value.ts";
 import { activeKey, type EncryptionState, isEncryptedKey } from "../encryption/encryption-state.ts";
+import { type IndexEntry, isLive } from "../keys/index-entry.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
 import type { KeySpace, ReadableKeys } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { Lessor } from "../keys/lessor.ts";
-import { newest, type SlotRun } from "../keys/version-reader.ts";
+import { newest, type SlotRun, withoutValue } from "../keys/version-reader.ts";
 import { costOfBytes, finish, type Pace, type Steps, unbroken } from "../steps.ts";
 import { invariant } from "../store-error.ts";
 import {
@@ -232,20 +233,31 @@ export class OperationExecutor {
   }
 
   private write(request: PutRequest): PutResponse {
-    const slot = this.keys.reader.slot(request.key);
-    const before = slot.current;
+    const entry = this.keys.reader.index.get(request.key);
+    const before = this.neededVersion(request, entry);
     const { value, sealed } = request.ignoreValue && before !== null ? before : request;
-    this.written.keys.put(slot, value, leaseFor(request, before), sealed === true);
+    this.written.keys.put(request.key, entry, {
+      value,
+      lease: leaseFor(request, entry),
+      isEncrypted: sealed === true,
+    });
     return this.putAnswer(request, before);
   }
 
   private *putLong(request: PutRequest, pace: Pace): Steps<PutResponse> {
-    const slot = this.keys.reader.slot(request.key);
-    // What is replaced was read in one go.
-    if (slot.record !== null && pace.spend(costOfBytes(slot.record.length))) yield;
-    const lease = leaseFor(request, slot.current);
-    yield* this.written.keys.putInSteps(slot, request.value, lease, request.sealed === true, pace);
-    return this.putAnswer(request, slot.current);
+    const { key, value, sealed } = request;
+    const entry = this.keys.reader.index.get(key);
+    const before = this.neededVersion(request, entry);
+    if (before !== null && pace.spend(costOfBytes(before.value.length))) yield;
+    const contents = { value, lease: leaseFor(request, entry), isEncrypted: sealed === true };
+    yield* this.written.keys.putInSteps(key, entry, contents, pace);
+    return this.putAnswer(request, before);
+  }
+
+  /** The version that a put replaces, if the put needs its value. */
+  private neededVersion({ key, prevKv, ignoreValue }: PutRequest, entry: IndexEntry | null): KeyValue | null {
+    if (!isLive(entry) || !(prevKv || ignoreValue)) return null;
+    return this.keys.reader.version(entry.sequence, new Uint8Array(key));
   }
 
   private putAnswer(request: PutRequest, before: KeyValue | null): PutResponse {
@@ -258,7 +270,7 @@ export class OperationExecutor {
     if (!isEncryptedAsAgreed(this.written.meta.encryption, request)) return "encryption-outdated";
     if (request.lease !== 0n && !this.written.lessor.has(request.lease)) return "lease-not-found";
     if (!request.ignoreValue && !request.ignoreLease) return null;
-    return this.keys.reader.current(request.key) === null ? "key-not-found" : null;
+    return isLive(this.keys.reader.index.get(request.key)) ? null : "key-not-found";
   }
 
   /** Evaluates the conditions of a transaction and of those nested in the chosen branch, before anything is written. */
@@ -332,7 +344,10 @@ export class OperationExecutor {
 
   /** Whether a condition holds for one key. */
   private holds(condition: Compare, path: Path): boolean {
-    const kv = this.keys.reader.current(condition.key);
+    const { key, target } = condition;
+    const { reader } = this.keys;
+    const kv =
+      target === CompareTarget.value ? reader.current(key) : withoutValue(key, reader.index.get(key));
     return kv === null ? holdsForAbsent(condition) : holdsFor(condition, this.legible(condition, kv, path));
   }
 
@@ -342,11 +357,12 @@ export class OperationExecutor {
     if (isEmptyRange(range)) return holdsForAbsent(condition);
     let any = false;
     let all = true;
-    yield* this.keys.reader.visit(range, newest, false, pace, (kv) => {
+    const take = (kv: KeyValue): boolean => {
       any = true;
       all = holdsFor(condition, this.legible(condition, kv, path));
       return all;
-    });
+    };
+    yield* this.keys.reader.visit(range, newest, false, pace, take, condition.target === CompareTarget.value);
     return any ? all : holdsForAbsent(condition);
   }
 
@@ -416,7 +432,7 @@ function isEncryptedAsAgreed(
   return sealed === true && encryptionKeyId(value) === activeKey(agreed).id;
 }
 
-function leaseFor(request: PutRequest, before: KeyValue | null): bigint {
+function leaseFor(request: PutRequest, before: IndexEntry | null): bigint {
   return request.ignoreLease && before !== null ? before.lease : request.lease;
 }
 

@@ -129,7 +129,15 @@ function* manyRows(
       : yield* sortedRows(reader, request, range, revision, opened, pace);
   }
   const reverse = sortOrder === SortOrder.descend;
-  const first = yield* firstRows(reader, range, revision, limit > 0 ? limit + 1 : 0, reverse, pace);
+  const first = yield* firstRows(
+    reader,
+    range,
+    revision,
+    limit > 0 ? limit + 1 : 0,
+    reverse,
+    pace,
+    needsValues(request),
+  );
   const found = opened === null ? first : first.map(opened);
   // etcd's quirk: a target without an order sorts after the limit was pushed down, one row beyond the limit included.
   if (sortTarget !== SortTarget.key) yield* sortInSteps(found, comparator(sortTarget, false), pace);
@@ -150,12 +158,13 @@ function* pageRows(
   const kvs: KeyValue[] = [];
   let bytes = 0;
   let more = false;
-  yield* reader.visit(range, revision, false, pace, (kv) => {
+  const take = (kv: KeyValue): boolean => {
     bytes += kv.key.length + (keysOnly ? 0 : kv.value.length);
     more = kvs.length > 0 && (kvs.length === limit || bytes > bytesMax);
     if (!more) kvs.push(kv);
     return !more;
-  });
+  };
+  yield* reader.visit(range, revision, false, pace, take, !keysOnly);
   return { kvs, more, count: kvs.length };
 }
 
@@ -167,9 +176,10 @@ function* firstRows(
   rowsMax: number,
   reverse: boolean,
   pace: Pace,
+  withValues: boolean,
 ): Steps<KeyValue[]> {
   const found: KeyValue[] = [];
-  yield* reader.visit(range, revision, reverse, pace, (kv) => found.push(kv) !== rowsMax);
+  yield* reader.visit(range, revision, reverse, pace, (kv) => found.push(kv) !== rowsMax, withValues);
   return found;
 }
 
@@ -274,6 +284,10 @@ function cut(found: KeyValue[], limit: number, count: number): RangeRows {
   const more = limit > 0 && found.length > limit;
   if (more) found.length = limit;
   return { kvs: found, more, count };
+}
+
+function needsValues({ keysOnly, sortTarget }: RangeRequest): boolean {
+  return !keysOnly || sortTarget === SortTarget.value;
 }
 
 function hasFilters(request: RangeRequest): boolean {

@@ -1,18 +1,16 @@
 /**
  * Finds stale versions: stored versions under an encrypted prefix that are plaintext, or encrypted with an earlier key.
  *
- * Apply creates a stale version in one way only: a put with `ignoreValue` copies the live version of its key. A scan visits live
- * keys first and superseded versions afterwards. So if a whole scan finds no version of some encryption key (or no plaintext), no live
- * key had one when the history was scanned, none is stored, and none can appear again. That holds whatever is applied during the scan.
- * A scan that finds some proves nothing, even if it re-encrypts all of them: a copy may have been made behind it.
+ * Apply creates a stale version in one way only: a put with `ignoreValue` copies the live version of its key. A scan reads the version
+ * log to its end, and the copy is appended to that. So if a whole scan finds no version of some encryption key (or no plaintext), none
+ * is stored, and none can appear again. That holds whatever is applied during the scan.
  */
 
-import { compareBytes, prefixEnd, startsWith } from "@quorate/bytes";
-import type { BackendView } from "../backend/backend.ts";
-import { historyKeyPrefix, historyUserKey, plainKey, plainPart, Table } from "../keys/key-layout.ts";
-import { decodeRecord, isTombstone, type KeyValue } from "../keys/key-value.ts";
+import { ByteWriter } from "@quorate/bytes";
+import type { ReadableKeys } from "../keys/key-space.ts";
+import type { KeyValue } from "../keys/key-value.ts";
 import { costOfBytes } from "../steps.ts";
-import { StoreError } from "../store-error.ts";
+import { ByteReader, StoreError } from "../store-error.ts";
 import { type Decryptor, encryptionKeyId } from "./encrypted-value.ts";
 import { activeKey, type EncryptionState, isEncryptedKey } from "./encryption-state.ts";
 
@@ -50,7 +48,7 @@ export function isStale(agreed: EncryptionState, kv: KeyValue): boolean {
 
 /** Does one step of a scan. */
 export function findUnswept(
-  view: BackendView,
+  { reader, compactRevision }: ReadableKeys,
   generation: number,
   agreed: EncryptionState,
   open: Decryptor,
@@ -60,59 +58,41 @@ export function findUnswept(
   const counts = new Map<string | null, number>();
   let failure: StoreError | null = null;
   let [bytes, cost] = [0, 0];
-  const portion = (next: Uint8Array | null): SweepPortion => ({ versions, counts, failure, next });
-  for (const { low, high } of encryptedRanges(generation, agreed.prefixes)) {
-    if (from !== null && compareBytes(from, high) >= 0) continue;
-    const cursor = view.cursor(from !== null && compareBytes(from, low) > 0 ? from : low, high, false);
-    try {
-      for (;;) {
-        const deleted = cursor.skipDeleted?.();
-        if (deleted) return portion(deleted.slice());
-        if (!cursor.next()) break;
-        const { key: stored, value: record } = cursor;
-        if (cost >= recordsMax) return portion(stored.slice());
-        cost += 1 + costOfBytes(record.length);
-        if (isTombstone(record)) continue;
-        const key = stored[1] === Table.current ? plainPart(stored) : historyUserKey(stored);
-        const kv = decodeRecord(key, record);
-        if (!isStale(agreed, kv)) continue;
-        const id = keyIdOf(kv);
-        if (selects(id)) {
-          bytes += versionBytes + key.length + kv.value.length;
-          if (versions.length > 0 && bytes > bytesMax) return portion(stored.slice());
-          try {
-            versions.push({ ...open(kv), key: key.slice() });
-          } catch (error) {
-            if (!(error instanceof StoreError)) throw error;
-            failure ??= error;
-          }
-        }
-        counts.set(id, (counts.get(id) ?? 0) + 1);
+  const portion = (sequence: number | null): SweepPortion => {
+    const next = sequence === null ? null : new ByteWriter().u8(generation).varint(sequence).copy();
+    return { versions, counts, failure, next };
+  };
+  // Sequence numbers of another generation mean nothing in this one.
+  for (let next = from?.[0] === generation ? new ByteReader(from, 1).varint() : 1; ; ) {
+    if (cost >= recordsMax) return portion(next);
+    const record = reader.log.seek(next);
+    if (record === null) return portion(null);
+    const { sequence, modRevision } = record;
+    const key = record.key();
+    next = sequence + 1;
+    cost += 1 + costOfBytes(key.length);
+    if (record.version === 0 || !isEncryptedKey(agreed.prefixes, key)) continue;
+    const kv = reader.log.keyValue(record, key);
+    cost += costOfBytes(kv.value.length);
+    if (!isStale(agreed, kv)) continue;
+    const id = keyIdOf(kv);
+    // An invisible version cannot be re-encrypted. It counts until compaction has removed it.
+    const isVisible =
+      modRevision >= compactRevision || reader.sequenceOf(key, modRevision, compactRevision) !== 0;
+    if (isVisible && selects(id)) {
+      bytes += versionBytes + key.length + kv.value.length;
+      if (versions.length > 0 && bytes > bytesMax) return portion(sequence);
+      try {
+        versions.push(open(kv));
+      } catch (error) {
+        if (!(error instanceof StoreError)) throw error;
+        failure ??= error;
       }
-    } finally {
-      cursor.close();
     }
+    counts.set(id, (counts.get(id) ?? 0) + 1);
   }
-  return portion(null);
 }
 
 function keyIdOf({ sealed, value }: KeyValue): string | null {
   return sealed === true ? encryptionKeyId(value) : null;
-}
-
-/** Where the versions under the prefixes are stored: disjoint ranges in ascending order, which puts live keys first. */
-function encryptedRanges(
-  generation: number,
-  prefixes: readonly Uint8Array[],
-): readonly { readonly low: Uint8Array; readonly high: Uint8Array }[] {
-  const disjoint: Uint8Array[] = [];
-  for (const prefix of prefixes.toSorted(compareBytes)) {
-    const last = disjoint.at(-1);
-    if (last === undefined || !startsWith(prefix, last)) disjoint.push(prefix);
-  }
-  return [
-    ...disjoint.map((prefix) => plainKey(generation, Table.current, prefix)),
-    ...disjoint.map((prefix) => historyKeyPrefix(generation, prefix)),
-    // A stored key begins with its generation, which is below 0xff: its prefix has an end.
-  ].map((low) => ({ low, high: prefixEnd(low) as Uint8Array }));
 }

@@ -1,83 +1,74 @@
 /**
- * Physical compaction: deletes versions that can no longer be read, a bounded amount at a time.
+ * Physical compaction: removes versions that can no longer be read, a bounded amount at a time.
  *
- * Every change at or below the compacted revision identifies the version that it superseded, which is now invisible. A
- * change below that revision is itself unreachable, and so is the tombstone of such a deletion. The changes of the
- * compacted revision itself are kept, since a watch may start there; the next compaction visits them again.
+ * Every version up to the compacted revision names the one that it superseded, which is now invisible. So is a tombstone below that
+ * revision. The versions of the compacted revision itself are kept, since a watch may start there; the next compaction visits them
+ * again. Versions are removed in ascending order, so after a crash each invisible version that is left still has its successor.
  */
 
-import { compareBytes, successorOf } from "@quorate/bytes";
-import type { WriteBuffer } from "../backend/write-buffer.ts";
-import { EventType } from "./change.ts";
-import type { KeyCounts } from "./key-counts.ts";
-import { changeKey, historyKey } from "./key-layout.ts";
-import type { PlacedChange, VersionReader } from "./version-reader.ts";
+import { noBytes } from "@quorate/bytes";
+import { costOfBytes, Pace, type Steps } from "../steps.ts";
+import { isLive } from "./index-entry.ts";
+import type { Versions } from "./versions.ts";
 
-/** Stretches of {@link KeyCounts} that one step makes ready before it cleans anything: a few milliseconds. */
-const countedStretches = 16;
+/** Rewriting a block costs about as much as examining this many versions. */
+const blockCost = 16;
 
 /** Cleans one generation up to a revision. */
 export class Compactor {
-  private readonly buffer: WriteBuffer;
-  private readonly reader: VersionReader;
-  private readonly counts: KeyCounts;
-  private nextKey: Uint8Array | null = null;
+  private readonly versions: Versions;
+  private readonly batchSize: number;
   private doneRevision = -1;
-  private target = -1;
+  private running: Steps<void> | null = null;
+  private readonly pace = new Pace(0);
 
-  constructor(buffer: WriteBuffer, reader: VersionReader, counts: KeyCounts) {
-    this.buffer = buffer;
-    this.reader = reader;
-    this.counts = counts;
+  constructor(versions: Versions, batchSize: number) {
+    this.versions = versions;
+    this.batchSize = batchSize;
   }
 
-  /** Whether everything up to `compactRevision` was cleaned since the store was opened. */
-  isDone(compactRevision: number): boolean {
+  /** Does about as much work as for `versionsMax` versions; true when nothing is left up to `compactRevision`. */
+  step(compactRevision: number, versionsMax: number): boolean {
+    if (this.doneRevision >= compactRevision) return true;
+    this.pace.portion = versionsMax;
+    this.running ??= this.compact(compactRevision);
+    const { running } = this;
+    // After an error, the next step starts again.
+    this.running = null;
+    if (running.next().done !== true) this.running = running;
     return this.doneRevision >= compactRevision;
   }
 
-  /** Cleans up to `changesMax` changes; true when nothing is left up to `compactRevision`. */
-  step(compactRevision: number, changesMax: number): boolean {
-    if (!this.counts.extend(countedStretches)) return false;
-    if (this.isDone(compactRevision)) return true;
-    this.aim(compactRevision);
-    const batch = this.collect(compactRevision, changesMax);
-    for (const [key, change] of batch) this.clean(key, change, compactRevision);
-    if (batch.length === changesMax) return false;
-    this.doneRevision = compactRevision;
-    return true;
+  private *compact(revision: number): Steps<void> {
+    const { versions, pace } = this;
+    const { log, index } = versions;
+    const [firstKept, end] = [log.after(revision - 1), log.after(revision)];
+    // Opening a state replays the versions that are not merged, so none of those may be removed.
+    while (index.mergedBefore < end) if (pace.spend(index.mergeOldest() ? blockCost : 0.1)) yield;
+    for (let next = versions.compactedBefore; next < end; ) {
+      const doomed = new Float64Array(2 * Math.min(this.batchSize, end - next));
+      let count = 0;
+      while (next < end && count < this.batchSize) {
+        const record = log.seek(next);
+        next = Math.min(end, (record?.sequence ?? end) + 1);
+        if (record === null || record.sequence >= end) break;
+        if (record.previousRevision !== 0) doomed[count++] = record.previous;
+        if (!isLive(record) && record.modRevision < revision) doomed[count++] = record.sequence;
+        if (pace.spend(0.25 + (record.isApart ? 0 : costOfBytes(record.valueBytes)))) yield;
+      }
+      yield* this.remove(doomed.subarray(0, count).sort());
+      versions.compactedBefore = Math.min(next, firstKept);
+    }
+    for (let from = index.purge(noBytes, revision); from !== null; from = index.purge(from, revision)) yield;
+    this.doneRevision = revision;
   }
 
-  /** What the previous target itself did was spared: a higher target goes over it again. */
-  private aim(compactRevision: number): void {
-    if (this.target === compactRevision) return;
-    if (this.nextKey !== null) {
-      const spared = changeKey(this.reader.generation, this.target, 0);
-      if (compareBytes(spared, this.nextKey) < 0) this.nextKey = spared;
+  private *remove(doomed: Float64Array): Steps<void> {
+    const { pace } = this;
+    for (let at = 0; at < doomed.length; ) {
+      const { next, blocks } = this.versions.log.remove(doomed, at, pace.portion / blockCost);
+      at = next;
+      if (pace.spend(1 + blocks * blockCost)) yield;
     }
-    this.target = compactRevision;
-  }
-
-  private collect(compactRevision: number, changesMax: number): [Uint8Array, PlacedChange][] {
-    const batch: [Uint8Array, PlacedChange][] = [];
-    const walk = this.reader.changesFrom(0, this.nextKey);
-    while (batch.length < changesMax && walk.next()) {
-      if (walk.change.revision > compactRevision) break;
-      batch.push([walk.key, walk.change]);
-      this.nextKey = successorOf(walk.key);
-    }
-    walk.close();
-    return batch;
-  }
-
-  private clean(key: Uint8Array, change: PlacedChange, compactRevision: number): void {
-    const { generation } = this.reader;
-    if (change.prevModRevision !== 0) {
-      this.buffer.delete(historyKey(generation, change.key, change.prevModRevision));
-    }
-    if (change.revision === compactRevision) return;
-    if (change.type === EventType.delete)
-      this.buffer.delete(historyKey(generation, change.key, change.revision));
-    this.buffer.delete(key);
   }
 }

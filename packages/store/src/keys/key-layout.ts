@@ -2,46 +2,19 @@
  * The layout of the tables in the backend's single ordered key space: generation, table, key.
  */
 
-import {
-  encodeText,
-  noBytes,
-  partOf,
-  prefixEnd,
-  readU32be,
-  readU64be,
-  Slab,
-  writeU32be,
-  writeU64be,
-} from "@quorate/bytes";
-import { invariant, StoreError } from "../store-error.ts";
+import { encodeText, noBytes, partOf, prefixEnd, readU64be, Slab, writeU64be } from "@quorate/bytes";
+import { StoreError } from "../store-error.ts";
 
-/** Memory for records and their keys: those of one commit, and events of neighbouring revisions, live about as long as each other. */
+/** Memory for the keys and values that reads return. */
 export const records: Slab = new Slab();
-
-/** Where byte strings are made. */
-export type Memory = { cut(length: number): Uint8Array };
-
-const scratchBytesMax = 128;
-
-/** Memory for one short byte string after the other, each of which is copied at once. It has anything in it. */
-export class Scratch implements Memory {
-  private readonly byLength = Array.from({ length: scratchBytesMax }, (): Uint8Array | null => null);
-
-  cut(length: number): Uint8Array {
-    if (length >= scratchBytesMax) return records.cut(length);
-    return (this.byLength[length] ??= new Uint8Array(length));
-  }
-}
 
 /** The tables. The numbers are stored. */
 export const Table = {
   /** Singletons by name. */
   meta: 1,
-  /** Living keys. */
+  /** Only in the portable layout; see `portable-layout.ts`. */
   current: 2,
-  /** Superseded versions and tombstones. */
   history: 3,
-  /** Changes by revision. */
   changes: 4,
   /** Leases by id. */
   leases: 5,
@@ -53,6 +26,16 @@ export const Table = {
   authUsers: 8,
   /** Roles by name. */
   authRoles: 9,
+  /** The counters of the version log and the key index, and the log's unfinished block. */
+  header: 10,
+  /** The directory and the blocks of the key index, by ID. */
+  indexPages: 11,
+  indexBlocks: 12,
+  /** The same for the version log. */
+  versionPages: 13,
+  versionBlocks: 14,
+  /** Long values, by the sequence number of their version. */
+  values: 15,
 } as const;
 export type Table = (typeof Table)[keyof typeof Table];
 
@@ -61,9 +44,6 @@ export const generationPointerKey: Uint8Array = Uint8Array.of(0);
 
 /** Generations are numbered 1 to this. */
 export const generationMax = 250;
-
-const revisionBytes = 7;
-const changeNumberBytes = 4;
 
 /** First key of a table. */
 export function tableStart(generation: number, table: Table): Uint8Array {
@@ -92,89 +72,6 @@ export function plainPart(stored: Uint8Array): Uint8Array {
 /** Key of the owner's bytes of a name. */
 export function sidecarKey(generation: number, name: string): Uint8Array {
   return plainKey(generation, Table.sidecars, encodeText(name));
-}
-
-/** Key of a change. `number` counts the changes of a revision from 0. */
-export function changeKey(
-  generation: number,
-  revision: number,
-  number: number,
-  memory: Memory = records,
-): Uint8Array {
-  const bytes = memory.cut(2 + revisionBytes + changeNumberBytes);
-  bytes[0] = generation;
-  bytes[1] = Table.changes;
-  writeU32be(bytes, writeRevision(bytes, 2, revision), number);
-  return bytes;
-}
-
-/** Revision of a {@link changeKey}. */
-export function changeKeyRevision(stored: Uint8Array): number {
-  if (stored.length !== 2 + revisionBytes + changeNumberBytes) throw misshapen("change");
-  return readRevision(stored, 2);
-}
-
-/**
- * Key of a superseded version. The user's key is escaped (00 → 00 ff) and ended by 00 01, so that versions of a key lie
- * together and keys lie in their order whatever bytes they hold.
- */
-export function historyKey(
-  generation: number,
-  key: Uint8Array,
-  modRevision: number,
-  memory: Memory = records,
-): Uint8Array {
-  let zeros = 0;
-  for (let at = 0; at < key.length; at++) if (key[at] === 0) zeros++;
-  const bytes = memory.cut(2 + key.length + zeros + 2 + revisionBytes);
-  bytes[0] = generation;
-  bytes[1] = Table.history;
-  if (zeros === 0) bytes.set(key, 2);
-  else writeEscaped(bytes, 2, key);
-  const end = 2 + key.length + zeros;
-  bytes[end] = 0;
-  bytes[end + 1] = 1;
-  writeRevision(bytes, end + 2, modRevision);
-  return bytes;
-}
-
-/** First possible history key of a user's key. */
-export function historyStart(generation: number, key: Uint8Array): Uint8Array {
-  return historyKey(generation, key, 0).subarray(0, -revisionBytes);
-}
-
-/** What the history keys of all user's keys with a prefix begin with. */
-export function historyKeyPrefix(generation: number, prefix: Uint8Array): Uint8Array {
-  return historyStart(generation, prefix).subarray(0, -2);
-}
-
-/** modRevision of a {@link historyKey}. */
-export function historyRevision(stored: Uint8Array): number {
-  if (stored.length < 4 + revisionBytes) throw misshapen("history");
-  return readRevision(stored, stored.length - revisionBytes);
-}
-
-/** Whether two history keys are versions of one user's key. */
-export function sameHistoryKey(left: Uint8Array, right: Uint8Array): boolean {
-  if (left.length !== right.length) return false;
-  for (let at = left.length - revisionBytes - 1; at >= 2; at--) if (left[at] !== right[at]) return false;
-  return true;
-}
-
-/** The user's key of a {@link historyKey}. */
-export function historyUserKey(stored: Uint8Array): Uint8Array {
-  const end = stored.length - revisionBytes - 2;
-  if (end < 2 || stored[end] !== 0 || stored[end + 1] !== 1) throw misshapen("history");
-  const escaped = stored.subarray(2, end);
-  if (!escaped.includes(0)) return escaped;
-  const key = new Uint8Array(escaped.length);
-  let length = 0;
-  for (let at = 0; at < escaped.length; at++) {
-    const byte = escaped[at] as number;
-    key[length++] = byte;
-    if (byte === 0 && escaped[++at] !== 0xff) throw misshapen("history");
-  }
-  return key.subarray(0, length);
 }
 
 /** Key of a lease. Ids sort as unsigned numbers. */
@@ -212,32 +109,6 @@ export function leaseKeyPart(stored: Uint8Array): Uint8Array {
 
 /** Lease id of a {@link leaseKey}, signed as at the wire. */
 export function leaseKeyId(stored: Uint8Array): bigint {
-  if (stored.length < 10) throw misshapen("lease");
+  if (stored.length < 10) throw new StoreError("corrupt", "a key of the lease table has the wrong shape");
   return BigInt.asIntN(64, readU64be(stored, 2));
-}
-
-function writeEscaped(target: Uint8Array, from: number, key: Uint8Array): void {
-  let at = from;
-  for (const byte of key) {
-    target[at++] = byte;
-    if (byte === 0) target[at++] = 0xff;
-  }
-}
-
-function writeRevision(target: Uint8Array, at: number, revision: number): number {
-  invariant(Number.isSafeInteger(revision) && revision >= 0, "not a revision", revision);
-  const high = Math.floor(revision / 0x100000000);
-  target[at] = high >>> 16;
-  target[at + 1] = high >>> 8;
-  target[at + 2] = high;
-  return writeU32be(target, at + 3, revision >>> 0);
-}
-
-function readRevision(bytes: Uint8Array, at: number): number {
-  const high = ((bytes[at] as number) << 16) | ((bytes[at + 1] as number) << 8) | (bytes[at + 2] as number);
-  return high * 0x100000000 + readU32be(bytes, at + 3);
-}
-
-function misshapen(table: string): StoreError {
-  return new StoreError("corrupt", `a key of the ${table} table has the wrong shape`);
 }

@@ -7,20 +7,12 @@ import type { BackendView } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { costOfBytes, type Pace, type Steps, writtenKeys } from "../steps.ts";
 import { invariant } from "../store-error.ts";
-import { EventType, encodeChange, type RevisionChanges, type WatchEvent } from "./change.ts";
-import { KeyCounts, type Stretches } from "./key-counts.ts";
-import { changeKey, historyKey, Scratch, Table, tableEnd, tableStart } from "./key-layout.ts";
-import {
-  beginRecord,
-  decodeRecord,
-  deletedKeyValue,
-  isTombstone,
-  type KeyValue,
-  reencryptedRecord,
-  tombstone,
-} from "./key-value.ts";
+import { type IndexEntry, isLive } from "./index-entry.ts";
+import { deletedKeyValue, type KeyValue } from "./key-value.ts";
 import type { Lessor } from "./lessor.ts";
-import { type KeySlot, type LiveSlot, type SlotRun, VersionReader } from "./version-reader.ts";
+import { recordHeadBytesMax, tombstone, writeRecordHead } from "./portable-layout.ts";
+import { type LiveSlot, type SlotRun, VersionReader } from "./version-reader.ts";
+import type { Versions } from "./versions.ts";
 
 /** Counters of the key space that are stored with it. */
 export type KeySpaceCounters = {
@@ -32,12 +24,27 @@ export type KeySpaceCounters = {
   applyDigest: number;
 };
 
-/** A value is copied in slices of so much. */
+/** A change that a command has made. */
+export type AppliedChange = {
+  /** The new version; `version` is 0 for a deletion. Its bytes belong to the command: copy them to keep them. */
+  readonly kv: KeyValue;
+  /** The sequence number of the version that it superseded; 0 if the key did not exist. */
+  readonly previous: number;
+};
+
+/** What a put writes. */
+export type PutContents = {
+  readonly value: Uint8Array;
+  readonly lease: bigint;
+  readonly isEncrypted: boolean;
+};
+
+/** A long value enters the digest in slices of this size. */
 const sliceBytes = 1024 * 1024;
 
-const [keyScratch, changeScratch] = [new Scratch(), new Scratch()];
+const recordHead = new Uint8Array(recordHeadBytesMax);
 
-type Aside = { changes: number; applyDigest: number; stretches: Stretches };
+type Aside = { changes: number; applyDigest: number; versions: Versions; reader: VersionReader };
 
 /** The source of a read: the current state, or a pinned one. */
 export type ReadableKeys = {
@@ -48,30 +55,25 @@ export type ReadableKeys = {
   readonly visibleRevision: number;
 };
 
-/** Keys, versions and revisions. Writes happen inside of a revision: `put`/`deleteRange`, then `seal`. */
+/** Keys, versions and revisions. Writes happen inside of a revision: `put`/`deleteRuns`, then `seal`. */
 export class KeySpace implements ReadableKeys {
-  readonly reader: VersionReader;
-  readonly counts: KeyCounts;
+  /** While a command is suspended, these two are copies from before it. */
+  versions: Versions;
+  reader: VersionReader;
   readonly counters: KeySpaceCounters;
   private readonly buffer: WriteBuffer;
   private readonly lessor: Lessor;
-  private readonly generation: number;
-  /** How many keys the running command has changed, and the events that were not taken yet. */
+  /** How many keys the running command has changed, and the changes that were not taken yet. */
   private changes = 0;
-  private events: WatchEvent[] = [];
+  private applied: AppliedChange[] = [];
   /** While a command is suspended: its changes so far. While it runs: the state that readers see in between. */
   private aside: Aside | null = null;
 
-  constructor(buffer: WriteBuffer, generation: number, lessor: Lessor, counters: KeySpaceCounters) {
+  constructor(buffer: WriteBuffer, versions: Versions, lessor: Lessor, counters: KeySpaceCounters) {
     this.buffer = buffer;
-    this.generation = generation;
+    this.versions = versions;
     this.lessor = lessor;
-    this.counts = new KeyCounts(
-      buffer,
-      tableStart(generation, Table.current),
-      tableEnd(generation, Table.current),
-    );
-    this.reader = new VersionReader(buffer, generation, this.counts);
+    this.reader = new VersionReader(versions);
     this.counters = counters;
   }
 
@@ -91,89 +93,46 @@ export class KeySpace implements ReadableKeys {
   /** The keys as they are now, through a view that was pinned now. */
   pinned(view: BackendView): ReadableKeys {
     const { revision, compactRevision } = this;
-    return {
-      reader: new VersionReader(view, this.generation, this.counts.pinned(view)),
-      revision,
-      compactRevision,
-      visibleRevision: revision,
-    };
+    const reader = new VersionReader(this.versions.clone(view));
+    return { reader, revision, compactRevision, visibleRevision: revision };
   }
 
   /** What the running command has changed since this was called last. */
-  takeEvents(): readonly WatchEvent[] {
-    const { events } = this;
-    this.events = [];
-    return events;
+  takeChanges(): readonly AppliedChange[] {
+    const { applied } = this;
+    this.applied = [];
+    return applied;
   }
 
-  /** Writes a version of a key in the coming revision. `slot` was read in the present state. */
-  put(slot: KeySlot, value: Uint8Array, lease: bigint, isEncrypted: boolean): void {
-    const record = this.beginRecord(slot, lease, value.length, isEncrypted);
-    record.set(value, record.length - value.length);
-    this.write(slot, record, lease, crc32c(record, crc32c(slot.key, this.counters.applyDigest)));
+  /** Writes a version of a key in the coming revision. `before` is the key's present entry. */
+  put(key: Uint8Array, before: IndexEntry | null, contents: PutContents): void {
+    const kv = this.nextVersion(key, before, contents);
+    this.write(kv, before, crc32c(kv.value, digestOfHead(kv, this.counters.applyDigest)));
   }
 
-  /** As {@link put}, for a long value: it is copied and summed up in portions. */
-  *putInSteps(
-    slot: KeySlot,
-    value: Uint8Array,
-    lease: bigint,
-    isEncrypted: boolean,
-    pace: Pace,
-  ): Steps<void> {
-    const record = this.beginRecord(slot, lease, value.length, isEncrypted);
-    const head = record.length - value.length;
-    let digest = crc32c(record.subarray(0, head), crc32c(slot.key, this.counters.applyDigest));
-    for (let at = 0; at < value.length; at += sliceBytes) {
-      const slice = value.subarray(at, at + sliceBytes);
-      record.set(slice, head + at);
+  /** As {@link put}, for a long value, which enters the digest in portions. */
+  *putInSteps(key: Uint8Array, before: IndexEntry | null, contents: PutContents, pace: Pace): Steps<void> {
+    const kv = this.nextVersion(key, before, contents);
+    let digest = digestOfHead(kv, this.counters.applyDigest);
+    for (let at = 0; at < kv.value.length; at += sliceBytes) {
+      const slice = kv.value.subarray(at, at + sliceBytes);
       digest = crc32c(slice, digest);
       if (pace.spend(costOfBytes(slice.length))) yield;
     }
-    this.write(slot, record, lease, digest);
-  }
-
-  /** The record of a new version, without its value. */
-  private beginRecord(
-    { current: before }: KeySlot,
-    lease: bigint,
-    valueBytes: number,
-    isEncrypted: boolean,
-  ): Uint8Array {
-    const revision = this.counters.revision + 1;
-    const created = before === null ? revision : before.createRevision;
-    const version = before === null ? 1 : before.version + 1;
-    return beginRecord(created, revision, version, lease, valueBytes, isEncrypted);
+    this.write(kv, before, digest);
   }
 
   /**
    * Replaces the ciphertext of a stored version. This is invisible: it is not a change, and the version keeps its
-   * identity. A version that was removed stays removed.
+   * identity. A version that compaction has made invisible is left alone.
    */
   reseal(key: Uint8Array, modRevision: number, value: Uint8Array): void {
-    const { stored, record, current } = this.reader.slot(key);
-    if (record !== null && current?.modRevision === modRevision) {
-      this.buffer.put(stored, reencryptedRecord(key, record, value));
-      return;
-    }
-    const old = historyKey(this.generation, key, modRevision);
-    const former = this.buffer.get(old);
-    if (former !== undefined && !isTombstone(former))
-      this.buffer.put(old, reencryptedRecord(key, former, value));
-  }
-
-  private write(slot: KeySlot, record: Uint8Array, lease: bigint, applyDigest: number): void {
-    const { stored, key, current: before } = slot;
-    if (before !== null && slot.record !== null) this.retire(before, slot.record);
-    this.buffer.put(stored, record);
-    if (before === null) this.counts.add(stored);
-    this.moveLease(key, before === null ? 0n : before.lease, lease);
-    this.counters.applyDigest = applyDigest;
-    this.note(EventType.put, before, decodeRecord(key, record));
+    const sequence = this.reader.sequenceOf(key, modRevision, this.compactRevision);
+    if (sequence !== 0) this.versions.log.replaceValue(sequence, value);
   }
 
   /**
-   * Deletes living keys in the coming revision: the first of them, then those that `find` finds from a key on. Returns how
+   * Deletes live keys in the coming revision: the first of them, then those that `find` finds from a key on. Returns how
    * many they were, and adds their last versions to `lastVersions` in that order.
    */
   *deleteRuns(
@@ -184,9 +143,10 @@ export class KeySpace implements ReadableKeys {
   ): Steps<number> {
     let deleted = 0;
     for (let run = first; ; run = find(run.next)) {
-      for (const slot of run.slots) {
-        this.delete(slot);
-        lastVersions?.push(slot.current);
+      for (const { key, entry } of run.slots) {
+        lastVersions?.push(this.reader.version(entry.sequence, key));
+        const digest = crc32c(tombstone, crc32c(key, this.counters.applyDigest));
+        this.write(deletedKeyValue(key, this.counters.revision + 1), entry, digest);
       }
       deleted += run.slots.length;
       if (run.next === null) return deleted;
@@ -194,15 +154,14 @@ export class KeySpace implements ReadableKeys {
     }
   }
 
-  /** The places of the first keys of a lease from a key on. */
+  /** The first keys of a lease from a key on. */
   leased(id: bigint, from: Uint8Array): SlotRun {
     const slots: LiveSlot[] = [];
     let cost = 0;
-    const keys = this.lessor.someKeys(id, from, writtenKeys);
-    for (const key of keys) {
-      const slot = this.reader.slot(key);
-      if (isLiving(slot)) slots.push(slot);
-      cost += 1 + costOfBytes(slot.record === null ? 0 : slot.record.length);
+    for (const key of this.lessor.someKeys(id, from, writtenKeys)) {
+      const entry = this.reader.index.get(key);
+      if (isLive(entry)) slots.push({ key, entry });
+      cost += 1 + costOfBytes(entry?.valueBytes ?? 0);
       if (cost >= writtenKeys) return { slots, cost, next: successorOf(key) };
     }
     return { slots, cost, next: null };
@@ -215,11 +174,13 @@ export class KeySpace implements ReadableKeys {
   suspend(): void {
     if (this.aside === null) {
       invariant(this.changes === 0, "a command was interrupted after it had begun to write");
-      this.aside = { changes: 0, applyDigest: this.counters.applyDigest, stretches: this.counts.copy() };
+      // The command keeps the original, which becomes the state again when the command ends.
+      const versions = this.versions.clone(this.buffer);
+      const { applyDigest } = this.counters;
+      this.aside = { changes: 0, applyDigest, versions, reader: new VersionReader(versions) };
       this.buffer.openDraft();
-    } else {
-      this.exchange(this.aside);
     }
+    this.exchange(this.aside);
     this.buffer.closeDraft();
   }
 
@@ -230,17 +191,8 @@ export class KeySpace implements ReadableKeys {
     this.buffer.openDraft();
   }
 
-  private exchange(aside: Aside): void {
-    const { changes, applyDigest, stretches } = aside;
-    aside.changes = this.changes;
-    aside.applyDigest = this.counters.applyDigest;
-    aside.stretches = this.counts.exchange(stretches);
-    this.changes = changes;
-    this.counters.applyDigest = applyDigest;
-  }
-
-  /** Ends the command: when it changed something, that is a revision. Returns it with the events that were not taken, or null. */
-  seal(): RevisionChanges | null {
+  /** Ends the command. If it changed something, that is a new revision: returns the changes that were not taken, or null. */
+  seal(): readonly AppliedChange[] | null {
     if (this.aside !== null) {
       this.buffer.takeDraft();
       this.aside = null;
@@ -248,44 +200,39 @@ export class KeySpace implements ReadableKeys {
     if (this.changes === 0) return null;
     this.changes = 0;
     this.counters.revision++;
-    return { revision: this.counters.revision, events: this.takeEvents() };
+    return this.takeChanges();
   }
 
-  private delete({ stored, record, current: kv }: LiveSlot): void {
-    const revision = this.counters.revision + 1;
-    this.retire(kv, record);
-    this.buffer.delete(stored);
-    this.counts.remove(stored);
-    this.buffer.put(historyKey(this.generation, kv.key, revision, keyScratch), tombstone);
-    this.moveLease(kv.key, kv.lease, 0n);
-    this.counters.applyDigest = crc32c(tombstone, crc32c(kv.key, this.counters.applyDigest));
-    this.note(EventType.delete, kv, deletedKeyValue(kv.key, revision));
+  private exchange(aside: Aside): void {
+    const { counters } = this;
+    [this.changes, aside.changes] = [aside.changes, this.changes];
+    [counters.applyDigest, aside.applyDigest] = [aside.applyDigest, counters.applyDigest];
+    [this.versions, aside.versions] = [aside.versions, this.versions];
+    [this.reader, aside.reader] = [aside.reader, this.reader];
   }
 
-  /** Keeps a version that is about to be superseded, in the bytes that it has. */
-  private retire(kv: KeyValue, record: Uint8Array): void {
-    this.buffer.put(historyKey(this.generation, kv.key, kv.modRevision, keyScratch), record);
+  private nextVersion(key: Uint8Array, before: IndexEntry | null, contents: PutContents): KeyValue {
+    const { value, lease } = contents;
+    const modRevision = this.counters.revision + 1;
+    const createRevision = isLive(before) ? before.createRevision : modRevision;
+    const version = (before?.version ?? 0) + 1;
+    if (!contents.isEncrypted) return { key, value, createRevision, modRevision, version, lease };
+    return { key, value, createRevision, modRevision, version, lease, sealed: true };
   }
 
-  private moveLease(key: Uint8Array, from: bigint, to: bigint): void {
-    if (from === to) return;
-    if (from !== 0n) this.lessor.detach(from, key);
-    if (to !== 0n) this.lessor.attach(to, key);
-  }
-
-  private note(type: EventType, prevKv: KeyValue | null, kv: KeyValue): void {
-    const change = encodeChange(type, prevKv === null ? 0 : prevKv.modRevision, kv.key, changeScratch);
-    this.buffer.put(
-      changeKey(this.generation, this.counters.revision + 1, this.changes++, keyScratch),
-      change,
-    );
-    const event = { type, kv, prevKv };
+  private write(kv: KeyValue, before: IndexEntry | null, applyDigest: number): void {
+    this.versions.append(kv, before);
+    this.lessor.move(kv.key, before?.lease ?? 0n, kv.lease);
+    this.counters.applyDigest = applyDigest;
+    this.changes++;
+    const change = { kv, previous: isLive(before) ? before.sequence : 0 };
     // Mostly there is one: an array that is made with it has no room for sixteen more.
-    if (this.events.length === 0) this.events = [event];
-    else this.events.push(event);
+    if (this.applied.length === 0) this.applied = [change];
+    else this.applied.push(change);
   }
 }
 
-function isLiving(slot: KeySlot): slot is LiveSlot {
-  return slot.record !== null;
+/** Continues a digest over a version without its value. Members of all releases compare the digest, so its input must not change. */
+export function digestOfHead(kv: KeyValue, digest: number): number {
+  return crc32c(recordHead, crc32c(kv.key, digest), 0, writeRecordHead(recordHead, kv));
 }

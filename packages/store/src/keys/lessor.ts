@@ -5,7 +5,7 @@
 
 import { ByteWriter, noBytes } from "@quorate/bytes";
 import type { PinnedView } from "../backend/backend.ts";
-import type { WriteBuffer } from "../backend/write-buffer.ts";
+import { checkedCursor } from "../backend/checked-records.ts";
 import { type DigestJob, jobOf, portionKeys } from "../steps.ts";
 import { ByteReader } from "../store-error.ts";
 import {
@@ -18,6 +18,7 @@ import {
   tableEnd,
   tableStart,
 } from "./key-layout.ts";
+import type { Rows } from "./row-tables.ts";
 
 /** A lease as the state knows it. */
 export type Lease = {
@@ -43,7 +44,7 @@ export function leaseKeysJob(
   id: bigint,
 ): DigestJob<readonly Uint8Array[]> {
   const { low, high } = prefixOfLease(generation, id);
-  const cursor = view.cursor(low, high, false);
+  const cursor = checkedCursor(view.cursor(low, high, false));
   const keys: Uint8Array[] = [];
   const next = (): number => {
     if (cursor.skipDeleted?.()) return portionKeys;
@@ -60,15 +61,15 @@ export function leaseKeysJob(
 
 /** The leases of a generation. They are in memory, their keys in the backend. */
 export class Lessor {
-  private readonly buffer: WriteBuffer;
+  private readonly rows: Rows;
   private readonly generation: number;
   private readonly byId = new Map<bigint, Lease>();
 
   /** Loads the leases of a generation. */
-  constructor(buffer: WriteBuffer, generation: number) {
-    this.buffer = buffer;
+  constructor(rows: Rows, generation: number) {
+    this.rows = rows;
     this.generation = generation;
-    const cursor = buffer.cursor(tableStart(generation, Table.leases), tableEnd(generation, Table.leases));
+    const cursor = rows.cursor(tableStart(generation, Table.leases), tableEnd(generation, Table.leases));
     while (cursor.next()) {
       const reader = new ByteReader(cursor.value);
       const id = leaseKeyId(cursor.key);
@@ -105,7 +106,7 @@ export class Lessor {
   someKeys(id: bigint, from: Uint8Array, keysMax: number): Uint8Array[] {
     const keys: Uint8Array[] = [];
     const low = leaseKeyKey(this.generation, id, from);
-    const cursor = this.buffer.cursor(low, prefixOfLease(this.generation, id).high);
+    const cursor = this.rows.cursor(low, prefixOfLease(this.generation, id).high);
     while (keys.length < keysMax && cursor.next()) keys.push(leaseKeyPart(cursor.key));
     cursor.close();
     return keys;
@@ -116,7 +117,7 @@ export class Lessor {
     const from = leaseKeyKey(this.generation, id, low);
     const to =
       high === null ? prefixOfLease(this.generation, id).high : leaseKeyKey(this.generation, id, high);
-    const cursor = this.buffer.cursor(from, to);
+    const cursor = this.rows.cursor(from, to);
     const found = cursor.next();
     cursor.close();
     return found;
@@ -128,20 +129,19 @@ export class Lessor {
     const times = new ByteWriter({ capacityBytes: 16 })
       .varint(lease.ttlSeconds)
       .varint(lease.remainingTtlSeconds);
-    this.buffer.put(leaseKey(this.generation, lease.id), times.copy());
+    this.rows.put(leaseKey(this.generation, lease.id), times.copy());
   }
 
   /** Removes a lease whose keys are gone already. */
   remove(id: bigint): void {
     this.byId.delete(id);
-    this.buffer.delete(leaseKey(this.generation, id));
+    this.rows.delete(leaseKey(this.generation, id));
   }
 
-  attach(id: bigint, key: Uint8Array): void {
-    this.buffer.put(leaseKeyKey(this.generation, id, key), noBytes);
-  }
-
-  detach(id: bigint, key: Uint8Array): void {
-    this.buffer.delete(leaseKeyKey(this.generation, id, key));
+  /** Moves a key from one lease to another; 0n is none. */
+  move(key: Uint8Array, from: bigint, to: bigint): void {
+    if (from === to) return;
+    if (from !== 0n) this.rows.delete(leaseKeyKey(this.generation, from, key));
+    if (to !== 0n) this.rows.put(leaseKeyKey(this.generation, to, key), noBytes);
   }
 }

@@ -6,13 +6,15 @@ import { noBytes } from "@quorate/bytes";
 import type { AuthRole, UserRecord } from "../auth/auth-state.ts";
 import { type Backend, type Change, changesOf } from "../backend/backend.ts";
 import { WriteBuffer } from "../backend/write-buffer.ts";
-import { EventType } from "../keys/change.ts";
-import { changeKey, changeKeyRevision, Table, tableEnd, tableStart } from "../keys/key-layout.ts";
+import { Table, tableEnd, tableStart } from "../keys/key-layout.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { Lease } from "../keys/lessor.ts";
-import { invariant, StoreError } from "../store-error.ts";
+import { changeKey } from "../keys/portable-layout.ts";
+import { storageTuning } from "../keys/storage-tuning.ts";
+import { invariant } from "../store-error.ts";
+import { freeGeneration } from "./generations.ts";
 import type { ImportedPlace } from "./history-import.ts";
-import { freeGeneration, loadState, type State } from "./state.ts";
+import { loadState, prepareState, type State } from "./state.ts";
 
 /** A version, or the end of one. */
 export type ExportedVersion = {
@@ -35,7 +37,9 @@ export class HistoryExport {
   constructor(backend: Backend) {
     this.backend = backend;
     const counts = { ranges: 0, puts: 0, putBytes: 0, deletes: 0, txns: 0 };
-    this.state = loadState(new WriteBuffer(backend), () => undefined, counts);
+    const settings = { sink: () => undefined, counts, tuning: storageTuning() };
+    prepareState(backend, settings);
+    this.state = loadState(new WriteBuffer(backend), settings);
   }
 
   get place(): ImportedPlace & { readonly compactRevision: number } {
@@ -61,32 +65,28 @@ export class HistoryExport {
 
   /** Everything that is still readable: the keys live at the compacted revision, and all changes since. */
   *versions(): Generator<ExportedVersion, void, void> {
-    const { reader, compactRevision } = this.state.keys;
-    if (compactRevision >= 0) yield* this.survivors(compactRevision);
-    const walk = reader.changesFrom(Math.max(0, compactRevision));
-    let revision = 0;
-    let number = 0;
-    while (walk.next()) {
-      const { change } = walk;
-      number = change.revision === revision ? number + 1 : 0;
-      revision = change.revision;
-      const kv = reader.outcomeOf(change);
-      yield { revision, number, kv, isDeletion: change.type === EventType.delete };
+    let [revision, number] = [0, 0];
+    for (const source of [this.survivors(), this.changes()]) {
+      for (const kv of source) {
+        number = kv.modRevision === revision ? number + 1 : 0;
+        revision = kv.modRevision;
+        yield { revision, number, kv, isDeletion: kv.version === 0 };
+      }
     }
   }
 
-  /** What was made before the compacted revision, and lived at it. Keys have another order: it is sorted by the backend. */
-  private *survivors(compactRevision: number): Generator<ExportedVersion, void, void> {
-    const { reader } = this.state.keys;
-    const scratch = freeGeneration(this.backend, reader.generation);
+  /** The versions from before the compacted revision that were live at it. The backend sorts them by revision. */
+  private *survivors(): Generator<KeyValue, void, void> {
+    const { reader, compactRevision } = this.state.keys;
+    if (compactRevision <= 0) return;
+    const scratch = freeGeneration(this.backend, this.state.generation);
     invariant(scratch > 0, "no generation is free");
     let count = 0;
     let batch: Change[] = [];
-    const walk = reader.walk({ low: noBytes, high: null }, compactRevision);
-    while (walk.next()) {
-      const { key, modRevision } = walk.kv;
-      if (modRevision >= compactRevision) continue;
-      batch.push({ key: changeKey(scratch, modRevision, count++), value: key });
+    const walk = reader.walk({ low: noBytes, high: null }, compactRevision, false, false);
+    while (walk.step() > 0) {
+      if (walk.kv === null || walk.kv.modRevision >= compactRevision) continue;
+      batch.push({ key: changeKey(scratch, walk.kv.modRevision, count++), value: walk.key });
       if (batch.length < batchRecords) continue;
       this.backend.commitNow(changesOf(batch));
       batch = [];
@@ -97,15 +97,20 @@ export class HistoryExport {
       tableEnd(scratch, Table.changes),
       false,
     );
-    let revision = 0;
-    let number = 0;
     while (cursor.next()) {
-      const made = changeKeyRevision(cursor.key);
-      number = made === revision ? number + 1 : 0;
-      revision = made;
-      const kv = reader.made(cursor.value, revision);
-      if (kv === null) throw new StoreError("corrupt", `a version of revision ${revision} is missing`);
-      yield { revision, number, kv, isDeletion: false };
+      const kv = reader.at(cursor.value, compactRevision);
+      invariant(kv !== null, "a key has disappeared during the export");
+      yield kv;
+    }
+  }
+
+  private *changes(): Generator<KeyValue, void, void> {
+    const { reader, compactRevision } = this.state.keys;
+    for (let next = reader.log.after(compactRevision - 1); ; ) {
+      const record = reader.log.seek(next);
+      if (record === null) return;
+      next = record.sequence + 1;
+      yield reader.log.keyValue(record, record.key());
     }
   }
 }

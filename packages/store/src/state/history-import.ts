@@ -8,10 +8,13 @@ import { type AuthMeta, type AuthRole, AuthState, type UserRecord } from "../aut
 import type { Backend } from "../backend/backend.ts";
 import { WriteBuffer } from "../backend/write-buffer.ts";
 import type { Alarm } from "../commands/outcome.ts";
-import { EventType, encodeChange } from "../keys/change.ts";
-import { changeKey, historyKey, plainKey, Table } from "../keys/key-layout.ts";
-import { beginRecord, decodeRecord, type KeyValue, tombstone } from "../keys/key-value.ts";
+import { digestOfHead } from "../keys/key-space.ts";
+import { deletedKeyValue, type KeyValue } from "../keys/key-value.ts";
 import { type Lease, Lessor } from "../keys/lessor.ts";
+import { tombstone } from "../keys/portable-layout.ts";
+import { RowTables } from "../keys/row-tables.ts";
+import { storageTuning } from "../keys/storage-tuning.ts";
+import { Versions } from "../keys/versions.ts";
 import { StoreError } from "../store-error.ts";
 import { encodeMeta, metaKey } from "./meta.ts";
 
@@ -37,18 +40,23 @@ export type ImportSink = (error: Error | null) => void;
 /** Fills an empty backend. Nothing of it counts before `finish`. */
 export class HistoryImport {
   private readonly buffer: WriteBuffer;
+  private readonly versions: Versions;
+  private readonly rows: RowTables;
   private readonly lessor: Lessor;
   private readonly auth: AuthState;
   private readonly compactRevision: number;
   private digest = 0;
+  private revision = 0;
 
   /** `compactRevision`: −1 if the history was never compacted. Throws `invariant` if there is a state already. */
   constructor(backend: Backend, compactRevision: number) {
     if (backend.count(Uint8Array.of(0), null) > 0)
       throw new StoreError("invariant", "a history can only be imported into an empty backend");
     this.buffer = new WriteBuffer(backend);
-    this.lessor = new Lessor(this.buffer, generation);
-    this.auth = new AuthState(this.buffer, generation, { enabled: false, revision: 1 });
+    this.versions = Versions.create(this.buffer, generation, storageTuning());
+    this.rows = new RowTables(this.buffer, generation);
+    this.lessor = new Lessor(this.rows, generation);
+    this.auth = new AuthState(this.rows, generation, { enabled: false, revision: 1 });
     this.compactRevision = compactRevision;
   }
 
@@ -65,26 +73,17 @@ export class HistoryImport {
     this.auth.adoptRole(role);
   }
 
-  /** Adds a version. `number`: its place among the changes of its revision. */
-  put(kv: KeyValue, number: number): void {
-    const { key, createRevision, modRevision, version, lease, value } = kv;
-    const stored = plainKey(generation, Table.current, key);
-    const former = this.retire(key, stored, modRevision);
-    const record = beginRecord(createRevision, modRevision, version, lease, value.length);
-    record.set(value, record.length - value.length);
-    this.buffer.put(stored, record);
-    if (lease !== 0n && this.lessor.has(lease)) this.lessor.attach(lease, key);
-    this.note(EventType.put, key, modRevision, former, number);
-    this.digest = crc32c(record, crc32c(key, this.digest));
+  /** Adds a version. Versions and deletions must be added in their order; `_number` is not needed. */
+  put(kv: KeyValue, _number?: number): void {
+    const { key, value, createRevision, modRevision, version, lease } = kv;
+    const plain = { key, value, createRevision, modRevision, version, lease };
+    this.append(plain);
+    this.digest = crc32c(value, digestOfHead(plain, this.digest));
   }
 
   /** Adds the deletion of a key. */
-  delete(key: Uint8Array, revision: number, number: number): void {
-    const stored = plainKey(generation, Table.current, key);
-    const former = this.retire(key, stored, revision);
-    if (former !== 0) this.buffer.delete(stored);
-    if (revision >= this.compactRevision) this.buffer.put(historyKey(generation, key, revision), tombstone);
-    this.note(EventType.delete, key, revision, former, number);
+  delete(key: Uint8Array, revision: number, _number?: number): void {
+    this.append(deletedKeyValue(key, revision));
     this.digest = crc32c(tombstone, crc32c(key, this.digest));
   }
 
@@ -99,23 +98,25 @@ export class HistoryImport {
   finish({ revision, appliedIndex, appliedTerm, alarms, auth }: ImportedPlace, done: ImportSink): void {
     const counters = { revision, compactRevision: this.compactRevision, applyDigest: this.digest };
     const meta = encodeMeta({ appliedIndex, appliedTerm, counters, alarms, auth, encryption: null });
+    this.versions.save();
+    this.rows.save();
     this.buffer.put(metaKey(generation), meta);
     this.buffer.commit(done);
   }
 
-  /** Moves the present version of a key to the history, if it is still readable; returns its revision, or 0. */
-  private retire(key: Uint8Array, stored: Uint8Array, revision: number): number {
-    const record = this.buffer.get(stored);
-    if (record === undefined) return 0;
-    const { modRevision, lease } = decodeRecord(key, record);
-    if (lease !== 0n && this.lessor.has(lease)) this.lessor.detach(lease, key);
-    if (revision > this.compactRevision) this.buffer.put(historyKey(generation, key, modRevision), record);
-    return modRevision;
-  }
-
-  /** Notes a change for watches, unless it is out of their reach. */
-  private note(type: EventType, key: Uint8Array, revision: number, former: number, number: number): void {
-    if (revision < this.compactRevision) return;
-    this.buffer.put(changeKey(generation, revision, number), encodeChange(type, former, key));
+  /** Versions that the compacted revision has made invisible are left to the store's compaction. Throws `corrupt`. */
+  private append(kv: KeyValue): void {
+    const { key, modRevision, createRevision } = kv;
+    const before = this.versions.index.get(key);
+    if (
+      modRevision < this.revision ||
+      modRevision <= (before?.modRevision ?? 0) ||
+      createRevision > modRevision
+    )
+      throw new StoreError("corrupt", `a version of revision ${modRevision} is out of order`);
+    this.revision = modRevision;
+    this.versions.append(kv, before);
+    const existing = (lease: bigint): bigint => (this.lessor.has(lease) ? lease : 0n);
+    this.lessor.move(key, existing(before?.lease ?? 0n), existing(kv.lease));
   }
 }

@@ -5,6 +5,7 @@
 
 import { ByteWriter } from "@quorate/bytes";
 import type { AuthMeta } from "../auth/auth-state.ts";
+import { contentsOf, withChecksum } from "../backend/checked-records.ts";
 import type { Alarm } from "../commands/outcome.ts";
 import { type EncryptionState, readEncryption, writeEncryption } from "../encryption/encryption-state.ts";
 import { plainKey, Table } from "../keys/key-layout.ts";
@@ -12,13 +13,14 @@ import type { KeySpaceCounters } from "../keys/key-space.ts";
 import { ByteReader, StoreError } from "../store-error.ts";
 
 /**
- * The version of the stored layout: tables, records, meta. Format 2 adds users and roles, and format 3 encrypted
- * values. A state that never used them is written in the earlier format, which older versions can open; a version that
- * does not support them must not open a state that has them.
+ * The version of the stored layout. Format 4 has the version log, the key index and checksums. Formats 1 to 3 have the portable
+ * layout: 2 adds users and roles, and 3 encrypted values. A portable snapshot has the lowest of these that can express its state, so
+ * that the most releases can read it, and none reads a state with features that it lacks.
  */
-const storeFormat = 3;
-const formatWithoutEncryption = 2;
-const formatWithoutAuth = 1;
+const storeFormat = 4;
+const formatWithEncryption = 3;
+const formatWithAuth = 2;
+const firstFormat = 1;
 
 /** Stands in the place of the meta record while a large commit is made in parts: no program opens a state half-way. */
 export const closedMeta: Uint8Array = Uint8Array.of(255);
@@ -58,13 +60,44 @@ export function metaKey(generation: number): Uint8Array {
 /** Reused: this is written with every commit. */
 const writer = new ByteWriter({ capacityBytes: 128 });
 
+/** The stored meta record, with its checksum. */
 export function encodeMeta(meta: Meta): Uint8Array {
+  return withChecksum(metaKey(1), encode(meta, storeFormat));
+}
+
+export function encodePortableMeta(meta: Meta): Uint8Array {
+  if (meta.encryption !== null) return encode(meta, formatWithEncryption);
+  return encode(meta, meta.auth.enabled || meta.auth.revision !== 1 ? formatWithAuth : firstFormat);
+}
+
+/** Whether a generation's meta record, if it has one, says that it has the portable layout. */
+export function isPortableMeta(stored: Uint8Array | undefined): boolean {
+  const format = stored?.[0] ?? 0;
+  return format >= firstFormat && format < storeFormat;
+}
+
+/** Decodes a stored meta record with its checksum. Throws `corrupt` or `format`. */
+export function decodeMeta(stored: Uint8Array): Meta {
+  const format = stored[0] ?? 0;
+  if (format > storeFormat) throw unsupported(format);
+  return decode(contentsOf(metaKey(1), stored));
+}
+
+/** Throws `corrupt` or `format`. */
+export function decodePortableMeta(bytes: Uint8Array): Meta {
+  if (bytes.length > 0 && !isPortableMeta(bytes)) throw unsupported(bytes[0] as number);
+  return decode(bytes);
+}
+
+function unsupported(format: number): StoreError {
+  return new StoreError("format", `the state has format ${format}, but this version supports ${storeFormat}`);
+}
+
+function encode(meta: Meta, format: number): Uint8Array {
   const { appliedIndex, appliedTerm, counters, alarms, auth, encryption } = meta;
-  const hasAuth = auth.enabled || auth.revision !== 1;
-  const formatBefore = hasAuth ? formatWithoutEncryption : formatWithoutAuth;
   writer
     .reset()
-    .u8(encryption === null ? formatBefore : storeFormat)
+    .u8(format)
     .varint(appliedIndex)
     .varint(appliedTerm)
     .varint(counters.revision)
@@ -72,19 +105,15 @@ export function encodeMeta(meta: Meta): Uint8Array {
     .u32be(counters.applyDigest)
     .varint(alarms.length);
   for (const { memberId, alarm } of alarms) writer.u64be(memberId).varint(alarm);
-  if (hasAuth || encryption !== null) writer.flag(auth.enabled).varint(auth.revision);
+  if (format >= formatWithAuth) writer.flag(auth.enabled).varint(auth.revision);
+  if (format === storeFormat) writer.flag(encryption !== null);
   if (encryption !== null) writeEncryption(writer, encryption);
   return writer.copy();
 }
 
-export function decodeMeta(bytes: Uint8Array): Meta {
+function decode(bytes: Uint8Array): Meta {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
-  if (format < formatWithoutAuth || format > storeFormat)
-    throw new StoreError(
-      "format",
-      `the state has format ${format}, but this version supports ${storeFormat}`,
-    );
   const appliedIndex = reader.varint();
   const appliedTerm = reader.varint();
   const counters = {
@@ -95,9 +124,9 @@ export function decodeMeta(bytes: Uint8Array): Meta {
   const alarms: Alarm[] = [];
   for (let left = reader.varint(); left > 0; left--)
     alarms.push({ memberId: reader.u64be(), alarm: reader.varint() });
-  const auth =
-    format === formatWithoutAuth ? freshAuth() : { enabled: reader.flag(), revision: reader.varint() };
-  const encryption = format === storeFormat ? readEncryption(reader) : null;
+  const auth = format < formatWithAuth ? freshAuth() : { enabled: reader.flag(), revision: reader.varint() };
+  const isEncrypted = format === storeFormat ? reader.flag() : format === formatWithEncryption;
+  const encryption = isEncrypted ? readEncryption(reader) : null;
   reader.finish();
   return { appliedIndex, appliedTerm, counters, alarms, auth, encryption };
 }

@@ -8,18 +8,22 @@
  *
  * Keys are stored keys without their generation, in ascending order, the meta record first. Both checksums cover
  * everything before the CRC.
+ *
+ * Format 1 is *portable*: it has the layout of state formats 1 to 3 (`keys/portable-layout.ts`), and every release reads it. Backups
+ * use it. Format 2 is *native*: the records of state format 4 with their checksums, which need no conversion on either side.
  */
 
 import { compareBytes, crc32c, equalBytes, noBytes, readU32be } from "@quorate/bytes";
 import { Table } from "../keys/key-layout.ts";
 import { StoreError } from "../store-error.ts";
-import { decodeMeta } from "./meta.ts";
+import { decodePortableMeta } from "./meta.ts";
 import type { Hasher } from "./sha256.ts";
 
 /** What a snapshot begins with. */
 export const snapshotMagic: Uint8Array = Uint8Array.of(0x51, 0x53, 0x4e, 0x50);
 /** The byte behind it. */
-export const snapshotFormat = 1;
+export const SnapshotFormat = { portable: 1, native: 2 } as const;
+export type SnapshotFormat = (typeof SnapshotFormat)[keyof typeof SnapshotFormat];
 const recordBytesMax = 1024 * 1024 * 1024;
 /** Room that is taken for a record as soon as its length is known; for a longer one no more than twice what has come. */
 const trustedBytes = 32 * 1024 * 1024;
@@ -29,6 +33,8 @@ export type SnapshotRecord = { readonly key: Uint8Array; readonly value: Uint8Ar
 
 /** Takes a snapshot's bytes as they come, and gives back records with stored keys. Throws `corrupt` or `format`. */
 export class SnapshotParser {
+  /** Null until the head has been read. */
+  format: SnapshotFormat | null = null;
   private readonly generation: number;
   private readonly hasher: Hasher;
   /** The beginning of a record, a view of what `room` begins with. */
@@ -40,7 +46,7 @@ export class SnapshotParser {
   private summedBytes = 0;
   private crcSoFar = 0;
   private records = 0;
-  private headRead = false;
+  private isFinished = false;
   private recordsRead = false;
   private lastKey: Uint8Array = noBytes;
   private batch: SnapshotRecord[] = [];
@@ -94,6 +100,7 @@ export class SnapshotParser {
 
   /** Checks that everything came. */
   finish(): void {
+    if (this.isFinished) return;
     if (!this.recordsRead) throw damaged("it is truncated");
     const trailer = this.unread;
     const counted = varintAt(trailer, 0);
@@ -103,6 +110,7 @@ export class SnapshotParser {
     if (readU32be(trailer, counted.end) !== this.crcSoFar) throw damaged("its CRC differs");
     if (!equalBytes(trailer.subarray(counted.end + 4), this.hasher.digest()))
       throw damaged("its SHA-256 differs");
+    this.isFinished = true;
   }
 
   /** Copies bytes behind those that are unread. */
@@ -123,7 +131,7 @@ export class SnapshotParser {
     this.neededBytes = 0;
     const known = this.batch.length;
     let at = 0;
-    if (!this.headRead) {
+    if (this.format === null) {
       if (this.unread.length < snapshotMagic.length + 1) return;
       this.readHead();
       at = snapshotMagic.length + 1;
@@ -147,13 +155,13 @@ export class SnapshotParser {
       if (this.unread[at] !== snapshotMagic[at]) throw damaged("it does not begin like a snapshot");
     }
     const format = this.unread[snapshotMagic.length];
-    if (format !== snapshotFormat) {
+    if (format !== SnapshotFormat.portable && format !== SnapshotFormat.native) {
       throw new StoreError(
         "format",
-        `the snapshot has format ${format}, but this version supports ${snapshotFormat}`,
+        `the snapshot has format ${format}, but this version supports ${SnapshotFormat.native}`,
       );
     }
-    this.headRead = true;
+    this.format = format;
   }
 
   /** Reads a record or the zero behind the last; returns the position behind it, or `at` when bytes are missing. */
@@ -232,10 +240,15 @@ export class SnapshotSurvey {
   /** Takes the next bytes. */
   write(chunk: Uint8Array): void {
     this.parser.write(chunk);
+    if (this.parser.format === SnapshotFormat.native)
+      throw new StoreError(
+        "format",
+        "this snapshot was made for another member; use one from `snapshot save`",
+      );
     for (const { key, value } of this.parser.takeBatch()) {
       if (this.meta === null) {
         if (key[1] !== Table.meta) throw damaged("it does not begin with its metadata record");
-        const { counters, appliedIndex } = decodeMeta(value);
+        const { counters, appliedIndex } = decodePortableMeta(value);
         this.meta = { revision: counters.revision, appliedIndex };
       }
       if (key[1] === Table.current) this.keys++;

@@ -1,26 +1,33 @@
 /**
- * The generations of the state. Every record is stored under one generation. A snapshot is restored into a free
- * generation while the current state stays in use, and one small transaction then makes it current. Other generations
- * are deleted incrementally.
+ * Opens the current generation of the state.
  */
 
 import { AuthState } from "../auth/auth-state.ts";
 import { Authorizer } from "../auth/authorizer.ts";
-import type { BackendView } from "../backend/backend.ts";
+import type { Backend } from "../backend/backend.ts";
+import { damagedState } from "../backend/checked-records.ts";
+import { recoverCommit } from "../backend/large-commit.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import type { OperationCounts } from "../commands/operation-executor.ts";
 import { Compactor } from "../keys/compactor.ts";
-import { generationMax, generationPointerKey } from "../keys/key-layout.ts";
+import { generationPointerKey } from "../keys/key-layout.ts";
 import { KeySpace } from "../keys/key-space.ts";
 import { Lessor } from "../keys/lessor.ts";
-import { StoreError } from "../store-error.ts";
+import { type Rows, RowTables } from "../keys/row-tables.ts";
+import { type StorageTuning, storageTuning } from "../keys/storage-tuning.ts";
+import { Versions } from "../keys/versions.ts";
 import type { StoreEvent } from "../store-event.ts";
 import { CommandExecutor } from "./command-executor.ts";
-import { decodeMeta, freshMeta, type Meta, metaKey } from "./meta.ts";
+import { currentGeneration, hasRecords, Sweeper } from "./generations.ts";
+import { decodeMeta, decodePortableMeta, freshMeta, isPortableMeta, type Meta, metaKey } from "./meta.ts";
+import { migrationSteps } from "./migration.ts";
 
-/** What is made of the generation in force. */
+/** What is made of the current generation. */
 export type State = {
   readonly generation: number;
+  readonly rows: RowTables;
+  /** Where sidecars are read: the buffer itself if an earlier format was left as it is. */
+  readonly sidecars: Pick<Rows, "get">;
   readonly meta: Meta;
   readonly lessor: Lessor;
   readonly auth: AuthState;
@@ -28,97 +35,79 @@ export type State = {
   readonly executor: CommandExecutor;
   readonly compactor: Compactor;
   readonly sweeper: Sweeper;
+  /** The approximate size of this generation when it was opened, if others were still there; otherwise null. */
+  readonly ownBytes: number | null;
 };
 
-/** Opens the generation in force, or begins the first one. Throws `corrupt` or `format`. */
-export function loadState(
-  buffer: WriteBuffer,
-  sink: (event: StoreEvent) => void,
-  counts: OperationCounts,
-): State {
-  const pointer = buffer.get(generationPointerKey);
-  const generation = pointer?.[0] ?? 1;
-  if (generation < 1 || generation > generationMax)
-    throw new StoreError("corrupt", `generation ${generation}`);
-  const stored = buffer.get(metaKey(generation));
-  if (stored === undefined && pointer !== undefined)
-    throw new StoreError("corrupt", "the state has no meta record");
-  const meta = stored === undefined ? freshMeta() : decodeMeta(stored);
-  const lessor = new Lessor(buffer, generation);
-  const auth = new AuthState(buffer, generation, meta.auth);
-  const source = { auth, lessor };
-  const authorizer = new Authorizer(() => source);
-  const keys = new KeySpace(buffer, generation, lessor, meta.counters);
-  return {
-    generation,
-    meta,
-    lessor,
-    auth,
-    keys,
-    executor: new CommandExecutor({ keys, lessor, meta, auth, authorizer, sink, counts }),
-    compactor: new Compactor(buffer, keys.reader, keys.counts),
-    sweeper: new Sweeper(buffer, generation),
-  };
-}
+/** What a state is opened with. */
+export type StateSettings = {
+  readonly sink: (event: StoreEvent) => void;
+  readonly counts: OperationCounts;
+  readonly tuning: StorageTuning;
+};
 
-/** Deletes what other generations left behind. */
-export class Sweeper {
-  private readonly buffer: WriteBuffer;
-  private readonly generation: number;
-  private next = 1;
-
-  constructor(buffer: WriteBuffer, generation: number) {
-    this.buffer = buffer;
-    this.generation = generation;
-  }
-
-  get isDone(): boolean {
-    return this.next > generationMax;
-  }
-
-  /** Deletes up to `entriesMax` entries; true when nothing is left. */
-  step(entriesMax: number): boolean {
-    let left = entriesMax;
-    while (left > 0 && !this.isDone) {
-      if (this.next === this.generation) {
-        this.next++;
-        continue;
-      }
-      const doomed = this.collect(left);
-      for (const key of doomed) this.buffer.delete(key);
-      left -= doomed.length;
-      if (left > 0) this.next = this.nextOccupied();
-    }
-    return this.isDone;
-  }
-
-  private collect(entriesMax: number): Uint8Array[] {
-    const doomed: Uint8Array[] = [];
-    const cursor = this.buffer.cursor(Uint8Array.of(this.next), Uint8Array.of(this.next + 1));
-    while (doomed.length < entriesMax && cursor.next()) doomed.push(cursor.key);
-    cursor.close();
-    return doomed;
-  }
-
-  private nextOccupied(): number {
-    const cursor = this.buffer.cursor(Uint8Array.of(this.next + 1), null);
-    const next = cursor.next() ? (cursor.key[0] as number) : generationMax + 1;
-    cursor.close();
-    return next;
-  }
+/** Completes an interrupted commit, and migrates a state of an earlier format. Throws `corrupt`, `format` or `io`. */
+export function prepareState(backend: Backend, { tuning, sink }: Omit<StateSettings, "counts">): void {
+  recoverCommit(backend);
+  for (const buffer of migrationSteps(backend, tuning, sink)) buffer.commitNow();
 }
 
 /**
- * A generation, other than the current one, that is empty in the backend itself. Buffered deletions do not count: they
- * may still be in progress when the generation is written.
+ * Migrates a backend's state to the current format, without blocking the event loop for long. Opening a `Store` does the same
+ * synchronously. It continues an interrupted migration, and does nothing if the state is current. `sink` receives the progress, and
+ * `done` is called once, with a StoreError `corrupt`, `format` or `io` if it failed.
  */
-export function freeGeneration(backend: BackendView, current: number): number {
-  for (let step = 1; step < generationMax; step++) {
-    const candidate = ((current + step - 1) % generationMax) + 1;
-    const cursor = backend.cursor(Uint8Array.of(candidate), Uint8Array.of(candidate + 1), false);
-    const occupied = cursor.next();
-    cursor.close();
-    if (!occupied) return candidate;
-  }
-  return -1;
+export function migrateState(
+  backend: Backend,
+  sink: (event: StoreEvent) => void,
+  done: (error: Error | null) => void,
+): void {
+  const steps = migrationSteps(backend, storageTuning(), sink);
+  const proceed = (failure: Error | null): void => {
+    let step: IteratorResult<WriteBuffer, void>;
+    try {
+      if (failure !== null) throw failure;
+      step = steps.next();
+    } catch (error) {
+      done(error instanceof Error ? error : new Error(String(error)));
+      return;
+    }
+    if (step.done === true) done(null);
+    else step.value.commit(proceed);
+  };
+  recoverCommit(backend);
+  proceed(null);
+}
+
+/**
+ * Opens the current generation, or begins the first one. One in an earlier format appears without its keys. Throws `corrupt` or
+ * `format`.
+ */
+export function loadState(buffer: WriteBuffer, { sink, counts, tuning }: StateSettings): State {
+  const generation = currentGeneration(buffer);
+  const stored = buffer.get(metaKey(generation));
+  const isPortable = isPortableMeta(stored);
+  let meta = freshMeta();
+  if (stored !== undefined) meta = isPortable ? decodePortableMeta(stored) : decodeMeta(stored);
+  else if (buffer.get(generationPointerKey) !== undefined || hasRecords(buffer, generation, generation + 1))
+    throw damagedState("it has no meta record");
+  const isStored = stored !== undefined && !isPortable;
+  const versions = isStored
+    ? Versions.open(buffer, generation, tuning)
+    : Versions.create(buffer, generation, tuning);
+  const rows = new RowTables(buffer, generation);
+  if (isStored) rows.open();
+  const readRows = isPortable ? buffer : rows;
+  const lessor = new Lessor(readRows, generation);
+  const auth = new AuthState(readRows, generation, meta.auth);
+  const source = { auth, lessor };
+  const authorizer = new Authorizer(() => source);
+  const keys = new KeySpace(buffer, versions, lessor, meta.counters);
+  const sweeper = new Sweeper(buffer, generation);
+  return {
+    ...{ generation, rows, sidecars: readRows, meta, lessor, auth, keys, sweeper },
+    executor: new CommandExecutor({ keys, lessor, meta, auth, authorizer, sink, counts }),
+    compactor: new Compactor(versions, tuning.compactionBatch),
+    ownBytes: sweeper.isDone ? null : versions.log.storedBytes + versions.index.storedBytes,
+  };
 }

@@ -5,19 +5,14 @@
 
 import { ByteTree } from "../backend/byte-tree.ts";
 import { EventType, type RevisionChanges, type WatchEvent } from "../keys/change.ts";
+import { records } from "../keys/key-layout.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
-import type { PlacedChange, VersionReader } from "../keys/version-reader.ts";
+import type { AppliedChange } from "../keys/key-space.ts";
+import type { KeyValue } from "../keys/key-value.ts";
+import type { VersionReader } from "../keys/version-reader.ts";
+import type { VersionRecord } from "../keys/version-record.ts";
 import { IntervalIndex } from "./interval-index.ts";
-import {
-  eventBytes,
-  eventFor,
-  eventsBytes,
-  selectEvents,
-  type WatchBatch,
-  Watcher,
-  type WatchLimits,
-  type WatchRequest,
-} from "./watcher.ts";
+import { eventsBytes, type WatchBatch, Watcher, type WatchLimits, type WatchRequest } from "./watcher.ts";
 
 /** What the hub reads of the state. */
 export type WatchSource = {
@@ -43,15 +38,13 @@ export type WatchStatistics = {
 };
 
 type Gathered = {
-  /** The size of the events examined. */
-  bytes: number;
   readonly concerned: Map<Watcher, WatchEvent[]>;
   /** Watchers that became synced after some events had been examined. */
   readonly late: Set<Watcher>;
 };
 
 function nothingGathered(): Gathered {
-  return { bytes: 0, concerned: new Map(), late: new Set() };
+  return { concerned: new Map(), late: new Set() };
 }
 
 /** All watches of a store. */
@@ -62,7 +55,6 @@ export class WatchHub {
   private readonly byRange = new IntervalIndex<Watcher>();
   private readonly watchers = new Set<Watcher>();
   private ready: Watcher[] = [];
-  private readonly recent: RecentChanges;
   /** The events of the command that is being applied incrementally, if any. */
   private gathered: Gathered | null = null;
   private readonly limits: WatchLimits;
@@ -74,7 +66,6 @@ export class WatchHub {
   constructor(source: () => WatchSource, onReady: () => void, limits: WatchLimits) {
     this.source = source;
     this.limits = limits;
-    this.recent = new RecentChanges(limits.recentRevisionsMax, limits.recentBytesMax);
     this.onReady = onReady;
   }
 
@@ -166,27 +157,23 @@ export class WatchHub {
    * Takes the next events of a command that is applied incrementally, and keeps those that a watcher wants. Nothing is
    * delivered before {@link notify}, which receives the rest.
    */
-  gather(events: readonly WatchEvent[]): void {
-    if (events.length === 0) return;
+  gather(changes: readonly AppliedChange[]): void {
+    if (changes.length === 0) return;
     this.gathered ??= nothingGathered();
-    this.sortByWatcher(this.gathered, events);
+    this.sortByWatcher(this.gathered, changes);
   }
 
   /** Hands a new revision to the watchers in step. Called by the store, in order. */
-  notify(group: RevisionChanges): void {
-    const { revision, events } = group;
-    const [first] = events;
-    const isWhole = this.gathered === null;
-    if (isWhole && first !== undefined && events.length === 1) {
-      if (this.inStep > 0)
-        for (const watcher of this.holding(first.kv.key))
-          this.hand(watcher, revision, selectEvents(watcher, events));
-      this.remember(group, eventsBytes(events));
+  notify(revision: number, changes: readonly AppliedChange[]): void {
+    const [first] = changes;
+    if (this.gathered === null && this.inStep === 0) return;
+    if (this.gathered === null && first !== undefined && changes.length === 1) {
+      this.route(first, (watcher, event) => this.hand(watcher, revision, [event]));
       return;
     }
     const gathered = this.gathered ?? nothingGathered();
     this.gathered = null;
-    this.sortByWatcher(gathered, events);
+    this.sortByWatcher(gathered, changes);
     for (const [watcher, selected] of gathered.concerned) {
       if (watcher.synced && !gathered.late.has(watcher)) this.hand(watcher, revision, selected);
     }
@@ -197,29 +184,32 @@ export class WatchHub {
       this.unsync(watcher);
       this.list(watcher);
     }
-    if (isWhole) this.remember(group, gathered.bytes);
-    else this.recent.clear();
-  }
-
-  /** Only while a watcher lags: retaining every revision briefly costs the garbage collector as much as applying it. */
-  private remember(group: RevisionChanges, bytes: number): void {
-    if (this.inStep < this.watchers.size) this.recent.push(group, bytes);
-    else this.recent.clear();
   }
 
   /** Groups events by the synced watchers that want them. */
-  private sortByWatcher(gathered: Gathered, events: readonly WatchEvent[]): void {
-    const isWatched = this.inStep > 0;
-    const { concerned } = gathered;
-    for (const event of events) {
-      gathered.bytes += eventBytes(event);
-      if (!isWatched) continue;
-      for (const watcher of this.holding(event.kv.key)) {
-        if (!watcher.wants(event)) continue;
-        const list = concerned.get(watcher);
-        if (list === undefined) concerned.set(watcher, [eventFor(watcher, event)]);
-        else list.push(eventFor(watcher, event));
-      }
+  private sortByWatcher({ concerned }: Gathered, changes: readonly AppliedChange[]): void {
+    if (this.inStep === 0) return;
+    const add = (watcher: Watcher, event: WatchEvent): void => {
+      const list = concerned.get(watcher);
+      if (list === undefined) concerned.set(watcher, [event]);
+      else list.push(event);
+    };
+    for (const change of changes) this.route(change, add);
+  }
+
+  /** Makes a change's event for each synced watcher that wants it. They share it, and the previous value is read only if needed. */
+  private route({ kv, previous }: AppliedChange, take: (watcher: Watcher, event: WatchEvent) => void): void {
+    let event: WatchEvent | null = null;
+    let withPrevious: WatchEvent | null = null;
+    for (const watcher of this.holding(kv.key)) {
+      if (!watcher.wants(kv.version === 0)) continue;
+      event ??= eventOf({ ...kv, key: copyOf(kv.key), value: copyOf(kv.value) }, null);
+      if (!watcher.request.prevKv || previous === 0) take(watcher, event);
+      else
+        take(
+          watcher,
+          (withPrevious ??= eventOf(event.kv, this.source().reader.version(previous, event.kv.key))),
+        );
     }
   }
 
@@ -238,7 +228,6 @@ export class WatchHub {
   /** The state was replaced: every watcher's position is recomputed. {@link settle} must have been called first. */
   reset(): void {
     this.gathered = null;
-    this.recent.clear();
     for (const watcher of this.watchers) {
       this.unsync(watcher);
       watcher.partial = null;
@@ -304,33 +293,12 @@ export class WatchHub {
   private catchUp(watcher: Watcher): WatchBatch | null {
     const { revision } = this.source();
     const last = Math.min(revision, watcher.nextRevision + this.limits.catchUpRevisionsMax - 1);
-    const groups =
-      watcher.partial !== null || this.recent.get(watcher.nextRevision) === undefined
-        ? this.fromHistory(watcher, last)
-        : this.fromMemory(watcher, last);
+    const groups = this.fromHistory(watcher, last);
     if (watcher.nextRevision > revision) this.sync(watcher);
     else this.list(watcher);
     if (groups.length === 0) return null;
     for (const { events } of groups) this.sentEvents += events.length;
     return { kind: "events", groups, throughRevision: watcher.nextRevision - 1 };
-  }
-
-  private fromMemory(watcher: Watcher, last: number): RevisionChanges[] {
-    const groups: RevisionChanges[] = [];
-    const { compactRevision } = this.source();
-    let bytes = 0;
-    while (watcher.nextRevision <= last && bytes < this.limits.catchUpBytesMax) {
-      const group = this.recent.get(watcher.nextRevision) as RevisionChanges;
-      watcher.nextRevision++;
-      const events = selectEvents(
-        watcher,
-        group.events.filter((event) => watcher.holds(event.kv.key)),
-      ).map((event) => (group.revision > compactRevision ? event : { ...event, prevKv: null }));
-      if (events.length === 0) continue;
-      bytes += eventsBytes(events);
-      groups.push({ revision: group.revision, events });
-    }
-    return groups;
   }
 
   /** Reads whole revisions; one with more changes than a call may examine is gathered over several calls. */
@@ -342,27 +310,31 @@ export class WatchHub {
     let events = begun?.events ?? [];
     let bytes = 0;
     let passed = 0;
-    const walk = this.source().reader.changesFrom(watcher.nextRevision, begun?.nextKey);
-    while (walk.next()) {
-      const { change } = walk;
-      if (change.revision !== revision) {
+    const { log } = this.source().reader;
+    for (let next = begun?.next ?? log.after(watcher.nextRevision - 1); ; ) {
+      const record = log.seek(next);
+      if (record === null) break;
+      if (record.modRevision !== revision) {
         if (events.length > 0) groups.push({ revision, events });
         bytes += eventsBytes(events);
         events = [];
         watcher.nextRevision = revision === 0 ? watcher.nextRevision : revision + 1;
-        if (change.revision > last || bytes >= this.limits.catchUpBytesMax || passed >= catchUpChangesMax) {
-          walk.close();
-          if (change.revision > last) watcher.nextRevision = last + 1;
+        if (
+          record.modRevision > last ||
+          bytes >= this.limits.catchUpBytesMax ||
+          passed >= catchUpChangesMax
+        ) {
+          if (record.modRevision > last) watcher.nextRevision = last + 1;
           return groups;
         }
-        revision = change.revision;
+        revision = record.modRevision;
       } else if (passed >= catchUpChangesMax) {
-        watcher.partial = { revision, events, nextKey: walk.key };
-        walk.close();
+        watcher.partial = { revision, events, next };
         return groups;
       }
       passed++;
-      const event = this.eventOf(watcher, change);
+      next = record.sequence + 1;
+      const event = this.storedEvent(watcher, record);
       if (event !== null) events.push(event);
     }
     if (events.length > 0) groups.push({ revision, events });
@@ -370,72 +342,23 @@ export class WatchHub {
     return groups;
   }
 
-  private eventOf(watcher: Watcher, change: PlacedChange): WatchEvent | null {
-    if (change.type === EventType.put ? watcher.request.noPut : watcher.request.noDelete) return null;
-    if (!watcher.holds(change.key)) return null;
+  private storedEvent(watcher: Watcher, record: VersionRecord): WatchEvent | null {
+    const key = record.key();
+    if (!watcher.wants(record.version === 0) || !watcher.holds(key)) return null;
     const { reader, compactRevision } = this.source();
-    const wantsPrevious =
-      watcher.request.prevKv && change.prevModRevision !== 0 && change.revision > compactRevision;
-    return {
-      type: change.type,
-      kv: reader.outcomeOf(change),
-      prevKv: wantsPrevious ? reader.made(change.key, change.prevModRevision) : null,
-    };
+    const { previous, previousRevision, modRevision } = record;
+    const kv = reader.log.keyValue(record, key);
+    const wantsPrevious = watcher.request.prevKv && previousRevision !== 0 && modRevision > compactRevision;
+    return eventOf(kv, wantsPrevious ? reader.version(previous, key) : null);
   }
 }
 
-/**
- * The last revisions, in memory: a watcher that lags a little reads them from here, not from the history. A bounded, gapless run;
- * the oldest go when there are too many.
- */
-class RecentChanges {
-  private groups: RevisionChanges[] = [];
-  private sizes: number[] = [];
-  private head = 0;
-  private bytes = 0;
-  private readonly revisionsMax: number;
-  private readonly bytesMax: number;
+function eventOf(kv: KeyValue, prevKv: KeyValue | null): WatchEvent {
+  return { type: kv.version === 0 ? EventType.delete : EventType.put, kv, prevKv };
+}
 
-  constructor(revisionsMax: number, bytesMax: number) {
-    this.revisionsMax = revisionsMax;
-    this.bytesMax = bytesMax;
-  }
-
-  /** Appends the revision after the last one. A gap restarts the run. */
-  push(group: RevisionChanges, bytes: number): void {
-    const last = this.groups.at(-1);
-    if (last !== undefined && last.revision + 1 !== group.revision) this.clear();
-    this.groups.push(group);
-    this.sizes.push(bytes);
-    this.bytes += bytes;
-    while (this.groups.length - this.head > this.revisionsMax || this.bytes > this.bytesMax) this.drop();
-    if (this.head > this.revisionsMax) this.shrink();
-  }
-
-  clear(): void {
-    if (this.groups.length === 0) return;
-    this.groups = [];
-    this.sizes = [];
-    this.head = 0;
-    this.bytes = 0;
-  }
-
-  /** A revision's changes, or undefined when it is not in memory. */
-  get(revision: number): RevisionChanges | undefined {
-    const first = this.groups[this.head];
-    if (first === undefined || revision < first.revision) return undefined;
-    return this.groups[this.head + revision - first.revision];
-  }
-
-  private drop(): void {
-    this.bytes -= this.sizes[this.head] ?? 0;
-    this.head++;
-    if (this.head >= this.groups.length) this.clear();
-  }
-
-  private shrink(): void {
-    this.groups = this.groups.slice(this.head);
-    this.sizes = this.sizes.slice(this.head);
-    this.head = 0;
-  }
+function copyOf(bytes: Uint8Array): Uint8Array {
+  const copy = records.cut(bytes.length);
+  copy.set(bytes);
+  return copy;
 }

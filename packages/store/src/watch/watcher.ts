@@ -2,7 +2,7 @@
  * One watch: its request, its undelivered events, and the bounded buffer between the state and its consumer.
  */
 
-import { EventType, type RevisionChanges, type WatchEvent } from "../keys/change.ts";
+import type { RevisionChanges, WatchEvent } from "../keys/change.ts";
 import { type KeyRange, rangeHolds } from "../keys/key-range.ts";
 
 /** The parameters of a watch (WatchCreateRequest). The server's stream handles IDs, fragments and `created`. */
@@ -32,7 +32,7 @@ export type WatchBatch =
       readonly kind: "canceled";
       /** The watch needs revisions below this one, which are forgotten. The watcher is closed. */
       readonly compactRevision: number;
-      /** If present, the reason instead: the next event has a value that cannot be decrypted. `compactRevision` is 0 then. */
+      /** If present, the reason instead: the next event is damaged, or has a value that cannot be decrypted. `compactRevision` is 0 then. */
       readonly error?: Error;
     };
 
@@ -44,8 +44,9 @@ export type WatchLimits = {
   /** Revisions that one poll of a lagging watcher examines (etcd's batch), and bytes after which it stops. */
   readonly catchUpRevisionsMax: number;
   readonly catchUpBytesMax: number;
-  /** Revisions, and about their bytes, that all watches share in memory. */
+  /** @deprecated Has no effect: lagging watches read the version log. */
   readonly recentRevisionsMax: number;
+  /** @deprecated Has no effect. */
   readonly recentBytesMax: number;
 };
 
@@ -54,15 +55,17 @@ export const defaultWatchLimits: WatchLimits = {
   bufferBytesMax: 1024 * 1024,
   catchUpRevisionsMax: 1000,
   catchUpBytesMax: 4 * 1024 * 1024,
+  /* oxlint-disable typescript/no-deprecated -- released fields stay readable */
   recentRevisionsMax: 4096,
   recentBytesMax: 8 * 1024 * 1024,
+  /* oxlint-enable typescript/no-deprecated */
 };
 
-/** Events of a revision up to the change at `nextKey`, a stored key. */
+/** Events of a revision up to the version with the sequence number `next`. */
 export type PartialRevision = {
   readonly revision: number;
   readonly events: WatchEvent[];
-  readonly nextKey: Uint8Array;
+  readonly next: number;
 };
 
 /** A watch on a hub. Made by `WatchHub.watch`, driven by it; the consumer calls `poll`. */
@@ -105,9 +108,9 @@ export class Watcher {
     return this.groups.length;
   }
 
-  /** Whether this watch's filters accept an event. The key is not checked. */
-  wants(event: WatchEvent): boolean {
-    return event.type === EventType.put ? !this.request.noPut : !this.request.noDelete;
+  /** Whether this watch's filters accept a put or a deletion. */
+  wants(isDeletion: boolean): boolean {
+    return isDeletion ? !this.request.noDelete : !this.request.noPut;
   }
 
   holds(key: Uint8Array): boolean {
@@ -136,20 +139,6 @@ export class Watcher {
   }
 }
 
-/** A group as a watcher receives it: only its events, with previous values only if requested. */
-export function selectEvents(watcher: Watcher, events: readonly WatchEvent[]): WatchEvent[] {
-  const selected: WatchEvent[] = [];
-  for (const event of events) if (watcher.wants(event)) selected.push(eventFor(watcher, event));
-  return selected;
-}
-
-/** An event for a watcher, with the previous value only if requested. */
-export function eventFor(watcher: Watcher, event: WatchEvent): WatchEvent {
-  return watcher.request.prevKv || event.prevKv === null
-    ? event
-    : { type: event.type, kv: event.kv, prevKv: null };
-}
-
 /** Bytes that a group of events keeps alive, about. */
 export function eventsBytes(events: readonly WatchEvent[]): number {
   let bytes = 0;
@@ -158,7 +147,7 @@ export function eventsBytes(events: readonly WatchEvent[]): number {
 }
 
 /** Bytes that an event keeps alive, about. */
-export function eventBytes({ kv, prevKv }: WatchEvent): number {
+function eventBytes({ kv, prevKv }: WatchEvent): number {
   const previous = prevKv === null ? 0 : prevKv.key.length + prevKv.value.length;
   return 200 + kv.key.length + kv.value.length + previous;
 }

@@ -24,7 +24,6 @@ export const fullTables: Flavour = {
     const watchLimits = {
       bufferEventsMax: random.pick([1, 1, 3]),
       catchUpRevisionsMax: random.pick([1, 3]),
-      recentRevisionsMax: random.pick([1, 1, 10]),
     };
     const restarts = moments(plan, random, 1000, 1500).map(
       (atMs): Timed => ({

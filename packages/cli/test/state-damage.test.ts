@@ -1,0 +1,38 @@
+/** A member whose database file has a flipped bit. */
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { connect } from "@quorate/client";
+import { until } from "@quorate/member/test/until";
+import { ProcessCluster } from "./acceptance/process-cluster.ts";
+
+test("a damaged value fails its reads and watches, is logged, and leaves other keys usable", async (context) => {
+  const cluster = await ProcessCluster.start("quorate", { members: 1 });
+  context.after(() => cluster.stop());
+  const [member = assert.fail()] = cluster.members;
+  await using client = await connect({ endpoints: [member.clientUrl] });
+  await client.put("account", "balance=1000000".padEnd(3000));
+  await client.put("other", "intact");
+  await cluster.signal(member, "SIGTERM");
+
+  const path = join(member.dataDir, "state/data.mdb");
+  const file = readFileSync(path);
+  file.write("9", file.indexOf("balance=1000000") + "balance=".length);
+  writeFileSync(path, file);
+  await cluster.startMember(member);
+
+  await assert.rejects(client.get("account"), /corrupt/);
+  // The watch stream fails, so that the client tries other members.
+  const watch = client.watch({ key: "account", startRevision: 1 });
+  await until(async () => {
+    const metrics = await (await fetch(`${member.clientUrl}/metrics`)).text();
+    return /grpc_method="Watch",grpc_code="DataLoss"\} [1-9]/.test(metrics);
+  });
+  watch.close();
+  await until(() => member.output.includes('"state-damaged"'));
+  assert.equal((await client.get("other"))?.text(), "intact");
+  await client.put("account", "balance=0");
+  assert.equal((await client.get("account"))?.text(), "balance=0");
+});

@@ -1,0 +1,307 @@
+/**
+ * The key index: each key's newest version, in key order. A deleted key stays as a tombstone until its deletion is compacted.
+ *
+ * Writing a block for every put would cost most of the put. A new entry therefore goes to the delta in memory, and a block is
+ * rewritten when many entries wait for it, or when one of them has become the oldest of a full delta. The delta is not stored:
+ * opening a state rebuilds it from the version log.
+ */
+
+import { noBytes } from "@quorate/bytes";
+import type { BackendView } from "../backend/backend.ts";
+import { Block, BlockPacker, offsetBytes } from "../blocks/block.ts";
+import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";
+import type { BlockTables } from "./block-tables.ts";
+import { type DeltaEntry, IndexDelta } from "./index-delta.ts";
+import { compareKey, type IndexEntry, isTombstoneAt, lowerBound, readEntry, readKey } from "./index-entry.ts";
+import type { KeyRange } from "./key-range.ts";
+import type { StorageTuning } from "./storage-tuning.ts";
+
+const Column = {
+  /** 0 while the block has no stored entries. */
+  id: 0,
+  size: 1,
+  storedKeys: 2,
+  /** The stored block reflects all versions before this sequence number. */
+  mergedBefore: 3,
+  /** The revision of the block's oldest stored tombstone; 0 if it has none. */
+  oldestTombstone: 4,
+  stamp: 5,
+  /** Live keys, including the delta. */
+  keys: 6,
+  /** The block's list in the delta, and its length. */
+  head: 7,
+  waiting: 8,
+} as const;
+
+const shape: DirectoryShape = { columns: 9, storedColumns: 5, summed: Column.keys };
+
+const emptyBlock = new Block();
+const noEntries: readonly DeltaEntry[] = [];
+
+/** The delta of a small index is bounded by this many entries per directory row, since more would save few writes. */
+const deltaEntriesPerRow = 32;
+/** One step of compaction rewrites this many blocks at most. */
+const purgedBlocksMax = 64;
+
+export class KeyIndex {
+  directory: Directory;
+  private readonly tables: BlockTables;
+  private readonly view: BackendView;
+  private readonly tuning: StorageTuning;
+  private delta: IndexDelta;
+  /** The sequence number after the newest entry. */
+  private next: number;
+  /** The last lookup, since a write of the same key usually follows. */
+  private lastKey: Uint8Array | null = null;
+  private lastPlace: Place = nowhere;
+
+  /** An index without blocks. Call {@link load} next. */
+  constructor(tables: BlockTables, view: BackendView, tuning: StorageTuning, mergedBefore: number) {
+    this.tables = tables;
+    this.view = view;
+    this.tuning = tuning;
+    this.directory = new Directory(tables.indexPages, shape, tuning.pageRows);
+    this.delta = new IndexDelta(mergedBefore);
+    this.next = mergedBefore;
+  }
+
+  /** Reads the directory. Every version from {@link mergedBefore} on must be replayed next. Throws `corrupt`. */
+  load(pages: number): void {
+    const { directory } = this;
+    if (pages === 0) directory.append([]);
+    else directory.load(pages);
+    for (let place = directory.first; place !== nowhere; place = directory.next(place))
+      directory.set(place, Column.keys, directory.get(place, Column.storedKeys));
+  }
+
+  /** A copy of the index as it is now, which reads through `view`. */
+  clone(view: BackendView): KeyIndex {
+    const copy = new KeyIndex(this.tables, view, this.tuning, this.next);
+    copy.directory = this.directory.clone();
+    copy.delta = this.delta.clone();
+    return copy;
+  }
+
+  /** The stored blocks reflect all versions before this sequence number. */
+  get mergedBefore(): number {
+    return this.delta.oldest;
+  }
+
+  get liveKeys(): number {
+    return this.directory.sum(0, Number.POSITIVE_INFINITY);
+  }
+
+  /** Bytes of the stored blocks. */
+  get storedBytes(): number {
+    const { directory } = this;
+    let bytes = 0;
+    for (let place = 0; place !== nowhere; place = directory.next(place))
+      bytes += directory.get(place, Column.size);
+    return bytes;
+  }
+
+  /** A key's entry, which may be a tombstone. Throws `corrupt`. */
+  get(key: Uint8Array): IndexEntry | null {
+    const place = this.directory.find(key);
+    this.lastKey = key;
+    this.lastPlace = place;
+    const head = this.directory.get(place, Column.head);
+    const waiting =
+      head === 0 ? null : this.delta.find(head, this.directory.get(place, Column.mergedBefore), key);
+    if (waiting !== null) return waiting;
+    const block = this.blockAt(place);
+    const slot = lowerBound(block, key);
+    if (slot === block.count || compareKey(block.bytes, block.start(slot), key) !== 0) return null;
+    return readEntry(block.bytes, block.start(slot));
+  }
+
+  /** Records a key's new version. `wasLive`: the key existed before it. */
+  set(key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
+    const { directory, delta, tuning } = this;
+    const place = key === this.lastKey ? this.lastPlace : directory.find(key);
+    this.lastKey = null;
+    this.add(place, key, entry, wasLive);
+    if (directory.get(place, Column.waiting) >= tuning.blockDeltaEntries) this.merge(place);
+    const entriesMax = Math.min(
+      tuning.deltaEntries,
+      directory.pageCount * tuning.pageRows * deltaEntriesPerRow,
+    );
+    // Two at a time shrink a delta that is above its bound without a long pause.
+    for (let left = 2; left > 0 && this.next - delta.oldest > entriesMax; left--) this.mergeOldest();
+    while (delta.bytes > tuning.deltaBytes) this.mergeOldest();
+  }
+
+  /** Like {@link set}, for a version that was written before the state was opened. */
+  replay(key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
+    const place = this.directory.find(key);
+    if (entry.sequence >= this.directory.get(place, Column.mergedBefore))
+      this.add(place, key, entry, wasLive);
+    this.next = entry.sequence + 1;
+  }
+
+  /** Moves {@link mergedBefore} on by one version. Returns whether that took a merge. */
+  mergeOldest(): boolean {
+    const key = this.delta.oldestKey();
+    if (key !== null) this.merge(this.directory.find(key));
+    this.delta.dropOldest();
+    return key !== null;
+  }
+
+  /**
+   * Removes some of the tombstones from before a revision, starting at the block of `from`, and joins blocks that become small.
+   * Returns where to continue, or null at the end. Those tombstones must be older than {@link mergedBefore}.
+   */
+  purge(from: Uint8Array, revision: number): Uint8Array | null {
+    const { directory } = this;
+    const isDue = (place: Place): boolean => {
+      const oldest = directory.get(place, Column.oldestTombstone);
+      return oldest !== 0 && oldest < revision;
+    };
+    let first = directory.find(from);
+    while (first !== nowhere && !isDue(first)) first = directory.next(first);
+    if (first === nowhere) return null;
+    let count = 1;
+    while (count < Math.min(directory.rowsFrom(first), purgedBlocksMax) && isDue(first + count)) count++;
+    const isSmall = (place: Place): boolean => directory.get(place, Column.size) < this.tuning.blockBytes / 2;
+    if (count < directory.rowsFrom(first) && isSmall(first + count)) count++;
+    if (!directory.isFirstOfPage(first) && isSmall(first - 1)) [first, count] = [first - 1, count + 1];
+    const fence = directory.fence(first);
+    this.rewrite(first, count, this.tuning.blockBytes, (place, packer) => {
+      const waiting = this.takeWaiting(place);
+      const block = this.blockAt(place);
+      const isKept = (start: number): boolean =>
+        !isTombstoneAt(block.bytes, start) || readEntry(block.bytes, start).modRevision >= revision;
+      mergeInto(packer, block, waiting, locate(block, waiting), (low, high) => {
+        for (let slot = low; slot < high; slot++)
+          if (isKept(block.start(slot))) packer.add(block.bytes, block.start(slot), block.end(slot));
+      });
+    });
+    return fence;
+  }
+
+  /** The stored block of a row, valid until the next block is read. */
+  blockAt(place: Place): Block {
+    const id = this.directory.get(place, Column.id);
+    if (id === 0) return emptyBlock;
+    return this.tables.indexBlocks.read(this.view, id, this.directory.get(place, Column.stamp));
+  }
+
+  /** The entries of a range that wait for a row's block, in key order. */
+  waitingAt(place: Place, range: KeyRange): readonly DeltaEntry[] {
+    const head = this.directory.get(place, Column.head);
+    return head === 0 ? noEntries : this.delta.sorted(head, range);
+  }
+
+  private add(place: Place, key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
+    const { directory } = this;
+    this.delta.add(key, entry, directory.get(place, Column.head));
+    this.next = entry.sequence + 1;
+    directory.set(place, Column.head, entry.sequence);
+    directory.set(place, Column.waiting, directory.get(place, Column.waiting) + 1);
+    if (wasLive !== entry.version > 0)
+      directory.set(place, Column.keys, directory.get(place, Column.keys) + (wasLive ? -1 : 1));
+  }
+
+  private takeWaiting(place: Place): readonly DeltaEntry[] {
+    return this.delta.sorted(this.directory.get(place, Column.head), null);
+  }
+
+  private merge(place: Place): void {
+    const { blockBytes } = this.tuning;
+    const waiting = this.takeWaiting(place);
+    const block = this.blockAt(place);
+    const slots = locate(block, waiting);
+    let size = block.size;
+    for (const [at, { start, end }] of waiting.entries()) {
+      const slot = slots[at] as number;
+      size += end - start - (slot < 0 ? -offsetBytes : block.end(slot) - block.start(slot));
+    }
+    // Where keys arrive in order, the blocks behind them stay full. Elsewhere a split leaves room in each part.
+    const isAppended = slots[0] === ~block.count;
+    const evenSize = size / Math.ceil(size / blockBytes) + blockBytes / 16;
+    const sizeMax = isAppended || size <= blockBytes ? blockBytes : Math.min(blockBytes, evenSize);
+    this.rewrite(place, 1, sizeMax, (_, packer) =>
+      mergeInto(packer, block, waiting, slots, (low, high) => packer.addRun(block, low, high)),
+    );
+  }
+
+  /** Replaces consecutive blocks of one page with what `pack` makes of each. It must read a block before it adds anything. */
+  private rewrite(
+    first: Place,
+    count: number,
+    sizeMax: number,
+    pack: (place: Place, packer: BlockPacker) => void,
+  ): void {
+    const { directory } = this;
+    const blocks = this.tables.indexBlocks;
+    const rows: Row[] = [];
+    const freeIds: number[] = [];
+    let lastKey = noBytes;
+    const packer = new BlockPacker(sizeMax, (block) => {
+      const { bytes } = block;
+      const fence = rows.length === 0 ? directory.fence(first) : separator(lastKey, readKey(bytes, 0));
+      lastKey = readKey(bytes, block.start(block.count - 1));
+      let [keys, oldestTombstone] = [block.count, 0];
+      for (let slot = 0; slot < block.count; slot++) {
+        if (!isTombstoneAt(bytes, block.start(slot))) continue;
+        const { modRevision } = readEntry(bytes, block.start(slot));
+        if (oldestTombstone === 0 || modRevision < oldestTombstone) oldestTombstone = modRevision;
+        keys--;
+      }
+      const id = freeIds.shift() ?? blocks.nextId++;
+      const stamp = blocks.write(id, block);
+      rows.push({ fence, values: [id, block.size, keys, this.next, oldestTombstone, stamp, keys] });
+    });
+    for (let place = first; place < first + count; place++) {
+      const id = directory.get(place, Column.id);
+      if (id !== 0) freeIds.push(id);
+      pack(place, packer);
+    }
+    packer.finish();
+    for (const id of freeIds) blocks.remove(id);
+    // The keys of a row that disappears belong to its predecessor, which the first row does not have.
+    if (rows.length === 0 && first === 0) rows.push({ fence: noBytes, values: [0, 0, 0, this.next] });
+    directory.splice(first, count, rows);
+    this.lastKey = null;
+  }
+}
+
+/** For each entry, the slot that it replaces, or the complement (`~`) of the slot before which it is inserted. */
+function locate(block: Block, entries: readonly DeltaEntry[]): number[] {
+  let slot = 0;
+  return entries.map(({ bytes, keyStart, keyEnd }) => {
+    const orderAt = (at: number): number =>
+      at === block.count ? 1 : compareKey(block.bytes, block.start(at), bytes, keyStart, keyEnd);
+    let order = orderAt(slot);
+    if (order < 0) {
+      slot = lowerBound(block, bytes, slot + 1, keyStart, keyEnd);
+      order = orderAt(slot);
+    }
+    return order === 0 ? slot++ : ~slot;
+  });
+}
+
+/** Packs a block with its new entries. `addStored` packs the slots `[low, high)` between them. */
+function mergeInto(
+  packer: BlockPacker,
+  block: Block,
+  entries: readonly DeltaEntry[],
+  slots: readonly number[],
+  addStored: (low: number, high: number) => void,
+): void {
+  let next = 0;
+  for (const [at, { bytes, start, end }] of entries.entries()) {
+    const slot = slots[at] as number;
+    addStored(next, slot < 0 ? ~slot : slot);
+    packer.add(bytes, start, end);
+    next = slot < 0 ? ~slot : slot + 1;
+  }
+  addStored(next, block.count);
+}
+
+/** The shortest key above `low` that is at most `high`. */
+function separator(low: Uint8Array, high: Uint8Array): Uint8Array {
+  let shared = 0;
+  while (shared < low.length && low[shared] === high[shared]) shared++;
+  return high.slice(0, shared + 1);
+}

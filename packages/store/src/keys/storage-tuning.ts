@@ -1,0 +1,42 @@
+/**
+ * Sizes of the version log and the key index. They are not part of the format: a state opens with any of them. Tests and the
+ * simulator use small ones, so that a few keys cause splits and merges.
+ */
+
+import { blockBytesMax } from "../blocks/block.ts";
+import { pageRowsMax } from "../blocks/directory.ts";
+import { invariant } from "../store-error.ts";
+
+/** @internal */
+export type StorageTuning = {
+  /** The size of a full block. */
+  readonly blockBytes: number;
+  /** Blocks per directory page. */
+  readonly pageRows: number;
+  /** A longer value is stored in a record of its own. */
+  readonly inlineValueBytes: number;
+  /** A block of the index is merged when this many of the delta's entries belong to it. */
+  readonly blockDeltaEntries: number;
+  /** The bound of the delta, in versions and in bytes. It also bounds the work of opening a state. */
+  readonly deltaEntries: number;
+  readonly deltaBytes: number;
+  /** Compaction collects this many superseded versions, and then removes them in one pass over the log. */
+  readonly compactionBatch: number;
+};
+
+const defaults: StorageTuning = {
+  blockBytes: blockBytesMax,
+  pageRows: 128,
+  inlineValueBytes: 1280,
+  blockDeltaEntries: 64,
+  deltaEntries: 256 * 1024,
+  deltaBytes: 32 * 1024 * 1024,
+  compactionBatch: 256 * 1024,
+};
+
+export function storageTuning(changes: Partial<StorageTuning> = {}): StorageTuning {
+  const tuning = { ...defaults, ...changes };
+  const isValid = tuning.blockBytes <= blockBytesMax && tuning.pageRows <= pageRowsMax;
+  invariant(isValid && Object.values(tuning).every((value) => value > 0), "the storage tuning is invalid");
+  return tuning;
+}

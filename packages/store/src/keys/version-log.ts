@@ -1,0 +1,262 @@
+/**
+ * The version log: every put and deletion, written once, in the order of revisions. A version is addressed by its *sequence number*,
+ * which is local to one state: members need not agree on it. Watches read the log directly.
+ *
+ * Versions that a state already had before its compacted revision when it was migrated come first, in any order.
+ */
+
+import { noBytes } from "@quorate/bytes";
+import type { BackendView } from "../backend/backend.ts";
+import { damagedState } from "../backend/checked-records.ts";
+import { Block, BlockPacker } from "../blocks/block.ts";
+import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";
+import type { BlockTables } from "./block-tables.ts";
+import { deletedKeyValue, type KeyValue } from "./key-value.ts";
+import type { StorageTuning } from "./storage-tuning.ts";
+import {
+  isApartAt,
+  revisionAt,
+  sequenceAt,
+  type VersionHead,
+  VersionRecord,
+  versionBytesMax,
+  writeVersion,
+} from "./version-record.ts";
+
+/** `sequence` and `revision` are those of a block's first version. `bytes` includes the values that are stored apart. */
+const Column = { sequence: 0, revision: 1, id: 2, size: 3, bytes: 4, stamp: 5 } as const;
+
+const shape: DirectoryShape = {
+  columns: 6,
+  storedColumns: 5,
+  summed: Column.bytes,
+};
+
+/** The place of the unfinished block, which has no row. */
+const tailPlace: Place = -2;
+
+export class VersionLog {
+  directory: Directory;
+  /** The newest versions. They are stored with the state's header until they fill a block. */
+  tail: Block = new Block().clear();
+  nextSequence = 1;
+  private readonly tables: BlockTables;
+  private readonly view: BackendView;
+  private readonly tuning: StorageTuning;
+  private readonly record = new VersionRecord();
+  private readonly scanned = new VersionRecord();
+
+  constructor(tables: BlockTables, view: BackendView, tuning: StorageTuning) {
+    this.tables = tables;
+    this.view = view;
+    this.tuning = tuning;
+    this.directory = new Directory(tables.versionPages, shape, tuning.pageRows);
+  }
+
+  /** A copy of the log as it is now, which reads through `view`. */
+  clone(view: BackendView): VersionLog {
+    const copy = new VersionLog(this.tables, view, this.tuning);
+    copy.directory = this.directory.clone();
+    copy.tail = this.tail.clone();
+    copy.nextSequence = this.nextSequence;
+    return copy;
+  }
+
+  /** Bytes of the stored blocks and their values. */
+  get storedBytes(): number {
+    return this.directory.sum(this.directory.first, Number.POSITIVE_INFINITY);
+  }
+
+  /** Appends the version with the sequence number {@link nextSequence}. */
+  append(key: Uint8Array, head: VersionHead, value: Uint8Array, isEncrypted: boolean): void {
+    const { tail } = this;
+    const isApart = value.length > this.tuning.inlineValueBytes;
+    const bytesMax = versionBytesMax(key, head, isApart ? null : value);
+    if (!tail.fits(bytesMax, this.tuning.blockBytes)) this.closeTail();
+    if (isApart) this.tables.values.write(head.sequence, value);
+    tail.begin(bytesMax);
+    tail.used = writeVersion(tail.bytes, tail.used, key, head, isApart ? value.length : value, isEncrypted);
+    this.nextSequence++;
+  }
+
+  /** The first version from a sequence number on, or null. The record is valid until the next read. Throws `corrupt`. */
+  seek(sequence: number): VersionRecord | null {
+    let place = this.placeOf(sequence);
+    if (place === nowhere) place = this.orTail(this.directory.first);
+    const block = this.blockAt(place);
+    const slot = slotOf(block, sequence);
+    if (slot < block.count) return this.record.open(block, slot);
+    if (place === tailPlace) return null;
+    const following = this.blockAt(this.orTail(this.directory.next(place)));
+    return following.count === 0 ? null : this.record.open(following, 0);
+  }
+
+  /** Like {@link seek}, but null if compaction has removed that version. */
+  find(sequence: number): VersionRecord | null {
+    const record = sequence === 0 ? null : this.seek(sequence);
+    return record?.sequence === sequence ? record : null;
+  }
+
+  /** Like {@link seek}, for a version that must exist. */
+  read(sequence: number): VersionRecord {
+    const record = this.find(sequence);
+    if (record === null) throw damagedState(`version ${sequence} is missing`);
+    return record;
+  }
+
+  /** The version that was just read, with its value. `key` is its key. Throws `corrupt`. */
+  keyValue(record: VersionRecord, key: Uint8Array): KeyValue {
+    const { createRevision, modRevision, version, lease } = record;
+    if (version === 0) return deletedKeyValue(key, modRevision);
+    const value = record.isApart ? this.tables.values.read(this.view, record.sequence) : record.inlineValue();
+    if (!record.isEncrypted) return { key, value, createRevision, modRevision, version, lease };
+    return { key, value, createRevision, modRevision, version, lease, sealed: true };
+  }
+
+  /**
+   * The sequence number that separates the versions up to a revision from later ones. The revision must be at least the compacted
+   * revision minus one.
+   */
+  after(revision: number): number {
+    const { tail } = this;
+    const isInTail = tail.count > 0 && revisionAt(tail, 0) <= revision;
+    const place = isInTail ? tailPlace : this.directory.findBy(Column.revision, revision);
+    if (place === nowhere) return 1;
+    const block = this.blockAt(place);
+    let slot = block.count - 1;
+    while (revisionAt(block, slot) > revision) slot--;
+    return sequenceAt(block, slot) + 1;
+  }
+
+  /** Replaces a version's value with an encrypted one. */
+  replaceValue(sequence: number, value: Uint8Array): void {
+    if (this.placeOf(sequence) === tailPlace) this.closeTail();
+    const record = this.read(sequence);
+    const key = record.key();
+    const isApart = value.length > this.tuning.inlineValueBytes;
+    const entry = new Uint8Array(versionBytesMax(key, record, isApart ? null : value));
+    const end = writeVersion(entry, 0, key, record, isApart ? value.length : value, true);
+    if (isApart) this.tables.values.write(sequence, value);
+    else if (record.isApart) this.tables.values.remove(sequence);
+    this.rewrite(this.placeOf(sequence), (block, packer) => {
+      const slot = slotOf(block, sequence);
+      packer.addRun(block, 0, slot);
+      packer.add(entry, 0, end);
+      packer.addRun(block, slot + 1, block.count);
+      return false;
+    });
+  }
+
+  /**
+   * Removes the versions `doomed[from…]`, which are sorted, from a few consecutive blocks, and packs the rest densely. Returns the
+   * position in `doomed` at which to continue, and the number of blocks that it has read.
+   */
+  remove(doomed: Float64Array, from: number, blocksMax: number): { next: number; blocks: number } {
+    const { directory, tables } = this;
+    const placeAt = (at: number): Place =>
+      at < doomed.length ? this.placeOf(doomed[at] as number) : nowhere;
+    let next = from;
+    // Some are gone already if an earlier attempt was interrupted.
+    if (this.find(doomed[next] as number) === null) return { next: next + 1, blocks: 0 };
+    if (placeAt(next) === tailPlace) this.closeTail();
+    let first = placeAt(next);
+    if (
+      !directory.isFirstOfPage(first) &&
+      directory.get(first - 1, Column.size) < this.tuning.blockBytes * 0.75
+    )
+      first--;
+    const start = next;
+    let blocks = 0;
+    this.rewrite(first, (block, packer, following) => {
+      let kept = 0;
+      for (let slot = 0; slot < block.count && next < doomed.length; slot++) {
+        const sequence = sequenceAt(block, slot);
+        while (next < doomed.length && (doomed[next] as number) < sequence) next++;
+        if (doomed[next] !== sequence) continue;
+        if (isApartAt(block, slot)) tables.values.remove(sequence);
+        packer.addRun(block, kept, slot);
+        kept = slot + 1;
+        next++;
+      }
+      packer.addRun(block, kept, block.count);
+      if (following === nowhere || (++blocks >= blocksMax && next > start)) return false;
+      return placeAt(next) === following || packer.hasRoomFor(directory.get(following, Column.size));
+    });
+    return { next, blocks: Math.max(1, blocks) };
+  }
+
+  /**
+   * Replaces consecutive blocks with what `pack` makes of them. It returns whether to go on with the following row, which is
+   * nowhere at the end of the page.
+   */
+  private rewrite(
+    first: Place,
+    pack: (block: Block, packer: BlockPacker, following: Place) => boolean,
+  ): void {
+    const { directory, tables } = this;
+    const rows: Row[] = [];
+    const freeIds: number[] = [];
+    const packer = new BlockPacker(this.tuning.blockBytes, (block) => {
+      rows.push({
+        fence: noBytes,
+        values: this.store(freeIds.shift() ?? tables.versionBlocks.nextId++, block),
+      });
+    });
+    let place = first;
+    for (let isMore = true; isMore; place++) {
+      const block = this.blockAt(place);
+      freeIds.push(directory.get(place, Column.id));
+      isMore = pack(block, packer, directory.rowsFrom(place) > 1 ? place + 1 : nowhere);
+    }
+    packer.finish();
+    for (const id of freeIds) tables.versionBlocks.remove(id);
+    directory.splice(first, place - first, rows);
+  }
+
+  private closeTail(): void {
+    this.directory.append(this.store(this.tables.versionBlocks.nextId++, this.tail));
+    this.tail.clear();
+  }
+
+  /** Writes a block, and returns its row. */
+  private store(id: number, block: Block): number[] {
+    let bytes = block.size;
+    for (let slot = 0; slot < block.count; slot++)
+      if (isApartAt(block, slot)) bytes += this.scanned.open(block, slot).valueBytes;
+    const stamp = this.tables.versionBlocks.write(id, block);
+    return [sequenceAt(block, 0), revisionAt(block, 0), id, block.size, bytes, stamp];
+  }
+
+  /** The last block that starts at or before a sequence number. */
+  private placeOf(sequence: number): Place {
+    const { tail } = this;
+    if (tail.count > 0 && sequence >= sequenceAt(tail, 0)) return tailPlace;
+    return this.directory.findBy(Column.sequence, sequence);
+  }
+
+  private orTail(place: Place): Place {
+    return place === nowhere ? tailPlace : place;
+  }
+
+  private blockAt(place: Place): Block {
+    if (place === tailPlace) return this.tail;
+    const { directory } = this;
+    const stamp = directory.get(place, Column.stamp);
+    return this.tables.versionBlocks.read(this.view, directory.get(place, Column.id), stamp);
+  }
+}
+
+/** The first slot with at least this sequence number. */
+function slotOf(block: Block, sequence: number): number {
+  if (block.count === 0) return 0;
+  // Sequence numbers are consecutive until compaction removes some.
+  let high = Math.max(0, Math.min(block.count, sequence - sequenceAt(block, 0)));
+  if (high < block.count && sequenceAt(block, high) === sequence) return high;
+  let low = 0;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (sequenceAt(block, middle) < sequence) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

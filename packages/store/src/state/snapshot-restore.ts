@@ -1,0 +1,164 @@
+/**
+ * Restores a snapshot into a free generation.
+ */
+
+import { type Backend, changesOf } from "../backend/backend.ts";
+import type { StorageTuning } from "../keys/storage-tuning.ts";
+import { invariant, StoreError } from "../store-error.ts";
+import { freeGeneration } from "./generations.ts";
+import { Migration } from "./migration.ts";
+import type { Hasher } from "./sha256.ts";
+import { SnapshotFormat, SnapshotParser } from "./snapshot-parser.ts";
+
+const batchBytesMax = 1024 * 1024;
+/**
+ * The same for a caller that waits: so much, or so many records, are one transaction that is committed while others work. To hand it
+ * over takes about ten milliseconds.
+ */
+const pacedBytesMin = 8 * 1024 * 1024;
+const pacedRecordsMin = 6000;
+/** What such a caller may have written without waiting, before it is made to. */
+const pacedBytesMax = 64 * 1024 * 1024;
+/** Records of a portable snapshot that are converted between two commits: about ten milliseconds. */
+const convertedRecords = 2000;
+
+/** Named byte strings of the store's owner, which become durable together with a restored state. */
+export type Sidecars = ReadonlyMap<string, Uint8Array>;
+
+/** Restores a snapshot, chunk by chunk. */
+export type SnapshotRestore = {
+  /** Throws `corrupt` or `format` when the bytes cannot be right; abort then. */
+  write(chunk: Uint8Array): void;
+  /**
+   * For a caller with other work: called after each chunk, and with `isLast` before `finish`, it calls back when more may be
+   * written, and what there is goes to the disk meanwhile. Without it `write` and `finish` wait for the disk themselves.
+   */
+  settle(isLast: boolean, done: (error: Error | null) => void): void;
+  /**
+   * Everything came: checks it, and makes it the state at once and for good. Sidecars that are given take the place of
+   * those in the snapshot, in the same transaction. Throws `corrupt`; abort then.
+   */
+  finish(sidecars?: Sidecars): void;
+  /** The rest will not come: the state stays as it was. */
+  abort(): void;
+};
+
+/** Writes a snapshot into a free generation of a backend; nothing of it counts before `finish`. */
+export class GenerationWriter {
+  private readonly backend: Backend;
+  private readonly parser: SnapshotParser;
+  private isPaced = false;
+  private isCommitting = false;
+  private failure: Error | null = null;
+  private whenIdle: (() => void) | null = null;
+  private readonly current: number;
+  private readonly tuning: StorageTuning;
+  /** The generation that receives the records, and their conversion if the snapshot is portable. */
+  private readonly received: number;
+  private migration: Migration | null = null;
+  private isConverted = false;
+  private isLeft = false;
+  private damage: Error | null = null;
+
+  /** `current`: the generation that is in use. */
+  constructor(backend: Backend, current: number, hasher: Hasher, tuning: StorageTuning) {
+    this.backend = backend;
+    this.current = current;
+    this.tuning = tuning;
+    this.received = freeGeneration(backend, current);
+    invariant(this.received > 0, "no generation is free: compactStep was never called");
+    this.parser = new SnapshotParser(this.received, hasher);
+  }
+
+  /** Takes the next bytes. Throws `corrupt` or `format` as soon as they cannot be right. */
+  write(chunk: Uint8Array): void {
+    this.parser.write(chunk);
+    if (this.parser.batchBytes >= (this.isPaced ? pacedBytesMax : batchBytesMax)) this.commit();
+  }
+
+  /** See {@link SnapshotRestore.settle}. One call at a time. */
+  settle(isLast: boolean, done: (error: Error | null) => void): void {
+    this.isPaced = true;
+    const { batchBytes, batchRecords } = this.parser;
+    const isDue = isLast || batchBytes >= pacedBytesMin || batchRecords >= pacedRecordsMin;
+    if (this.failure !== null || !isDue) {
+      done(this.failure);
+      return;
+    }
+    if (this.isCommitting) {
+      this.whenIdle = () => this.settle(isLast, done);
+      return;
+    }
+    if (batchRecords === 0) {
+      this.convert(done);
+      return;
+    }
+    this.startCommit((end) => this.backend.commit(changesOf(this.parser.takeBatch()), end));
+    // The next part may arrive while this one is being committed; only the last is awaited.
+    if (isLast) this.settle(true, done);
+    else done(null);
+  }
+
+  /** Calls back when no commit is in progress. Nothing may be written afterwards. */
+  leave(done: () => void): void {
+    this.isLeft = true;
+    if (this.isCommitting) this.whenIdle = done;
+    else done();
+  }
+
+  /** Checks that everything came, commits the rest of it, and returns the generation that holds the state. */
+  finish(): number {
+    if (this.damage !== null) throw this.damage;
+    this.parser.finish();
+    invariant(!this.isCommitting, "a part of the snapshot is still being written to disk");
+    if (this.failure !== null) throw this.failure;
+    this.commit();
+    while (this.needsConversion) this.convertSome(10 * convertedRecords).buffer.commitNow();
+    return this.migration?.target ?? this.received;
+  }
+
+  private get needsConversion(): boolean {
+    return this.parser.format === SnapshotFormat.portable && !this.isConverted;
+  }
+
+  /** Converts a portable snapshot that has arrived completely, in many commits. */
+  private convert(done: (error: Error | null) => void): void {
+    try {
+      this.parser.finish();
+      while (this.needsConversion && this.failure === null && !this.isLeft) {
+        const { buffer } = this.convertSome(convertedRecords);
+        this.startCommit((end) => buffer.commit(end));
+        if (!this.isCommitting) continue;
+        this.whenIdle = () => this.convert(done);
+        return;
+      }
+    } catch (error) {
+      // The disk is not at fault, so `finish` reports it.
+      this.damage = error instanceof Error ? error : new Error(String(error));
+    }
+    done(this.failure);
+  }
+
+  private convertSome(recordsMax: number): Migration {
+    this.migration ??= new Migration(this.backend, this.received, this.tuning, this.current);
+    this.isConverted = this.migration.step(recordsMax);
+    return this.migration;
+  }
+
+  private startCommit(commit: (end: (error: Error | null) => void) => void): void {
+    this.isCommitting = true;
+    commit((error) => {
+      this.isCommitting = false;
+      if (error !== null)
+        this.failure = new StoreError("io", `the snapshot was not stored: ${error.message}`, error);
+      const next = this.whenIdle;
+      this.whenIdle = null;
+      next?.();
+    });
+  }
+
+  private commit(): void {
+    const batch = this.parser.takeBatch();
+    if (batch.length > 0) this.backend.commitNow(changesOf(batch));
+  }
+}

@@ -1,0 +1,101 @@
+/** Whatever happens to one stored record, the store returns the right data or fails with a typed error. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { changesOf } from "../src/backend/backend.ts";
+import { MemoryBackend, rangeRequest, Store, StoreError } from "../src/index.ts";
+import { AuthDriver } from "./auth-driver.ts";
+import { b } from "./bytes-of.ts";
+import { Driver } from "./driver.ts";
+import { snapshotBytes } from "./harness.ts";
+import { plain } from "./plain.ts";
+import { allRecords } from "./stored-state.ts";
+
+const tuning = { blockBytes: 120, pageRows: 3, inlineValueBytes: 10, blockDeltaEntries: 4 };
+const keys = Array.from({ length: 24 }, (_, at) => `account/${at}`);
+
+function storedRecords() {
+  const backend = new MemoryBackend();
+  const auth = new AuthDriver({ backend, tuning });
+  auth.addUserWith("user", [[2, "a", "b"]]);
+  auth.store.flush();
+  const driver = new Driver({ backend, tuning });
+  for (const id of [1n, 2n, 3n]) driver.grant(id);
+  for (const [at, key] of [...keys, ...keys.slice(5, 12)].entries())
+    driver.put(key, `balance=${"0".repeat(at % 5)}`, BigInt(at % 4));
+  driver.delete("account/2", "account/3");
+  driver.store.setSidecar("members", b("a, b, c"));
+  driver.store.flush();
+  return allRecords(backend);
+}
+
+/** Each read by itself, so that the failure of one does not hide a wrong result of another. */
+const reads: readonly ((store: Store) => unknown)[] = [
+  ...keys.map((key) => (store: Store) => store.range(rangeRequest({ key: b(key) }))),
+  (store) => store.range(rangeRequest({ key: b("a"), rangeEnd: b("b"), revision: 20 })),
+  (store) => store.range(rangeRequest({ key: b("a"), rangeEnd: b("b"), countOnly: true })),
+  (store) => [store.leases.leases(), store.auth.users(), store.auth.roles(), store.revision],
+  (store) => store.leases.leaseKeys(2n),
+  (store) => store.sidecar("members"),
+  (store) => store.hashKv(0),
+  (store) => snapshotBytes(store).subarray(-32),
+];
+
+function orFailure<Value>(read: () => Value): Value | "failed" {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof StoreError && (error.code === "corrupt" || error.code === "format")) return "failed";
+    throw error;
+  }
+}
+
+function resultsOf(records: ReturnType<typeof storedRecords>): unknown[] {
+  const backend = new MemoryBackend();
+  backend.commitNow(changesOf(records));
+  const store = orFailure(() => new Store({ backend, tuning }));
+  return reads.map((read) => (store === "failed" ? store : orFailure(() => plain(read(store)))));
+}
+
+const records = storedRecords();
+const right = resultsOf(records);
+
+function assertDetected(damaged: typeof records, what: string): void {
+  const results = resultsOf(damaged);
+  for (const [at, result] of results.entries())
+    if (result !== "failed") assert.deepEqual(result, right[at], `${what}, read ${at}`);
+  assert.ok(results.includes("failed"), `${what} went unnoticed`);
+}
+
+function flipped(bytes: Uint8Array, bit: number): Uint8Array {
+  return bytes.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
+}
+
+test("a flipped bit in any value is detected", () => {
+  assert.ok(!right.includes("failed"));
+  for (const [at, { key, value }] of records.entries())
+    for (let bit = at % 8; bit < value.length * 8; bit += bit < 16 ? 1 : 61)
+      assertDetected(records.with(at, { key, value: flipped(value, bit) }), `bit ${bit} of ${key.join()}`);
+});
+
+test("a flipped bit in any record's key is detected, and never looks like a key that does not exist", () => {
+  for (const [at, { key, value }] of records.entries())
+    for (let bit = at % 8; bit < key.length * 8; bit += 7)
+      assertDetected(
+        records.with(at, { key: flipped(key, bit), value }),
+        `bit ${bit} of the key ${key.join()}`,
+      );
+});
+
+test("a missing record is detected", () => {
+  for (const [at, { key }] of records.entries()) assertDetected(records.toSpliced(at, 1), `no ${key.join()}`);
+});
+
+test("a native snapshot does not pass a damaged record on", () => {
+  const backend = new MemoryBackend();
+  backend.commitNow(changesOf(records));
+  const store = new Store({ backend, tuning });
+  const { key, value } = records.at(-1) ?? assert.fail();
+  backend.commitNow(changesOf([{ key, value: flipped(value, 3) }]));
+  assert.throws(() => snapshotBytes(store, true), { code: "corrupt", message: /replace this member/ });
+});

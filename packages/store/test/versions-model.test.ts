@@ -1,0 +1,182 @@
+/** The version log and the key index against plain lists, with enough keys and versions for every split, merge and skip. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import {
+  type Command,
+  deleteRangeRequest,
+  MemoryBackend,
+  putRequest,
+  rangeRequest,
+  runJob,
+  SortOrder,
+  type StorageTuning,
+  Store,
+} from "../src/index.ts";
+import { Table } from "../src/keys/key-layout.ts";
+import { tuning } from "./arbitrary.ts";
+import { b, text } from "./bytes-of.ts";
+import { feed, snapshotBytes } from "./harness.ts";
+import { property } from "./property-options.ts";
+import { allRecords, indexedKeys, storedVersions } from "./stored-state.ts";
+
+const keyCount = 900;
+const keyOf = (number: number): string => `key/${String(number).padStart(3, "0")}`;
+
+/** `value` is null for a deletion. */
+type Version = { readonly revision: number; readonly value: string | null };
+
+class Run {
+  readonly backend = new MemoryBackend({ settling: "manual" });
+  private readonly tuning: Partial<StorageTuning>;
+  private readonly below: (bound: number) => number;
+  private readonly history = new Map<string, Version[]>();
+  private readonly log: Command[] = [];
+  private store: Store;
+  private revision = 1;
+  private compacted = 0;
+
+  constructor(seed: number, sizes: Partial<StorageTuning>) {
+    let state = seed >>> 0 || 1;
+    this.below = (bound) => {
+      state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
+      return Math.floor((state / 2 ** 32) * bound);
+    };
+    this.tuning = sizes;
+    this.store = this.open();
+  }
+
+  act(): void {
+    const { below, store, backend } = this;
+    const roll = below(100);
+    if (roll < 30) this.putSome();
+    else if (roll < 38) this.deleteSome();
+    else if (roll < 43) this.compact(this.revision - below(this.revision - this.compacted));
+    else if (roll < 58) for (let left = below(30); left > 0; left--) store.compactStep(1 + below(50));
+    else if (roll < 68) store.flush();
+    else if (roll < 78) backend.settle();
+    else if (roll < 83) this.crash();
+    else if (roll < 85) feed(store, snapshotBytes(store, below(2) === 0), 10_000);
+    else if (roll < 88) this.readPinned();
+    else this.read();
+  }
+
+  /** After a full compaction, exactly the live keys and the last revision's deletions are stored. */
+  finish(): void {
+    this.put(keyOf(0));
+    this.compact(this.revision);
+    do {
+      this.store.flush();
+      this.backend.settle();
+    } while (!this.store.compactStep(500) || this.store.pendingEntries > 0 || this.store.flushing);
+    const live = this.expected(0, keyCount, this.revision);
+    const stored = storedVersions(this.backend);
+    assert.deepEqual(stored.map((kv) => `${text(kv.key)}=${text(kv.value)}`).sort(), live);
+    assert.equal(indexedKeys(this.backend).length, live.length);
+    const apart = stored.filter(({ value }) => value.length > (this.tuning.inlineValueBytes ?? 0));
+    assert.equal(allRecords(this.backend).filter(({ key }) => key[1] === Table.values).length, apart.length);
+  }
+
+  private open(): Store {
+    return new Store({ backend: this.backend, tuning: this.tuning, flushEntriesMax: 1_000_000 });
+  }
+
+  private crash(): void {
+    this.backend.crash();
+    this.store = this.open();
+    for (let index = this.store.appliedIndex + 1; index <= this.log.length; index++)
+      this.store.applyEntry({ index, term: 1, command: this.log[index - 1] ?? null });
+  }
+
+  /** Between the steps of a long command, reads and commits see the state before it. */
+  private apply(command: Command): void {
+    const entry = { index: this.log.length + 1, term: 1, command };
+    while (this.store.applyPart(entry) === null) {
+      this.read();
+      this.store.flush();
+      this.backend.settle();
+      if (this.below(5) === 0) this.crash();
+    }
+    this.log.push(command);
+  }
+
+  private put(key: string): void {
+    const value = `${this.revision}`.padEnd(this.below(30), "x");
+    this.apply(putRequest({ key: b(key), value: b(value) }));
+    this.history.set(key, [...(this.history.get(key) ?? []), { revision: ++this.revision, value }]);
+  }
+
+  /** In order, at random, or again and again. */
+  private putSome(): void {
+    const [first, pattern] = [this.below(keyCount), this.below(3)];
+    for (let at = this.below(300); at >= 0; at--)
+      this.put(
+        keyOf([(first + keyCount - at) % keyCount, this.below(keyCount), this.below(2)][pattern] ?? 0),
+      );
+  }
+
+  private deleteSome(): void {
+    const low = this.below(2) * this.below(keyCount);
+    const high = Math.min(keyCount, low + 1 + this.below(this.below(2) === 0 ? 20 : 2 * keyCount));
+    const doomed = this.expected(low, high, this.revision);
+    this.apply(deleteRangeRequest({ key: b(keyOf(low)), rangeEnd: b(keyOf(high)) }));
+    if (doomed.length > 0) this.revision++;
+    for (const row of doomed)
+      this.history.get(row.slice(0, 7))?.push({ revision: this.revision, value: null });
+  }
+
+  private compact(revision: number): void {
+    this.apply({ kind: "compaction", revision });
+    this.compacted = Math.max(this.compacted, revision);
+  }
+
+  private expected(low: number, high: number, revision: number): string[] {
+    const rows: string[] = [];
+    for (let number = low; number < high; number++) {
+      const value =
+        this.history.get(keyOf(number))?.findLast((one) => one.revision <= revision)?.value ?? null;
+      if (value !== null) rows.push(`${keyOf(number)}=${value}`);
+    }
+    return rows;
+  }
+
+  private read(): void {
+    const { below } = this;
+    const low = below(2) * below(keyCount);
+    const high = Math.min(keyCount, low + 1 + below(keyCount));
+    const revision = this.revision - below(2) * below(this.revision - Math.max(0, this.compacted - 1));
+    const isDescending = below(2) === 0;
+    const limit = below(2) * below(50);
+    const sortOrder = isDescending ? SortOrder.descend : SortOrder.ascend;
+    const range = { key: b(keyOf(low)), rangeEnd: b(keyOf(high)) };
+    const result = this.store.range(rangeRequest({ ...range, revision, sortOrder, limit }));
+    assert.ok(result.ok);
+    const rows = this.expected(low, high, revision);
+    assert.equal(result.response.count, rows.length);
+    assert.deepEqual(
+      result.response.kvs.map((kv) => `${text(kv.key)}=${text(kv.value)}`),
+      (isDescending ? rows.toReversed() : rows).slice(0, limit === 0 ? undefined : limit),
+    );
+  }
+
+  private readPinned(): void {
+    const before = this.store.hashKv(0);
+    const job = this.store.startKvHash(0);
+    assert.ok(job.ok && before.ok);
+    job.response.step(this.below(500));
+    for (let left = 5; left > 0; left--) this.act();
+    assert.deepEqual(runJob(job.response), before.response);
+  }
+}
+
+test("keys are read correctly at every revision, through merges, compaction, crashes and snapshots", () => {
+  fc.assert(
+    fc.property(fc.noShrink(fc.integer()), fc.noShrink(tuning), (seed, sizes) => {
+      const run = new Run(seed, sizes);
+      for (let left = 80; left > 0; left--) run.act();
+      run.finish();
+    }),
+    property(8),
+  );
+});
