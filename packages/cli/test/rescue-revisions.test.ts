@@ -8,7 +8,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, r
 import { join } from "node:path";
 import { test } from "node:test";
 import { freePorts } from "@quorate/member/test/free-ports";
-import { replaceStoredText } from "@quorate/store/test/divergence";
+import { replaceStoredText } from "@quorate/store/test/stored-state";
 import { runCommand, startCommand } from "./run-client-command.ts";
 import { serveHere } from "./serve-here.ts";
 import { onlyMember, scratch } from "./serve-process.ts";

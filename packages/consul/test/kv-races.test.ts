@@ -42,7 +42,7 @@ describe("a request that is overtaken by another write", () => {
   it("reports the create index that its write has left", async () => {
     const cluster = await ConsulCluster.started({ names: ["a"] });
     const storeMember = cluster.all.on(cluster.hosts[0] as ConsulCluster["hosts"][0]);
-    const alarm = (action: AlarmAction) =>
+    const alarm = (action: number) =>
       cluster.all.run(storeMember.execute({ kind: "alarm", action, memberId: 1n, alarm: AlarmType.corrupt }));
     for (const [overtaking, afterwards] of [
       ["PUT /v1/kv/key", "nothing"],

@@ -12,7 +12,7 @@ import {
   Store,
   txnRequest,
 } from "@quorate/store";
-import { replaceText } from "@quorate/store/test/divergence";
+import { replaceText } from "@quorate/store/test/stored-state";
 import { blame } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
 import { bytesOf, StoreCluster } from "./virtual-store.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changesOf } from "../src/backend/backend.ts";
-import { MemoryBackend, migrateState, putRequest, Store, type StoreEvent } from "../src/index.ts";
+import { type MemoryBackend, migrateState, putRequest, Store, type StoreEvent } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
 import { storageTuning } from "../src/keys/storage-tuning.ts";
 import { Migration } from "../src/state/migration.ts";

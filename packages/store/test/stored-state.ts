@@ -1,7 +1,9 @@
-/** Looks at what a backend physically holds, and makes states of the earlier formats. */
+/** Reads and changes what a backend physically holds, and makes states of the earlier formats. */
 
 import type { Backend } from "../src/backend/backend.ts";
 import { changesOf } from "../src/backend/backend.ts";
+import { writeChecksum } from "../src/backend/checked-records.ts";
+import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { WriteBuffer } from "../src/backend/write-buffer.ts";
 import { IndexCursor } from "../src/keys/index-cursor.ts";
@@ -51,4 +53,30 @@ export function earlierFormat(store: Store, backend: Backend = new MemoryBackend
   parser.finish();
   backend.commitNow(changesOf(parser.takeBatch()));
   return backend;
+}
+
+/** Replaces a text with another of the same length in all records, and returns whether it occurred. With right checksums, that imitates a bug. */
+export function replaceText(
+  backend: Backend,
+  text: string,
+  replacement: string,
+  { fixesChecksums = true } = {},
+): boolean {
+  const changes = [];
+  for (const cursor = backend.cursor(Uint8Array.of(1), null, false); cursor.next(); ) {
+    const stored = Buffer.from(cursor.value).toString("latin1");
+    if (!stored.includes(text)) continue;
+    const { key } = cursor;
+    const value = Buffer.from(stored.replaceAll(text, replacement), "latin1");
+    changes.push({ key, value: fixesChecksums ? writeChecksum(key, value) : value });
+  }
+  backend.commitNow(changesOf(changes));
+  return changes.length > 0;
+}
+
+/** The same in the database file of a stopped member. */
+export async function replaceStoredText(path: string, text: string, replacement: string): Promise<void> {
+  const backend = new LmdbBackend({ path });
+  replaceText(backend, text, replacement);
+  await backend.close();
 }

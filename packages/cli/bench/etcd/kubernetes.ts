@@ -47,7 +47,7 @@ export async function createObjects(side: Side, calls: number): Promise<Counted>
   namespaces.set(side, namespace);
   const { leader } = await findLeader(side.cluster);
   await using client = await connect({ endpoints: [leader] });
-  const watches = kinds.map((kind) => client.watch({ prefix: `/registry/${kind}/`, prevKv: true }));
+  const watches = kinds.map((kind) => client.watch({ prefix: `/registry/${kind}/`, withPrevious: true }));
   await Promise.all(watches.map(({ started }) => started));
   const received = watches.map(async (watch, kind) => {
     let left = Math.ceil((calls - kind) / kinds.length);

@@ -119,6 +119,7 @@ const meanings: Meanings = {
   "snapshot-needed": (field) => as("sends-snapshot", { peer: field("peer") }),
   "snapshot-transfer-failed": (field) => causeOrSymptom(field("error"), field("peer")),
   "snapshot-restored": () => as("progress"),
+  "state-damaged": (field) => problem("corrupt-state", field("error")),
   "snapshot-failed": (field) => causeOrSymptom(field("error")),
   "backup-failed": (field) => as("backup-failed", { detail: field("error") }),
   // --- certificates and encryption

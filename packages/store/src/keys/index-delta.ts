@@ -122,7 +122,7 @@ export class IndexDelta {
           keyEnd: keyEnd(bytes, start),
         });
     }
-    return entries.reverse();
+    return entries.toReversed();
   }
 
   /** The key of the oldest entry if that is still waiting for its merge, otherwise null. */
