@@ -22,6 +22,7 @@ import {
   type TcpLimits,
   TcpTransport,
   type TlsOptions,
+  tcpLimitsDefault,
 } from "@quorate/transport";
 import { assembleMember, type MemberSeams, type MemberSettings, peerSpecs } from "./assemble.ts";
 import { randomIncarnation } from "./cluster/bootstrap.ts";
@@ -35,6 +36,7 @@ import { definiteError } from "./member-error.ts";
 import { memberLimitsDefault } from "./options.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
 import { nodeSettingNames } from "./setting-names.ts";
+import { resolveTiming, tickMs } from "./timing.ts";
 
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
 export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory } from "@quorate/storage";
@@ -115,6 +117,13 @@ export async function openNodeSeams(settings: NodeSettings): Promise<MemberSeams
   return openNodeSeamsOn(makeNodeHost(), settings);
 }
 
+/** A peer is suspect after an election timeout of silence, so a longer timeout needs fewer pings. */
+function pingIntervalMs({ profile = "default", timing, linkLimits }: NodeSettings): number {
+  const { heartbeatMs, silenceMs } = { ...tcpLimitsDefault, ...linkLimits };
+  const electionMs = resolveTiming(profile, timing).electionTicks * tickMs;
+  return Math.max(heartbeatMs, Math.floor(Math.min(electionMs / 3, silenceMs / 4)));
+}
+
 /** {@link openNodeSeams} on the given host. */
 export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promise<MemberSeams> {
   const { sockets, disk, clock, wallNow, random } = host;
@@ -144,7 +153,7 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     wallNow,
     random,
     tls: settings.tls ?? null,
-    limits: settings.linkLimits ?? {},
+    limits: { heartbeatMs: pingIntervalMs(settings), ...settings.linkLimits },
     onEvent: (event) => {
       settings.onEvent?.({ source: "transport", event });
       settings.tracer?.note({ source: "transport", event });

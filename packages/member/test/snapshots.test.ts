@@ -19,8 +19,10 @@ async function write(cluster: VirtualCluster, name: string, count: number): Prom
 
 test("a snapshot is made when there are enough entries, and the log is dropped behind it", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits } });
-  await write(cluster, "a", 200);
-  await cluster.advance(500);
+  for (let round = 0; round < 2; round++) {
+    await write(cluster, "a", 100);
+    await cluster.advance(500);
+  }
   for (const name of ["a", "b", "c"]) {
     assert.ok(cluster.events.of("snapshot-done", name).length >= 2);
     const compacted = cluster.events.of("log-compacted", name).at(-1);

@@ -102,6 +102,8 @@ export type Difference = {
 };
 
 const tickMs = 100;
+/** The interval while the registry is unused, which saves an idle member most of its wake-ups. */
+const unusedTickMs = 500;
 /** A tick that is later than this indicates a process pause. */
 const gapMs = 1000;
 const sweepMs = 60_000;
@@ -570,7 +572,12 @@ export class RegistryNode {
       const count = this.recordStore.catalog.sweep(this.seams.wallNow());
       if (count > 0) this.emit({ kind: "removals-forgotten", count });
     }
-    this.cancelTick = this.seams.clock.setTimer(() => this.tick(), tickMs);
+    const isUnused = this.counts.instances + this.counts.removals + this.indexes.size === 0;
+    const isSettled = this.awake.now > this.timing.suspicionMs;
+    this.cancelTick = this.seams.clock.setTimer(
+      () => this.tick(),
+      isUnused && isSettled ? unusedTickMs : tickMs,
+    );
   }
 
   /** Timed from now on the local clock, because other members' clocks are not comparable. */

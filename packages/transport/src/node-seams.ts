@@ -25,7 +25,7 @@ export function makeNodeClock(): NodeClock {
         timer =
           leftMs > timerMsMax
             ? setTimeout(wait, timerMsMax, leftMs - timerMsMax)
-            : setTimeout(callback, Math.max(0, leftMs));
+            : setTimeout(callback, Math.max(0, Math.ceil(leftMs)));
         timer.unref();
       };
       wait(delayMs);

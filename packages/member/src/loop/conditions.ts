@@ -45,6 +45,7 @@ export class Conditions {
   private isQuorumLost = false;
   private stalledSinceMs: number | null = null;
   private hasHandedOver = false;
+  private peersDueAtMs = 0;
   /** Smoothed duration of log writes and its deviation, as for round trips. */
   private diskMs = 0;
   private diskVarMs = 0;
@@ -152,6 +153,7 @@ export class Conditions {
 
   keepPeers(present: ReadonlySet<NodeId>): void {
     this.detector.keep(present);
+    this.peersDueAtMs = 0;
     for (const peer of this.clocksOff) if (!present.has(peer)) this.clocksOff.delete(peer);
   }
 
@@ -193,7 +195,7 @@ export class Conditions {
   poll(nowMs: number, writingSinceMs: number | null): void {
     this.checkQuorum(nowMs);
     this.lookAtDisk(nowMs, writingSinceMs);
-    this.adaptWindow(this.checkPeers(nowMs));
+    if (nowMs >= this.peersDueAtMs) this.adaptWindow(this.checkPeers(nowMs));
     this.announceActive();
     this.addressBook.poll(this.isQuorumLost);
     this.onPoll();
@@ -250,7 +252,9 @@ export class Conditions {
 
   /** Returns the timing of the links that were measured. */
   private checkPeers(nowMs: number): readonly LinkTiming[] {
-    const { transport, id } = this.loop;
+    const { transport, id, timing } = this.loop;
+    // Silence counts only after an election timeout. A peer that is not alive is checked at every poll.
+    this.peersDueAtMs = nowMs + (timing.electionTicks * tickMs) / 4;
     const links: LinkTiming[] = [];
     for (const peer of transport.peers()) {
       if (peer === id) continue;
@@ -260,6 +264,7 @@ export class Conditions {
       this.checkClock(peer, stats);
       if (srttMs !== null && rttvarMs !== null) links.push({ srttMs, rttvarMs });
       const { change, probe } = this.detector.observe(peer, { lastHeardAtMs, srttMs, rttvarMs }, nowMs);
+      if (this.health(peer) !== "alive") this.peersDueAtMs = nowMs;
       if (change !== null) {
         const kind =
           change.health === "alive"

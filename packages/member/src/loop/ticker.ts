@@ -7,8 +7,12 @@ import { tickMs } from "../timing.ts";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
 
-/** The interval of the periodic work, in ticks. */
-const dutyTicks = 10;
+/**
+ * The periodic work is due after `dutyTicks`. From `earlyDutyTicks` before that, any iteration does it, so that an idle member
+ * wakes only for heartbeats.
+ */
+const dutyTicks = 12;
+const earlyDutyTicks = 3;
 
 /** Gives the core of one member its ticks. */
 export class Ticker {
@@ -57,8 +61,9 @@ export class Ticker {
 
   /** Whether the periodic work is due. Returns true once per interval. */
   takesDuty(): boolean {
-    if (this.ticksToDuty > 0) return false;
+    if (this.ticksToDuty > earlyDutyTicks) return false;
     this.ticksToDuty = dutyTicks;
+    this.stop();
     return true;
   }
 

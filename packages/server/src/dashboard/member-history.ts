@@ -3,18 +3,16 @@
  */
 
 import { statfs } from "node:fs/promises";
-import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { EventView, HistoryView, LostLeaderView } from "@quorate/dashboard";
 import { LeaderLoss, type SourcedEvent } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
+import { EventLoopDelay } from "../metrics/event-loop-delay.ts";
 import { type Instruments, repeat } from "../metrics/instruments.ts";
-import type { EventLoopDelay } from "../metrics/process-metrics.ts";
 
 /** Between two samples. */
 const stepMs = 5000;
 const samplesMax = 720;
 const eventsMax = 500;
-const delayResolutionMs = 20;
 /** A shorter pause cannot cost a member its leadership. */
 const pauseMsMin = 250;
 
@@ -51,9 +49,7 @@ export class MemberHistory {
   constructor(instruments: Instruments) {
     this.instruments = instruments;
     this.leadAtMs = instruments.wallNow();
-    this.delay = instruments.measuresProcess
-      ? monitorEventLoopDelay({ resolution: delayResolutionMs })
-      : null;
+    this.delay = instruments.measuresProcess ? new EventLoopDelay() : null;
   }
 
   /** Whether the process is measured. */
@@ -90,7 +86,7 @@ export class MemberHistory {
 
   /** Begins to take samples. */
   attach({ member }: StoreMember, dataDir: string): void {
-    this.delay?.enable();
+    this.delay?.start();
     const takeSample = (): void => {
       this.sample(member.term, member.commitIndex);
       if (this.measuresProcess) void this.pollDisk(dataDir);
@@ -102,7 +98,7 @@ export class MemberHistory {
   /** Stops sampling. */
   close(): void {
     this.stopSampling?.();
-    this.delay?.disable();
+    this.delay?.stop();
   }
 
   /** How long this member has had its current leader, or has had none. */
@@ -163,9 +159,7 @@ export class MemberHistory {
   }
 
   private delayMs(): number {
-    if (this.delay === null) return 0;
-    const measuredMs = this.delay.max / 1e6;
-    return this.delay.count === 0 ? 0 : Math.max(0, measuredMs - delayResolutionMs);
+    return this.delay?.figureMs("max") ?? 0;
   }
 
   /** Without a quorum a member campaigns several times a second: that is one event that lasts. */

@@ -42,6 +42,7 @@ export class ServerHttp {
   /** The customary metrics of a Node process. */
   private readonly register = new Registry();
   private readonly process: ProcessMetrics;
+  private readonly stopDefaultMetrics: (() => void) | null;
   /** Set once the RPC server listens. */
   private rpc: RpcServer | null = null;
   /** Set once requests can be authorized. */
@@ -81,7 +82,7 @@ export class ServerHttp {
       },
       instruments.measuresProcess,
     );
-    if (instruments.measuresProcess) collectDefaultMetrics(this.register);
+    this.stopDefaultMetrics = instruments.measuresProcess ? collectDefaultMetrics(this.register) : null;
   }
 
   /** Attaches the RPC server whose statistics are exported. */
@@ -156,6 +157,7 @@ export class ServerHttp {
   close(): void {
     this.member.close();
     this.process.close();
+    this.stopDefaultMetrics?.();
     this.profiles?.close();
     this.dashboard.close();
   }

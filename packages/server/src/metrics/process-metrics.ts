@@ -5,9 +5,9 @@
 
 import { readdirSync } from "node:fs";
 import { totalmem } from "node:os";
-import { monitorEventLoopDelay } from "node:perf_hooks";
 import { descriptorLimit } from "@quorate/rpc";
 import { checkNames, type HealthObserver } from "../health/health-checks.ts";
+import { EventLoopDelay } from "./event-loop-delay.ts";
 import {
   type Buckets,
   type ByLabels,
@@ -18,12 +18,8 @@ import {
 } from "./metric-set.ts";
 
 const requestBounds = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-const delayResolutionMs = 10;
 /** How long a stall is reported, so that each of several scrapers sees it. */
 const stallShownMs = 60_000;
-
-/** A histogram of event-loop delays, in nanoseconds. */
-export type EventLoopDelay = ReturnType<typeof monitorEventLoopDelay>;
 
 /** A certificate that is in use. */
 export type CertificateEnd = { readonly file: string; readonly notAfterMs: number };
@@ -80,7 +76,7 @@ export class ProcessMetrics {
 
   /** Ends the measuring of delays. */
   close(): void {
-    this.delay?.disable();
+    this.delay?.stop();
   }
 
   private exportRequests(rpc: RpcStatistics): void {
@@ -126,12 +122,12 @@ export class ProcessMetrics {
       last = { cpu: process.cpuUsage(), atMs: nowMs };
       return usage;
     });
-    this.delay = monitorEventLoopDelay({ resolution: delayResolutionMs });
-    this.delay.enable();
+    const delay = new EventLoopDelay().start();
+    this.delay = delay;
     let stalls: { readonly atMs: number; readonly ms: number }[] = [];
     metricSet.gauge("event_loop_delay_seconds", "Event-loop delay since the last scrape.", () => {
-      const delays = [50, 99, 100].map((quantile) => ({ quantile, ms: this.delayMs(quantile) }));
-      this.delay?.reset();
+      const delays = [50, 99, 100].map((quantile) => ({ quantile, ms: delay.percentileMs(quantile) }));
+      delay.reset();
       const nowMs = performance.now();
       stalls = stalls.filter(({ atMs }) => nowMs - atMs < stallShownMs);
       stalls.push({ atMs: nowMs, ms: delays[2]?.ms ?? 0 });
@@ -143,11 +139,6 @@ export class ProcessMetrics {
       "Longest event-loop stall in the last minute, or since the scrape before that.",
       () => Math.max(0, ...stalls.map(({ ms }) => ms)) / 1000,
     );
-  }
-
-  private delayMs(percentile: number): number {
-    const measuredMs = (this.delay?.percentile(percentile) ?? 0) / 1e6;
-    return Number.isFinite(measuredMs) ? Math.max(0, measuredMs - delayResolutionMs) : 0;
   }
 
   private exportLimits(): void {

@@ -5,6 +5,7 @@
 
 import { createRequire } from "node:module";
 import type * as prometheus from "prom-client";
+import { EventLoopDelay } from "./event-loop-delay.ts";
 
 type PromClient = typeof prometheus;
 type DefaultMetric = (register: Registry, options: { readonly eventLoopMonitoringPrecision: number }) => void;
@@ -37,13 +38,35 @@ const defaultMetrics = [
   "gc",
 ] as const;
 
-/** Registers the customary metrics of a Node process. */
-export function collectDefaultMetrics(register: Registry): void {
+/** Keeps prom-client's own measurement of the event loop from waking the process. */
+const neverMs = 2 ** 31 - 1;
+
+/** Registers the customary metrics of a Node process. Returns a function that stops measuring the event loop. */
+export function collectDefaultMetrics(register: Registry): () => void {
   countProcessorTime(register);
   for (const name of defaultMetrics) {
     const collect = load(`prom-client/lib/metrics/${name}.js`) as DefaultMetric;
-    collect(register, { eventLoopMonitoringPrecision: 10 });
+    collect(register, { eventLoopMonitoringPrecision: neverMs });
   }
+  return measureLag(register);
+}
+
+/** Fills prom-client's event-loop gauges. It sets them all when it collects the first. */
+function measureLag(register: Registry): () => void {
+  const delay = new EventLoopDelay().start();
+  const gauge = (suffix: string) =>
+    register.getSingleMetric(`nodejs_eventloop_lag${suffix}_seconds`) as Gauge & { collect(): void };
+  const first = gauge("");
+  const collectOwn = first.collect.bind(first);
+  first.collect = () => {
+    collectOwn();
+    for (const name of ["min", "max", "mean", "stddev"] as const)
+      gauge(`_${name}`).set(delay.figureMs(name) / 1000);
+    for (const percentile of [50, 90, 99])
+      gauge(`_p${percentile}`).set(delay.percentileMs(percentile) / 1000);
+    delay.reset();
+  };
+  return () => delay.stop();
 }
 
 function countProcessorTime(register: Registry): void {
