@@ -1,15 +1,19 @@
 /**
  * Node's start-up options for a member process; most cannot be changed later. V8 pauses the process while it copies live young
  * objects, and by default lets their space grow to 64 MiB, which means pauses of 100 ms and memory that is rarely returned. A
- * member uses 16 MiB. The C library gives each thread its own heap, whose free memory other threads cannot use; a member uses
- * two heaps.
+ * member uses 16 MiB. V8 counts buffers against the old generation's limit, which for a member's small heap would cause several full
+ * collections per second under large writes, so that limit starts at 128 MiB. The C library gives each thread its own heap, whose
+ * free memory other threads cannot use; a member uses two heaps.
  */
 
 import { getCompileCacheDir } from "node:module";
 import { dirname } from "node:path";
 
 /** Flags of Node for a process that runs a member. */
-export const memberNodeFlags: readonly string[] = ["--max-semi-space-size=16"];
+export const memberNodeFlags: readonly string[] = [
+  "--initial-old-space-size=128",
+  "--max-semi-space-size=16",
+];
 /** Variables of its environment. */
 export const memberEnvironment: Readonly<Record<string, string>> = { MALLOC_ARENA_MAX: "2" };
 
