@@ -19,6 +19,7 @@ import type { Side } from "./measure.ts";
 type Counted = LoadResult & { readonly calls: number };
 
 const kinds = ["pods", "configmaps", "secrets", "deployments"];
+const listsPerRound = 4;
 const contents = Buffer.alloc(10_000, "a Kubernetes object ");
 
 /** Each round has its own namespace. A list reads the last one. */
@@ -73,7 +74,7 @@ export async function createObjects(side: Side, calls: number): Promise<Counted>
 export async function listObjects(side: Side): Promise<Counted> {
   await using client = await connect({ endpoints: [(await findLeader(side.cluster)).leader] });
   const beganMs = performance.now();
-  for (const kind of kinds) {
+  for (const kind of Array.from({ length: listsPerRound }, () => kinds).flat()) {
     const prefix = `/registry/${kind}/namespace-${namespaces.get(side)}`;
     const rangeEnd = Buffer.from(`${prefix}0`);
     for (let [key, revision, isMore] = [Buffer.from(`${prefix}/`), 0, true]; isMore; ) {
@@ -86,6 +87,12 @@ export async function listObjects(side: Side): Promise<Counted> {
       isMore = page.more;
     }
   }
-  const durationMs = performance.now() - beganMs;
-  return { perSecond: 1000 / durationMs, p50Ms: durationMs, p99Ms: durationMs, failed: 0, calls: 1 };
+  const durationMs = (performance.now() - beganMs) / listsPerRound;
+  return {
+    perSecond: 1000 / durationMs,
+    p50Ms: durationMs,
+    p99Ms: durationMs,
+    failed: 0,
+    calls: listsPerRound,
+  };
 }

@@ -84,8 +84,11 @@ export async function standardLoads(sides: readonly Side[], generator: string | 
     return { ...(await runLoad(leader, { ...limited, seconds: Number.POSITIVE_INFINITY })), calls };
   };
   const warmUp = { name: "", connections: 20, clients: 1000, calls: 30_000, ...smallPuts };
+  const withResources = "memory, idle".includes(options.only);
+  for (const side of sides) await send(side, { ...warmUp, connections: 1, clients: 10 }, 1000);
+  if (withResources) await amount(sides, "anonymous memory of a member after 1,000 puts, MiB", memoryMiB);
   for (const side of sides) await send(side, warmUp, warmUp.calls);
-  if ("memory, idle".includes(options.only)) await whenIdle(sides);
+  if (withResources) await whenIdle(sides);
   for (const load of writes.filter(({ call }) => generator !== null || call !== null))
     await inRounds(sides, load.name, (side) =>
       whileCompacting(side, () => send(side, load, sized(load.calls))),
