@@ -13,7 +13,7 @@ import {
 import {
   type Backend,
   type Hasher,
-  migrateState,
+  migrateTuned,
   type Outcome,
   type StorageTuning,
   Store,
@@ -87,7 +87,9 @@ export async function assembleStoreMember(
   try {
     await new Promise<void>((resolve, reject) => {
       const sink = settings.onStoreEvent ?? (() => undefined);
-      migrateState(seams.backend, sink, (error) => (error === null ? resolve() : reject(error)));
+      migrateTuned(seams.backend, seams.storageTuning ?? {}, sink, (error) =>
+        error === null ? resolve() : reject(error),
+      );
     });
     const store = new Store({
       backend: seams.backend,

@@ -15,6 +15,8 @@ const compactionChanges = 1000;
 const bufferedBytesMax = 16 * 1024 * 1024;
 /** The same limit in records: a read must skip all uncommitted deletions without yielding. */
 const pendingRecordsMax = 5000;
+/** Compaction starts a commit after writing this much. A commit copies its pages, so the file needs room for about two of them. */
+const committedBytes = 4 * 1024 * 1024;
 const defragmentTries = 10;
 const defragmentRetryMs = 100;
 
@@ -71,14 +73,20 @@ export class StoreMaintenance {
   }
 
   private async compactAll(): Promise<void> {
-    for (;;) {
+    const { store } = this;
+    for (let writtenBytes = 0; ; ) {
       // Pause first, because this may have been called inside apply.
       await sleep(this.clock, compactEveryMs);
       await ownTurn(this.clock);
       this.checkRunning();
-      const { bufferedBytes, pendingEntries } = this.store;
-      if (bufferedBytes > bufferedBytesMax || pendingEntries > pendingRecordsMax) this.store.flush();
-      else if (this.store.compactStep(compactionChanges)) return;
+      if (writtenBytes > committedBytes && !store.flushing) {
+        writtenBytes = 0;
+        store.flush();
+      }
+      const { bufferedBytes, pendingEntries } = store;
+      if (bufferedBytes > bufferedBytesMax || pendingEntries > pendingRecordsMax) store.flush();
+      else if (store.compactStep(compactionChanges)) return;
+      writtenBytes += store.bufferedBytes - bufferedBytes;
     }
   }
 

@@ -11,6 +11,8 @@ import { bytesOf, responseOf, StoreCluster } from "./virtual-store.ts";
 const keys = process.env["QUORATE_LONG_TESTS"] === undefined ? 25_000 : 40_000;
 const inOneTxn = 100;
 const range = { key: bytesOf("key/"), rangeEnd: bytesOf("key0") };
+/** Without `prevKv` it would take only a few iterations. */
+const slowDelete = deleteRangeRequest({ ...range, prevKv: true });
 
 async function fill(all: StoreCluster, storeMember: StoreMember, lease: bigint): Promise<void> {
   const txns: Promise<unknown>[] = [];
@@ -32,7 +34,7 @@ async function count(all: StoreCluster, storeMember: StoreMember): Promise<numbe
 }
 
 const large = [
-  ["a delete of very many keys", () => deleteRangeRequest(range)],
+  ["a delete of very many keys", () => slowDelete],
   ["the end of a lease with very many keys", (id: bigint): Command => ({ kind: "lease-revoke", id })],
 ] as const;
 
@@ -79,7 +81,7 @@ test("a long command, and what waits behind it, is answered however long it take
   await all.cluster.advance(1000);
   for (const host of all.cluster.hosts.values()) host.lateMs = 35;
   const begunAtMs = all.nowMs;
-  const deleted = follower.execute(deleteRangeRequest(range));
+  const deleted = follower.execute(slowDelete);
   await all.cluster.advance(200);
   const behind = Promise.all(
     [leader, follower].flatMap((storeMember) => [

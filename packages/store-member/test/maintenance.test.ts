@@ -86,7 +86,7 @@ test("others' writes beyond a member's own quota raise its alarm, and all writes
   const other = [...all.cluster.hosts.values()].find(({ name }) => name !== "b");
   assert.ok(small !== undefined && other !== undefined);
   await all.put(all.on(other), "large", "x".repeat(8192));
-  await all.cluster.advance(1000);
+  await all.cluster.advance(2000);
   const alarm = { memberId: BigInt(all.on(small).member.id), alarm: AlarmType.noSpace };
   assert.deepEqual(all.on(other).status().alarms, [alarm]);
   const put = putRequest({ key: bytesOf("key"), value: bytesOf("value") });

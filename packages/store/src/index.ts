@@ -118,13 +118,16 @@ export type { KeyValue } from "./keys/key-value.ts";
 export { clampLeaseTtl, type Lease, type LessorView } from "./keys/lessor.ts";
 export type { StorageTuning } from "./keys/storage-tuning.ts";
 export type { KvHash } from "./state/digest.ts";
+/** @internal */
+export { writeEarlierFormat } from "./state/earlier-format.ts";
 export { type ExportedVersion, HistoryExport } from "./state/history-export.ts";
 export { HistoryImport, type ImportedPlace } from "./state/history-import.ts";
 export { type Hasher, sha256 } from "./state/sha256.ts";
 export type { SnapshotReader } from "./state/snapshot.ts";
 export { type SnapshotStatistics, SnapshotSurvey, snapshotMagic } from "./state/snapshot-parser.ts";
 export type { Sidecars, SnapshotRestore } from "./state/snapshot-restore.ts";
-export { migrateState } from "./state/state.ts";
+/** @internal */
+export { migrateState, migrateTuned } from "./state/state.ts";
 export { type DigestJob, runJob } from "./steps.ts";
 export {
   type Flusher,

@@ -45,7 +45,12 @@ import { type Hasher, sha256 } from "./state/sha256.ts";
 import { SnapshotReader } from "./state/snapshot.ts";
 import { SnapshotFormat } from "./state/snapshot-parser.ts";
 import { nativeRecords, portableRecords } from "./state/snapshot-records.ts";
-import { GenerationWriter, type Sidecars, type SnapshotRestore } from "./state/snapshot-restore.ts";
+import {
+  GenerationWriter,
+  type RestoredGeneration,
+  type Sidecars,
+  type SnapshotRestore,
+} from "./state/snapshot-restore.ts";
 import { loadState, prepareState, type State, type StateSettings } from "./state/state.ts";
 import {
   type DigestJob,
@@ -722,6 +727,7 @@ export class Store {
     if (this.defragmenting) throw new StoreError("busy", "the file is being defragmented");
     const writer = new GenerationWriter(
       this.backend,
+      this.buffer,
       this.state.generation,
       this.newHasher(),
       this.settings.tuning,
@@ -781,7 +787,7 @@ export class Store {
   }
 
   /** Makes a restored generation the state, and the owner's bytes a part of it, in one transaction. */
-  private switchTo(generation: number, sidecars: Sidecars): void {
+  private switchTo({ generation, versions }: RestoredGeneration, sidecars: Sidecars): void {
     const rows = [...sidecars].map(([name, value]) => ({ key: sidecarKey(generation, name), value }));
     const records = changesForRows(this.backend, generation, rows);
     records.push({ key: generationPointerKey, value: Uint8Array.of(generation) });
@@ -790,7 +796,7 @@ export class Store {
     this.running = null;
     this.buffer.discard();
     this.closed = [];
-    this.state = loadState(this.buffer, this.settings);
+    this.state = loadState(this.buffer, this.settings, versions);
     this.reads = this.makeReads();
     this.checkKeys();
     this.compactions = [this.compactRevision, this.compactRevision];

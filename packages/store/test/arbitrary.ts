@@ -137,5 +137,7 @@ export const tuning = fc.record({
   blockDeltaEntries: fc.constantFrom(1, 4, 64),
   deltaEntries: fc.constantFrom(1, 10, 300, 100_000),
   deltaBytes: fc.constantFrom(200, 1_000_000, 1_000_000),
+  cachedBlocks: fc.constantFrom(1, 5, 100),
+  replayedVersions: fc.constantFrom(1, 2000),
   compactionBatch: fc.constantFrom(1, 10, 1000),
 });

@@ -295,3 +295,27 @@ test("a value of many megabytes leaves in parts, and comes in by small ones", ()
 test("a snapshot begins with QSNP and its format, as those of every release do", () => {
   assert.equal(Buffer.from(snapshotBytes(new Driver().store)).toString("latin1", 0, 5), "QSNP\u0001");
 });
+
+test("a paced restore rebuilds the index in steps before it finishes, and can be aborted in between", () => {
+  const source = new Driver();
+  for (let at = 0; at < 50; at++) source.put(`k${at % 30}`, `v${at}`);
+  const backend = new MemoryBackend({ settling: "manual" });
+  const { store } = new Driver({ backend, tuning: { replayedVersions: 10 } });
+  for (const abortsAt of [3, Number.POSITIVE_INFINITY]) {
+    const writer = store.restore();
+    writer.write(snapshotBytes(source.store, true));
+    let [isSettled, steps] = [false, 0];
+    writer.settle(true, () => (isSettled = true));
+    for (; backend.unsettled && steps < abortsAt; steps++) backend.settle();
+    assert.equal(isSettled, steps < abortsAt);
+    assert.equal(store.revision, 1);
+    if (isSettled) {
+      assert.equal(steps, 1 + 50 / 10);
+      writer.finish();
+    } else {
+      writer.abort();
+      backend.settle();
+    }
+  }
+  assert.deepEqual(store.hashKv(0), source.store.hashKv(0));
+});

@@ -10,11 +10,9 @@ import { IndexCursor } from "../src/keys/index-cursor.ts";
 import type { KeyValue } from "../src/keys/key-value.ts";
 import { storageTuning } from "../src/keys/storage-tuning.ts";
 import { Versions } from "../src/keys/versions.ts";
+import { writeEarlierFormat } from "../src/state/earlier-format.ts";
 import { currentGeneration } from "../src/state/generations.ts";
-import { sha256 } from "../src/state/sha256.ts";
-import { SnapshotParser } from "../src/state/snapshot-parser.ts";
 import type { Store } from "../src/store.ts";
-import { snapshotBytes } from "./harness.ts";
 
 function open(backend: Backend): Versions {
   return Versions.open(new WriteBuffer(backend), currentGeneration(backend), storageTuning());
@@ -44,14 +42,11 @@ export function allRecords(backend: Backend): { key: Uint8Array; value: Uint8Arr
   return records;
 }
 
-/** Fills a backend with a store's state as an earlier release stores it: a portable snapshot has exactly those records. */
+/** Fills a backend with a store's state as an earlier release stores it. */
 export function earlierFormat(store: Store): MemoryBackend;
 export function earlierFormat<Target extends Backend>(store: Store, backend: Target): Target;
 export function earlierFormat(store: Store, backend: Backend = new MemoryBackend()): Backend {
-  const parser = new SnapshotParser(1, sha256());
-  parser.write(snapshotBytes(store));
-  parser.finish();
-  backend.commitNow(changesOf(parser.takeBatch()));
+  writeEarlierFormat(store.snapshot(), backend);
   return backend;
 }
 

@@ -102,7 +102,7 @@ class Run {
   }
 
   private put(key: string): void {
-    const value = `${this.revision}`.padEnd(this.below(30), "x");
+    const value = `${this.revision}`.padEnd(this.below(this.below(10) === 0 ? 400 : 30), "xyz");
     this.apply(putRequest({ key: b(key), value: b(value) }));
     this.history.set(key, [...(this.history.get(key) ?? []), { revision: ++this.revision, value }]);
   }

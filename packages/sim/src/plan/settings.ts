@@ -98,6 +98,9 @@ export function drawStorageTuning(random: RandomStream): Partial<StorageTuning> 
     blockDeltaEntries: random.pick([1, 4, 64]),
     deltaEntries: random.pick([1, 10, 1000]),
     compactionBatch: random.pick([1, 10, 1000]),
+    cachedBlocks: random.pick([1, 3, 100]),
+    migratedRecords: random.pick([10, 1000]),
+    replayedVersions: random.pick([5, 1000]),
   };
 }
 

@@ -41,6 +41,8 @@ const logDirectory = "log";
 const token = "quorate";
 /** After so many writes a member has all but forgotten how long earlier ones took. */
 const measuredWrites = 48;
+/** One in so many starts finds an interrupted migration. */
+const migrationOdds = 8;
 
 /** How a machine begins. */
 type MachineRole = {
@@ -263,14 +265,20 @@ export class Machine {
         if (gate.isAlive) listener?.event(event);
       },
     };
+    const storage = world.streams.stream(`storage ${this.name} ${this.life}`);
+    const storageTuning = drawStorageTuning(storage);
     const starting = subject.start(settings, {
       clock,
       wallNow,
       random: { below: (bound) => random.below(bound) } satisfies Random,
       transport: watchTransport(transport, see),
       logPlace: this.logPlace(gate, see),
-      storageTuning: drawStorageTuning(world.streams.stream(`storage ${this.name} ${this.life}`)),
-      attachBackend: () => this.state.attach(gate),
+      storageTuning,
+      attachBackend: () => {
+        if (storage.below(migrationOdds) === 0)
+          this.state.interruptMigration(storageTuning, storage.below(8));
+        return this.state.attach(gate);
+      },
       onStoreEvent: (event) => {
         if (event.kind !== "flushed") see({ kind: "store", event });
         if (gate.isAlive) listener?.event({ source: "store", event });

@@ -6,8 +6,20 @@
  * before it returns. A commit in progress therefore takes effect completely or not at all.
  */
 
-import { type Backend, type Changes, MemoryBackend } from "@quorate/store";
+import {
+  type Backend,
+  type Changes,
+  MemoryBackend,
+  migrateTuned,
+  type StorageTuning,
+  Store,
+  writeEarlierFormat,
+} from "@quorate/store";
 import type { ProcessGate } from "./process-gate.ts";
+
+function newMedium(): MemoryBackend {
+  return new MemoryBackend({ settling: "manual", isPersistent: true });
+}
 
 export class StateDisk {
   /** What the next commits come to instead of being made; for faults. */
@@ -16,7 +28,7 @@ export class StateDisk {
   slowByUs = 0;
   private stalls = 0;
   private readonly waiting: (() => void)[] = [];
-  private readonly medium = new MemoryBackend({ settling: "manual", isPersistent: true });
+  private medium = newMedium();
   private readonly later: (callback: () => void, slowByUs: number) => void;
 
   /** `later` calls back when the medium has done its work, and so much later than it usually takes. */
@@ -33,6 +45,24 @@ export class StateDisk {
     this.stalls--;
     if (this.stalls > 0) return;
     for (const settle of this.waiting.splice(0)) this.later(settle, 0);
+  }
+
+  /**
+   * Between two processes: rewrites the state as an earlier release would have stored it, and lets a migration crash after so many
+   * commits. Does nothing to an empty disk.
+   */
+  interruptMigration(tuning: Partial<StorageTuning>, commits: number): void {
+    const store = new Store({ backend: this.medium, tuning });
+    if (store.appliedIndex === 0) return;
+    const medium = newMedium();
+    writeEarlierFormat(store.snapshot(), medium);
+    const fail = (error: Error | null): void => {
+      if (error !== null) throw error;
+    };
+    migrateTuned(medium, tuning, () => undefined, fail);
+    for (let left = commits; left > 0; left--) medium.settle();
+    medium.crash();
+    this.medium = medium;
   }
 
   /** A process's way to it. */
@@ -53,7 +83,9 @@ export class StateDisk {
       count: (low, high) => medium.count(low, high),
       commit: (changes: Changes, done) => {
         check();
-        medium.commit(changes, done);
+        medium.commit(changes, (error) => {
+          if (gate.isAlive) done(error);
+        });
         this.later(settle, this.slowByUs);
       },
       commitNow: (changes) => {

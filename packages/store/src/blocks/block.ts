@@ -11,8 +11,10 @@
 import { noBytes } from "@quorate/bytes";
 import { checksumBytes } from "../backend/checked-records.ts";
 
-/** The largest block with several entries: a page of 4 KiB without LMDB's header. */
-export const blockBytesMax = 4064;
+/** What LMDB takes of a large record's first page. */
+export const pageHeaderBytes = 32;
+/** The largest block with several entries. */
+export const blockBytesMax: number = 4096 - pageHeaderBytes;
 export const offsetBytes = 2;
 /** The size of a block without entries. */
 export const emptyBlockBytes: number = 2 + checksumBytes;
@@ -23,15 +25,17 @@ export class Block {
   count = 0;
   /** Where the entries end. */
   used = 0;
-  /** Where the offsets end. */
+  /** Where the block starts in `bytes`, and where its offsets end. */
+  private base = 0;
   private offsetsEnd = 0;
   /** The memory for building, kept while an oversized entry needs more. */
   private room: Uint8Array = noBytes;
 
-  /** Reads the first `length` bytes, whose checksum has been verified. */
-  open(bytes: Uint8Array, length: number): this {
+  /** Reads `length` bytes from `base` on, whose checksum has been verified. */
+  open(bytes: Uint8Array, length: number, base = 0): this {
     this.bytes = bytes;
-    this.offsetsEnd = length - emptyBlockBytes;
+    this.base = base;
+    this.offsetsEnd = base + length - emptyBlockBytes;
     this.count = readU16(bytes, this.offsetsEnd);
     this.used = this.offsetsEnd - this.count * offsetBytes;
     return this;
@@ -41,6 +45,7 @@ export class Block {
   clear(): this {
     if (this.room.length === 0) this.room = new Uint8Array(blockBytesMax);
     this.bytes = this.room;
+    this.base = 0;
     this.offsetsEnd = blockBytesMax;
     this.count = 0;
     this.used = 0;
@@ -49,11 +54,11 @@ export class Block {
 
   /** The size of its record. */
   get size(): number {
-    return this.used + this.count * offsetBytes + emptyBlockBytes;
+    return this.used - this.base + this.count * offsetBytes + emptyBlockBytes;
   }
 
   start(slot: number): number {
-    return readU16(this.bytes, this.offsetsEnd - (slot + 1) * offsetBytes);
+    return this.base + readU16(this.bytes, this.offsetsEnd - (slot + 1) * offsetBytes);
   }
 
   end(slot: number): number {

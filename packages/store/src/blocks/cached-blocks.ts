@@ -5,40 +5,54 @@
  * its pinned copies can therefore share the cache.
  */
 
+import { noBytes } from "@quorate/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { Block, blockBytesMax } from "./block.ts";
 import { type NumberedRecords, recordOf } from "./numbered-records.ts";
 
-type Slot = { id: number; stamp: number; readonly bytes: Uint8Array; readonly block: Block };
+/** The numbers of a slot. ID 0 marks a free one. */
+const Field = { id: 0, stamp: 1, length: 2, count: 3 } as const;
+const chunkSlots = 32;
+/**
+ * Only one in so many misses evicts another block. Copying into a slot that the processor has not cached is a third of a miss's cost,
+ * and a scan or random lookups gain nothing from it.
+ */
+const missesPerEviction = 8;
 
 export class CachedBlocks {
   /** IDs are never used twice. */
   nextId = 1;
   private readonly records: NumberedRecords;
-  private readonly slotsMax: number;
-  private readonly slots = new Map<number, Slot>();
-  private readonly oversized = new Block();
+  private readonly slotCount: number;
+  private readonly slots: Float64Array;
+  private readonly chunks: Uint8Array[];
+  /** The block that was read last, and its memory if it has no slot. */
+  private readonly block = new Block();
+  private readonly passing = new Uint8Array(blockBytesMax);
+  private readId = 0;
+  private readStamp = 0;
+  private misses = 0;
   private lastStamp = 0;
 
-  constructor(records: NumberedRecords, slotsMax: number) {
+  constructor(records: NumberedRecords, slotCount: number) {
     this.records = records;
-    this.slotsMax = slotsMax;
+    this.slotCount = slotCount;
+    this.slots = new Float64Array(slotCount * Field.count);
+    this.chunks = Array.from({ length: Math.ceil(slotCount / chunkSlots) }, () => noBytes);
   }
 
   /** A block, valid until another one of this table is read. Throws `corrupt`. */
   read(view: BackendView, id: number, stamp: number): Block {
-    let slot = this.slots.get(this.slotOf(id));
-    if (slot !== undefined && slot.id === id && slot.stamp === stamp) return slot.block;
-    const record = this.records.peek(view, id);
-    if (record.length > blockBytesMax) return this.oversized.open(new Uint8Array(record), record.length);
-    if (slot === undefined) {
-      slot = { id, stamp, bytes: new Uint8Array(blockBytesMax), block: new Block() };
-      this.slots.set(this.slotOf(id), slot);
-    }
-    slot.id = id;
-    slot.stamp = stamp;
-    slot.bytes.set(record);
-    return slot.block.open(slot.bytes, record.length);
+    if (id === this.readId && stamp === this.readStamp) return this.block;
+    const { slots } = this;
+    const slot = this.slotOf(id);
+    const at = slot * Field.count;
+    if (slots[at + Field.id] === id && slots[at + Field.stamp] === stamp)
+      this.block.open(this.chunkOf(slot), slots[at + Field.length] as number, startOf(slot));
+    else this.load(this.records.peek(view, id), id, stamp);
+    this.readId = id;
+    this.readStamp = stamp;
+    return this.block;
   }
 
   /** Stores a block, and returns its stamp. */
@@ -49,10 +63,42 @@ export class CachedBlocks {
 
   remove(id: number): void {
     this.records.remove(id);
-    if (this.slots.get(this.slotOf(id))?.id === id) this.slots.delete(this.slotOf(id));
+    const at = this.slotOf(id) * Field.count + Field.id;
+    if (this.slots[at] === id) this.slots[at] = 0;
+  }
+
+  private load(record: Uint8Array, id: number, stamp: number): void {
+    const { slots, block, passing } = this;
+    const slot = this.slotOf(id);
+    const at = slot * Field.count;
+    const held = slots[at + Field.id];
+    if (record.length > blockBytesMax) {
+      block.open(new Uint8Array(record), record.length);
+    } else if (held !== 0 && held !== id && ++this.misses % missesPerEviction !== 0) {
+      passing.set(record);
+      block.open(passing, record.length);
+    } else {
+      if (this.chunkOf(slot) === noBytes)
+        this.chunks[(slot / chunkSlots) | 0] = new Uint8Array(
+          Math.min(chunkSlots, this.slotCount) * blockBytesMax,
+        );
+      this.chunkOf(slot).set(record, startOf(slot));
+      slots[at + Field.id] = id;
+      slots[at + Field.stamp] = stamp;
+      slots[at + Field.length] = record.length;
+      block.open(this.chunkOf(slot), record.length, startOf(slot));
+    }
   }
 
   private slotOf(id: number): number {
-    return (id % this.slotsMax) | 0;
+    return (id >>> 0) % this.slotCount;
   }
+
+  private chunkOf(slot: number): Uint8Array {
+    return this.chunks[(slot / chunkSlots) | 0] as Uint8Array;
+  }
+}
+
+function startOf(slot: number): number {
+  return (slot % chunkSlots) * blockBytesMax;
 }

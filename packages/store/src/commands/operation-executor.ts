@@ -218,7 +218,12 @@ export class OperationExecutor {
     const find = (from: Uint8Array): SlotRun => this.keys.reader.slots({ low: from, high });
     const prevKvs: KeyValue[] = [];
     const kept = request.prevKv ? prevKvs : undefined;
-    const deleted = yield* this.written.keys.deleteRuns(first ?? find(low), find, pace, kept);
+    const { keys } = this.written;
+    const run = first ?? find(low);
+    const isMany = !request.prevKv && keys.reader.index.fillsBlock(run.slots.length);
+    const deleted = yield* isMany
+      ? keys.deleteMany({ low, high }, pace)
+      : keys.deleteRuns(run, find, pace, kept);
     return { kind: "delete-range", revision: this.keys.visibleRevision, deleted, prevKvs };
   }
 

@@ -6,10 +6,7 @@ import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { CachedBlocks } from "../blocks/cached-blocks.ts";
 import { NumberedRecords } from "../blocks/numbered-records.ts";
 import { Table } from "./key-layout.ts";
-
-/** 32 MiB at most, since every put reads the index; and 4 MiB. */
-const cachedIndexBlocks = 8192;
-const cachedVersionBlocks = 1024;
+import type { StorageTuning } from "./storage-tuning.ts";
 
 export type BlockTables = {
   readonly header: NumberedRecords;
@@ -20,14 +17,18 @@ export type BlockTables = {
   readonly values: NumberedRecords;
 };
 
-export function blockTables(buffer: WriteBuffer, generation: number): BlockTables {
+export function blockTables(
+  buffer: WriteBuffer,
+  generation: number,
+  { cachedBlocks }: StorageTuning,
+): BlockTables {
   const records = (table: Table): NumberedRecords => new NumberedRecords(buffer, generation, table);
   return {
     header: records(Table.header),
     indexPages: records(Table.indexPages),
-    indexBlocks: new CachedBlocks(records(Table.indexBlocks), cachedIndexBlocks),
+    indexBlocks: new CachedBlocks(records(Table.indexBlocks), cachedBlocks),
     versionPages: records(Table.versionPages),
-    versionBlocks: new CachedBlocks(records(Table.versionBlocks), cachedVersionBlocks),
+    versionBlocks: new CachedBlocks(records(Table.versionBlocks), Math.ceil(cachedBlocks / 8)),
     values: records(Table.values),
   };
 }

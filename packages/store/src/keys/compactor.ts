@@ -54,7 +54,7 @@ export class Compactor {
         if (record === null || record.sequence >= end) break;
         if (record.previousRevision !== 0) doomed[count++] = record.previous;
         if (!isLive(record) && record.modRevision < revision) doomed[count++] = record.sequence;
-        if (pace.spend(0.25 + (record.isApart ? 0 : costOfBytes(record.valueBytes)))) yield;
+        if (pace.spend(0.25 + costOfBytes(record.valueBytes - record.apartBytes))) yield;
       }
       yield* this.remove(doomed.subarray(0, count).sort());
       versions.compactedBefore = Math.min(next, firstKept);

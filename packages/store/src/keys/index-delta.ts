@@ -63,7 +63,7 @@ export class IndexDelta {
   }
 
   /** Adds the entry of a new version in front of the list that starts at `head`. */
-  add(key: Uint8Array, entry: IndexEntry, head: number): void {
+  add(key: Uint8Array, hash: number, entry: IndexEntry, head: number): void {
     const { sequence } = entry;
     while (sequence - this.base >= this.segments.length * segmentEntries) {
       const bytes = new Uint8Array(Math.min(256 * 1024, 1024 + (this.segments.at(-1)?.used ?? 0)));
@@ -79,7 +79,6 @@ export class IndexDelta {
     segment.used = writeEntry(segment.bytes, used, key, entry);
     const at = this.wordOf(sequence);
     words[at + Word.distance] = head === 0 ? 0 : sequence - head;
-    const hash = hashOf(key);
     words[at + Word.hash] = hash;
     words[at + Word.start] = used;
     words[at + Word.end] = segment.used;
@@ -89,8 +88,7 @@ export class IndexDelta {
   }
 
   /** The newest entry of a key in a list, which has no entries before `first`. */
-  find(head: number, first: number, key: Uint8Array): IndexEntry | null {
-    const hash = hashOf(key);
+  find(head: number, first: number, key: Uint8Array, hash: number): IndexEntry | null {
     const from = Math.max(first, this.oldest);
     const distance = ((this.newest[hash & (this.newest.length - 1)] as number) - from) | 0;
     if (distance < 0) return null;
@@ -199,7 +197,7 @@ function insert(entries: DeltaEntry[], entry: DeltaEntry): void {
 }
 
 /** FNV-1a, with its high bits folded into the low ones. */
-function hashOf(key: Uint8Array): number {
+export function hashOf(key: Uint8Array): number {
   let hash = 0x811c9dc5 | 0;
   for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ (key[at] as number), 0x01000193);
   return hash ^ (hash >>> 15);

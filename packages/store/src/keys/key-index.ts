@@ -6,13 +6,23 @@
  * opening a state rebuilds it from the version log.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { compareBytes, noBytes } from "@quorate/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { Block, BlockPacker, offsetBytes } from "../blocks/block.ts";
 import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";
+import { costOfBytes, writtenKeys } from "../steps.ts";
 import type { BlockTables } from "./block-tables.ts";
-import { type DeltaEntry, IndexDelta } from "./index-delta.ts";
-import { compareKey, type IndexEntry, isTombstoneAt, lowerBound, readEntry, readKey } from "./index-entry.ts";
+import { type DeltaEntry, hashOf, IndexDelta } from "./index-delta.ts";
+import {
+  compareKey,
+  entryBytesMax,
+  type IndexEntry,
+  isTombstoneAt,
+  lowerBound,
+  readEntry,
+  readKey,
+  writeEntry,
+} from "./index-entry.ts";
 import type { KeyRange } from "./key-range.ts";
 import type { StorageTuning } from "./storage-tuning.ts";
 
@@ -42,6 +52,11 @@ const noEntries: readonly DeltaEntry[] = [];
 const deltaEntriesPerRow = 32;
 /** One step of compaction rewrites this many blocks at most. */
 const purgedBlocksMax = 64;
+/** What it costs to rewrite a block, and to delete a key in it, relative to a put. */
+const mergeCost = 2;
+const deletionCost = 0.1;
+
+const entryRoom = new Uint8Array(1024);
 
 export class KeyIndex {
   directory: Directory;
@@ -54,6 +69,7 @@ export class KeyIndex {
   /** The last lookup, since a write of the same key usually follows. */
   private lastKey: Uint8Array | null = null;
   private lastPlace: Place = nowhere;
+  private lastHash = 0;
 
   /** An index without blocks. Call {@link load} next. */
   constructor(tables: BlockTables, view: BackendView, tuning: StorageTuning, mergedBefore: number) {
@@ -102,12 +118,12 @@ export class KeyIndex {
 
   /** A key's entry, which may be a tombstone. Throws `corrupt`. */
   get(key: Uint8Array): IndexEntry | null {
-    const place = this.directory.find(key);
-    this.lastKey = key;
-    this.lastPlace = place;
+    const place = this.look(key);
     const head = this.directory.get(place, Column.head);
     const waiting =
-      head === 0 ? null : this.delta.find(head, this.directory.get(place, Column.mergedBefore), key);
+      head === 0
+        ? null
+        : this.delta.find(head, this.directory.get(place, Column.mergedBefore), key, this.lastHash);
     if (waiting !== null) return waiting;
     const block = this.blockAt(place);
     const slot = lowerBound(block, key);
@@ -118,25 +134,72 @@ export class KeyIndex {
   /** Records a key's new version. `wasLive`: the key existed before it. */
   set(key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
     const { directory, delta, tuning } = this;
-    const place = key === this.lastKey ? this.lastPlace : directory.find(key);
+    const place = key === this.lastKey ? this.lastPlace : this.look(key);
     this.lastKey = null;
     this.add(place, key, entry, wasLive);
     if (directory.get(place, Column.waiting) >= tuning.blockDeltaEntries) this.merge(place);
-    const entriesMax = Math.min(
-      tuning.deltaEntries,
-      directory.pageCount * tuning.pageRows * deltaEntriesPerRow,
-    );
     // Two at a time shrink a delta that is above its bound without a long pause.
-    for (let left = 2; left > 0 && this.next - delta.oldest > entriesMax; left--) this.mergeOldest();
+    this.shrinkDelta(2);
     while (delta.bytes > tuning.deltaBytes) this.mergeOldest();
   }
 
   /** Like {@link set}, for a version that was written before the state was opened. */
   replay(key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
-    const place = this.directory.find(key);
+    const place = this.look(key);
     if (entry.sequence >= this.directory.get(place, Column.mergedBefore))
       this.add(place, key, entry, wasLive);
     this.next = entry.sequence + 1;
+  }
+
+  /** Whether so many neighbouring keys are better deleted by {@link deleteInBlock}. */
+  fillsBlock(keys: number): boolean {
+    return keys >= this.tuning.blockDeltaEntries;
+  }
+
+  /**
+   * Deletes live keys of a range from the first block that has some, and rewrites that block at once, which is several times faster
+   * than the delta. `bury` writes a key's tombstone to the log. Returns the cost, in keys, and where to continue; null at the end.
+   */
+  deleteInBlock(
+    { low, high }: KeyRange,
+    bury: (key: Uint8Array, before: IndexEntry) => IndexEntry,
+  ): { cost: number; next: Uint8Array | null } {
+    const { directory } = this;
+    const place = directory.nextNonZero(directory.find(low), false);
+    if (place === nowhere || (high !== null && place > directory.find(high))) return { cost: 0, next: null };
+    if (directory.get(place, Column.waiting) > 0) {
+      this.merge(place);
+      return { cost: mergeCost, next: low };
+    }
+    const following = directory.next(place);
+    let next = following === nowhere ? null : directory.fence(following);
+    let cost = mergeCost;
+    const nextBefore = this.next;
+    this.rewrite(place, 1, this.tuning.blockBytes, (_, packer) => {
+      const block = this.blockAt(place);
+      const { bytes } = block;
+      const end = high === null ? block.count : lowerBound(block, high);
+      let slot = lowerBound(block, low);
+      packer.addRun(block, 0, slot);
+      for (; slot < end && cost < writtenKeys; slot++) {
+        const start = block.start(slot);
+        if (isTombstoneAt(bytes, start)) {
+          packer.add(bytes, start, block.end(slot));
+          continue;
+        }
+        const [key, before] = [readKey(bytes, start), readEntry(bytes, start)];
+        const entry = bury(key, before);
+        const room = entryBytesMax(key) <= entryRoom.length ? entryRoom : new Uint8Array(entryBytesMax(key));
+        this.next = entry.sequence + 1;
+        packer.add(room, 0, writeEntry(room, 0, key, entry));
+        // A watch may need the value.
+        cost += deletionCost + costOfBytes(key.length + before.valueBytes);
+      }
+      if (slot < end) next = readKey(bytes, block.start(slot));
+      packer.addRun(block, slot, block.count);
+    });
+    cost += mergeCost * this.shrinkDelta(this.next - nextBefore + 1);
+    return { cost, next: next === null || (high !== null && compareBytes(next, high) >= 0) ? null : next };
   }
 
   /** Moves {@link mergedBefore} on by one version. Returns whether that took a merge. */
@@ -192,9 +255,31 @@ export class KeyIndex {
     return head === 0 ? noEntries : this.delta.sorted(head, range);
   }
 
+  /** Drops up to `versions` of the oldest versions while the delta is above its bound. Returns the number of merges. */
+  private shrinkDelta(versions: number): number {
+    const { directory, delta, tuning } = this;
+    const entriesMax = Math.min(
+      tuning.deltaEntries,
+      directory.pageCount * tuning.pageRows * deltaEntriesPerRow,
+    );
+    let merges = 0;
+    for (let left = versions; left > 0 && this.next - delta.oldest > entriesMax; left--)
+      if (this.mergeOldest()) merges++;
+    return merges;
+  }
+
+  /** Finds a key's row, and remembers it with the key's hash. */
+  private look(key: Uint8Array): Place {
+    this.lastKey = key;
+    this.lastHash = hashOf(key);
+    this.lastPlace = this.directory.find(key);
+    return this.lastPlace;
+  }
+
+  /** Adds an entry for the key of the last lookup. */
   private add(place: Place, key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
     const { directory } = this;
-    this.delta.add(key, entry, directory.get(place, Column.head));
+    this.delta.add(key, this.lastHash, entry, directory.get(place, Column.head));
     this.next = entry.sequence + 1;
     directory.set(place, Column.head, entry.sequence);
     directory.set(place, Column.waiting, directory.get(place, Column.waiting) + 1);

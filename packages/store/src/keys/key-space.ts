@@ -8,6 +8,7 @@ import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { costOfBytes, type Pace, type Steps, writtenKeys } from "../steps.ts";
 import { invariant } from "../store-error.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
+import type { KeyRange } from "./key-range.ts";
 import { deletedKeyValue, type KeyValue } from "./key-value.ts";
 import type { Lessor } from "./lessor.ts";
 import { recordHeadBytesMax, tombstone, writeRecordHead } from "./portable-layout.ts";
@@ -145,13 +146,23 @@ export class KeySpace implements ReadableKeys {
     for (let run = first; ; run = find(run.next)) {
       for (const { key, entry } of run.slots) {
         lastVersions?.push(this.reader.version(entry.sequence, key));
-        const digest = crc32c(tombstone, crc32c(key, this.counters.applyDigest));
-        this.write(deletedKeyValue(key, this.counters.revision + 1), entry, digest);
+        this.versions.index.set(key, this.bury(key, entry), true);
       }
       deleted += run.slots.length;
       if (run.next === null) return deleted;
       if (pace.spend(run.cost)) yield;
     }
+  }
+
+  /** Deletes the live keys of a range in the coming revision, a block of the index at a time. Returns how many they were. */
+  *deleteMany({ low, high }: KeyRange, pace: Pace): Steps<number> {
+    const before = this.changes;
+    for (let from: Uint8Array | null = low; from !== null; ) {
+      const { cost, next } = this.versions.index.deleteInBlock({ low: from, high }, this.bury);
+      from = next;
+      if (from !== null && pace.spend(cost)) yield;
+    }
+    return this.changes - before;
   }
 
   /** The first keys of a lease from a key on. */
@@ -220,8 +231,20 @@ export class KeySpace implements ReadableKeys {
     return { key, value, createRevision, modRevision, version, lease, sealed: true };
   }
 
+  /** Deletes a key, except in the index. Returns its new entry. */
+  private readonly bury = (key: Uint8Array, before: IndexEntry): IndexEntry => {
+    const kv = deletedKeyValue(key, this.counters.revision + 1);
+    const entry = this.versions.appendToLog(kv, before);
+    this.noteChange(kv, before, crc32c(tombstone, crc32c(key, this.counters.applyDigest)));
+    return entry;
+  };
+
   private write(kv: KeyValue, before: IndexEntry | null, applyDigest: number): void {
     this.versions.append(kv, before);
+    this.noteChange(kv, before, applyDigest);
+  }
+
+  private noteChange(kv: KeyValue, before: IndexEntry | null, applyDigest: number): void {
     this.lessor.move(kv.key, before?.lease ?? 0n, kv.lease);
     this.counters.applyDigest = applyDigest;
     this.changes++;

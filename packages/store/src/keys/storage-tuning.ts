@@ -13,13 +13,19 @@ export type StorageTuning = {
   readonly blockBytes: number;
   /** Blocks per directory page. */
   readonly pageRows: number;
-  /** A longer value is stored in a record of its own. */
+  /** Cached blocks of the index, which every put reads. The version log has an eighth as many. */
+  readonly cachedBlocks: number;
+  /** A longer value is stored in a record of its own, except for up to this many bytes that would start another page. */
   readonly inlineValueBytes: number;
   /** A block of the index is merged when this many of the delta's entries belong to it. */
   readonly blockDeltaEntries: number;
   /** The bound of the delta, in versions and in bytes. It also bounds the work of opening a state. */
   readonly deltaEntries: number;
   readonly deltaBytes: number;
+  /** One step of rebuilding the delta reads this many versions. */
+  readonly replayedVersions: number;
+  /** Records per commit of a migration at start-up, when nothing else waits. */
+  readonly migratedRecords: number;
   /** Compaction collects this many superseded versions, and then removes them in one pass over the log. */
   readonly compactionBatch: number;
 };
@@ -27,10 +33,13 @@ export type StorageTuning = {
 const defaults: StorageTuning = {
   blockBytes: blockBytesMax,
   pageRows: 128,
+  cachedBlocks: 8192,
   inlineValueBytes: 1280,
   blockDeltaEntries: 64,
   deltaEntries: 256 * 1024,
   deltaBytes: 32 * 1024 * 1024,
+  replayedVersions: 2000,
+  migratedRecords: 50_000,
   compactionBatch: 256 * 1024,
 };
 

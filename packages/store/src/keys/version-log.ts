@@ -5,10 +5,10 @@
  * Versions that a state already had before its compacted revision when it was migrated come first, in any order.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { noBytes, partOf } from "@quorate/bytes";
 import type { BackendView } from "../backend/backend.ts";
-import { damagedState } from "../backend/checked-records.ts";
-import { Block, BlockPacker } from "../blocks/block.ts";
+import { checksumBytes, damagedState } from "../backend/checked-records.ts";
+import { Block, BlockPacker, pageHeaderBytes } from "../blocks/block.ts";
 import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";
 import type { BlockTables } from "./block-tables.ts";
 import { deletedKeyValue, type KeyValue } from "./key-value.ts";
@@ -34,6 +34,8 @@ const shape: DirectoryShape = {
 
 /** The place of the unfinished block, which has no row. */
 const tailPlace: Place = -2;
+/** A longer value is not split, because the unused end of its last page matters less than another copy. */
+const splitPagesMax = 8;
 
 export class VersionLog {
   directory: Directory;
@@ -70,12 +72,11 @@ export class VersionLog {
   /** Appends the version with the sequence number {@link nextSequence}. */
   append(key: Uint8Array, head: VersionHead, value: Uint8Array, isEncrypted: boolean): void {
     const { tail } = this;
-    const isApart = value.length > this.tuning.inlineValueBytes;
-    const bytesMax = versionBytesMax(key, head, isApart ? null : value);
+    const apartBytes = this.storeApart(head.sequence, value);
+    const bytesMax = versionBytesMax(key, head, value.length - apartBytes);
     if (!tail.fits(bytesMax, this.tuning.blockBytes)) this.closeTail();
-    if (isApart) this.tables.values.write(head.sequence, value);
     tail.begin(bytesMax);
-    tail.used = writeVersion(tail.bytes, tail.used, key, head, isApart ? value.length : value, isEncrypted);
+    tail.used = writeVersion(tail.bytes, tail.used, key, head, value, apartBytes, isEncrypted);
     this.nextSequence++;
   }
 
@@ -108,7 +109,7 @@ export class VersionLog {
   keyValue(record: VersionRecord, key: Uint8Array): KeyValue {
     const { createRevision, modRevision, version, lease } = record;
     if (version === 0) return deletedKeyValue(key, modRevision);
-    const value = record.isApart ? this.tables.values.read(this.view, record.sequence) : record.inlineValue();
+    const value = this.readValue(record);
     if (!record.isEncrypted) return { key, value, createRevision, modRevision, version, lease };
     return { key, value, createRevision, modRevision, version, lease, sealed: true };
   }
@@ -133,11 +134,10 @@ export class VersionLog {
     if (this.placeOf(sequence) === tailPlace) this.closeTail();
     const record = this.read(sequence);
     const key = record.key();
-    const isApart = value.length > this.tuning.inlineValueBytes;
-    const entry = new Uint8Array(versionBytesMax(key, record, isApart ? null : value));
-    const end = writeVersion(entry, 0, key, record, isApart ? value.length : value, true);
-    if (isApart) this.tables.values.write(sequence, value);
-    else if (record.isApart) this.tables.values.remove(sequence);
+    const apartBytes = this.storeApart(sequence, value);
+    if (apartBytes === 0 && record.apartBytes > 0) this.tables.values.remove(sequence);
+    const entry = new Uint8Array(versionBytesMax(key, record, value.length - apartBytes));
+    const end = writeVersion(entry, 0, key, record, value, apartBytes, true);
     this.rewrite(this.placeOf(sequence), (block, packer) => {
       const slot = slotOf(block, sequence);
       packer.addRun(block, 0, slot);
@@ -213,6 +213,32 @@ export class VersionLog {
     directory.splice(first, place - first, rows);
   }
 
+  /**
+   * Stores the start of a long value in a record of its own, and returns its length. LMDB gives such a record whole pages, so a value
+   * of 4 KiB would take two if its end did not stay in the block.
+   */
+  private storeApart(sequence: number, value: Uint8Array): number {
+    const { inlineValueBytes, blockBytes } = this.tuning;
+    if (value.length <= inlineValueBytes) return 0;
+    const pageBytes = blockBytes + pageHeaderBytes;
+    const overheadBytes = pageHeaderBytes + checksumBytes;
+    const pages = Math.floor((value.length + overheadBytes) / pageBytes);
+    const fillingBytes = pages * pageBytes - overheadBytes;
+    const isSplit = pages > 0 && pages <= splitPagesMax && value.length - fillingBytes <= inlineValueBytes;
+    const apart = isSplit ? partOf(value, 0, fillingBytes) : value;
+    this.tables.values.write(sequence, apart);
+    return apart.length;
+  }
+
+  private readValue(record: VersionRecord): Uint8Array {
+    const { sequence, apartBytes, valueBytes } = record;
+    if (apartBytes === 0) return record.value();
+    const { values } = this.tables;
+    return apartBytes === valueBytes
+      ? values.read(this.view, sequence)
+      : record.value(values.peek(this.view, sequence));
+  }
+
   private closeTail(): void {
     this.directory.append(this.store(this.tables.versionBlocks.nextId++, this.tail));
     this.tail.clear();
@@ -222,7 +248,7 @@ export class VersionLog {
   private store(id: number, block: Block): number[] {
     let bytes = block.size;
     for (let slot = 0; slot < block.count; slot++)
-      if (isApartAt(block, slot)) bytes += this.scanned.open(block, slot).valueBytes;
+      if (isApartAt(block, slot)) bytes += this.scanned.open(block, slot).apartBytes;
     const stamp = this.tables.versionBlocks.write(id, block);
     return [sequenceAt(block, 0), revisionAt(block, 0), id, block.size, bytes, stamp];
   }

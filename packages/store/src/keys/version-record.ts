@@ -3,9 +3,10 @@
  *
  * ```
  * flags · sequence · revision · previous · previous revision · number of skips · skips · key length · key
- * and for a put: revision − create revision · version · lease (8 bytes, if flagged) · value, or its length if stored apart
+ * and for a put: revision − create revision · version · lease (8 bytes, if flagged) · value
  * ```
  *
+ * If the start of the value is stored apart, the entry has the value's length and the remaining bytes in its place.
  * Numbers are varints. References to earlier versions and revisions are stored as distances, with 0 for none.
  *
  * The versions of a key form a skip list (Pugh, "Skip Lists", 1990), so a historical read of a key with a million versions follows
@@ -43,18 +44,19 @@ export function levelOf(sequence: number): number {
   return Math.clz32(hash ^ (hash >>> 16)) >> 2;
 }
 
-/** An upper bound of an entry's size. `value` is null if it is stored apart. */
-export function versionBytesMax(key: Uint8Array, head: VersionHead, value: Uint8Array | null): number {
-  return 2 + (9 + head.higherSkips.length) * varintBytesMax + 8 + key.length + (value?.length ?? 0);
+/** An upper bound of an entry's size. `inlineBytes` is the part of the value that is not stored apart. */
+export function versionBytesMax(key: Uint8Array, head: VersionHead, inlineBytes: number): number {
+  return 2 + (9 + head.higherSkips.length) * varintBytesMax + 8 + key.length + inlineBytes;
 }
 
-/** Writes an entry, and returns the position after it. `value` is the value itself, or its length if it is stored apart. */
+/** Writes an entry, and returns the position after it. The first `apartBytes` of the value are stored apart. */
 export function writeVersion(
   bytes: Uint8Array,
   start: number,
   key: Uint8Array,
   head: VersionHead,
-  value: Uint8Array | number,
+  value: Uint8Array,
+  apartBytes: number,
   isEncrypted: boolean,
 ): number {
   const { sequence, modRevision, previous, previousRevision, anchor, higherSkips, version, lease } = head;
@@ -62,7 +64,7 @@ export function writeVersion(
     (version === 0 ? flagTombstone : 0) |
     (lease === 0n ? 0 : flagLease) |
     (isEncrypted ? flagEncrypted : 0) |
-    (typeof value === "number" ? flagApart : 0);
+    (apartBytes > 0 ? flagApart : 0);
   let at = writeVarint(bytes, start + 1, sequence);
   at = writeVarint(bytes, at, modRevision);
   at = writeVarint(bytes, at, previous === 0 ? 0 : sequence - previous);
@@ -75,9 +77,8 @@ export function writeVersion(
   at = writeVarint(bytes, at, modRevision - head.createRevision);
   at = writeVarint(bytes, at, version);
   if (lease !== 0n) at = writeU64be(bytes, at, lease);
-  return typeof value === "number"
-    ? writeVarint(bytes, at, value)
-    : copyBytes(value, 0, value.length, bytes, at);
+  if (apartBytes > 0) at = writeVarint(bytes, at, value.length);
+  return copyBytes(value, apartBytes, value.length, bytes, at);
 }
 
 const reader = new ByteReader();
@@ -107,8 +108,9 @@ export class VersionRecord implements VersionHead {
   version = 0;
   lease = 0n;
   isEncrypted = false;
-  isApart = false;
   valueBytes = 0;
+  /** The length of the value's start that is stored apart. */
+  apartBytes = 0;
   private bytes: Uint8Array = noBytes;
   private keyStart = 0;
   private keyEnd = 0;
@@ -137,25 +139,31 @@ export class VersionRecord implements VersionHead {
     this.version = isPut ? reader.varint() : 0;
     this.lease = (flags & flagLease) === 0 ? 0n : reader.i64be();
     this.isEncrypted = (flags & flagEncrypted) !== 0;
-    this.isApart = (flags & flagApart) !== 0;
-    this.valueBytes = this.isApart ? reader.varint() : reader.remaining;
+    this.valueBytes = (flags & flagApart) === 0 ? reader.remaining : reader.varint();
+    this.apartBytes = this.valueBytes - reader.remaining;
     return this;
   }
 
   /** A copy of the key. */
   key(): Uint8Array {
-    return this.copy(this.keyStart, this.keyEnd);
+    const key = records.cut(this.keyEnd - this.keyStart);
+    copyBytes(this.bytes, this.keyStart, this.keyEnd, key, 0);
+    return key;
   }
 
-  /** A copy of a value that is not stored apart. */
-  inlineValue(): Uint8Array {
-    return this.valueBytes === 0 ? noBytes : this.copy(this.end - this.valueBytes, this.end);
-  }
-
-  private copy(from: number, to: number): Uint8Array {
-    const copy = records.cut(to - from);
-    copyBytes(this.bytes, from, to, copy, 0);
-    return copy;
+  /** A copy of the value. `apart` starts with the part that is stored apart. */
+  value(apart: Uint8Array = noBytes): Uint8Array {
+    const { valueBytes, apartBytes, end } = this;
+    if (valueBytes === 0) return noBytes;
+    const value = records.cut(valueBytes);
+    copyBytes(
+      this.bytes,
+      end - valueBytes + apartBytes,
+      end,
+      value,
+      copyBytes(apart, 0, apartBytes, value, 0),
+    );
+    return value;
   }
 }
 

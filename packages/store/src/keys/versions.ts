@@ -11,6 +11,7 @@ import type { BackendView } from "../backend/backend.ts";
 import { checksumBytes } from "../backend/checked-records.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { Block } from "../blocks/block.ts";
+import { finish, type Steps } from "../steps.ts";
 import { ByteReader } from "../store-error.ts";
 import { type BlockTables, blockTables, numberedTables } from "./block-tables.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
@@ -39,7 +40,7 @@ export class Versions {
   }
 
   static create(buffer: WriteBuffer, generation: number, tuning: StorageTuning): Versions {
-    const tables = blockTables(buffer, generation);
+    const tables = blockTables(buffer, generation, tuning);
     const index = new KeyIndex(tables, buffer, tuning, 1);
     index.load(0);
     return new Versions(tables, new VersionLog(tables, buffer, tuning), index);
@@ -47,7 +48,12 @@ export class Versions {
 
   /** Opens what {@link save} has stored, and rebuilds the index delta. Writes nothing. Throws `corrupt`. */
   static open(buffer: WriteBuffer, generation: number, tuning: StorageTuning): Versions {
-    const tables = blockTables(buffer, generation);
+    return finish(Versions.openInSteps(buffer, generation, tuning));
+  }
+
+  /** As {@link open}, in portions. */
+  static *openInSteps(buffer: WriteBuffer, generation: number, tuning: StorageTuning): Steps<Versions> {
+    const tables = blockTables(buffer, generation, tuning);
     const header = new ByteReader(tables.header.read(buffer, headerId));
     const log = new VersionLog(tables, buffer, tuning);
     log.nextSequence = header.varint();
@@ -59,9 +65,11 @@ export class Versions {
     index.load(header.varint());
     const tail = header.rest();
     log.tail = new Block().open(tail, tail.length + checksumBytes).clone();
-    for (let sequence = index.mergedBefore; sequence < log.nextSequence; sequence++) {
+    const firstReplayed = index.mergedBefore;
+    for (let sequence = firstReplayed; sequence < log.nextSequence; sequence++) {
       const record = log.read(sequence);
       index.replay(record.key(), record, record.previousRevision !== 0);
+      if ((sequence + 1 - firstReplayed) % tuning.replayedVersions === 0) yield;
     }
     return versions;
   }
@@ -89,6 +97,11 @@ export class Versions {
 
   /** Appends a version, or a tombstone if its `version` is 0. `before` is its key's present entry in the index. */
   append(kv: KeyValue, before: IndexEntry | null): void {
+    this.index.set(kv.key, this.appendToLog(kv, before), isLive(before));
+  }
+
+  /** Like {@link append}, for a caller that puts the returned entry into the index. */
+  appendToLog(kv: KeyValue, before: IndexEntry | null): IndexEntry {
     const { key, createRevision, modRevision, version, lease } = kv;
     const sequence = this.log.nextSequence;
     const anchor = before === null ? 0 : levelOf(before.sequence) > 0 ? before.sequence : before.anchor;
@@ -105,8 +118,8 @@ export class Versions {
       higherSkips: anchor === 0 ? noSkips : this.higherSkips(anchor, levelOf(sequence)),
     };
     this.log.append(key, head, kv.value, kv.sealed === true);
-    this.index.set(key, head, isLive(before));
     this.unsaved++;
+    return head;
   }
 
   private higherSkips(anchor: number, level: number): readonly number[] {

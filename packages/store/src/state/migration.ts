@@ -38,9 +38,6 @@ type Pass = {
   copy(key: Uint8Array, record: Uint8Array): number;
 };
 
-/** Records per commit when a state is opened, and nothing else waits. */
-const startupRecords = 50_000;
-
 function progressKey(generation: number): Uint8Array {
   return plainKey(generation, Table.meta, Uint8Array.of(2));
 }
@@ -194,9 +191,13 @@ export class Migration {
 
   private versionOf(key: Uint8Array, modRevision: number): KeyValue {
     const { backend, source } = this;
-    const record =
-      backend.get(historyKey(source, key, modRevision)) ?? backend.get(plainKey(source, Table.current, key));
-    const kv = record === undefined ? null : decodeRecord(key, record);
+    const read = (stored: Uint8Array): KeyValue | null => {
+      const record = backend.get(stored);
+      return record === undefined ? null : decodeRecord(key, record);
+    };
+    // A key with many versions has its current one in the cache, and any other needs only this lookup.
+    let kv = read(plainKey(source, Table.current, key));
+    if (kv?.modRevision !== modRevision) kv = read(historyKey(source, key, modRevision));
     if (kv?.modRevision !== modRevision)
       throw damagedState(`a version of revision ${modRevision} is missing`);
     return kv;
@@ -220,7 +221,7 @@ export function* migrationSteps(
     sink({ kind: "migration", step, doneRecords: migration.doneRecords, totalRecords });
   const tenths = (): number => Math.floor((10 * migration.doneRecords) / totalRecords);
   report("begun");
-  for (let reported = tenths(); !migration.step(startupRecords); reported = tenths()) {
+  for (let reported = tenths(); !migration.step(tuning.migratedRecords); reported = tenths()) {
     yield migration.buffer;
     if (tenths() > reported) report("progress");
   }

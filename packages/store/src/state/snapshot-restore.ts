@@ -3,7 +3,10 @@
  */
 
 import { type Backend, changesOf } from "../backend/backend.ts";
+import type { WriteBuffer } from "../backend/write-buffer.ts";
 import type { StorageTuning } from "../keys/storage-tuning.ts";
+import { Versions } from "../keys/versions.ts";
+import type { Steps } from "../steps.ts";
 import { invariant, StoreError } from "../store-error.ts";
 import { freeGeneration } from "./generations.ts";
 import { Migration } from "./migration.ts";
@@ -43,6 +46,9 @@ export type SnapshotRestore = {
   abort(): void;
 };
 
+/** The generation that holds a restored state. Its versions are open if the restore was paced. */
+export type RestoredGeneration = { readonly generation: number; readonly versions: Versions | null };
+
 /** Writes a snapshot into a free generation of a backend; nothing of it counts before `finish`. */
 export class GenerationWriter {
   private readonly backend: Backend;
@@ -57,11 +63,15 @@ export class GenerationWriter {
   private readonly received: number;
   private migration: Migration | null = null;
   private isConverted = false;
+  private readonly buffer: WriteBuffer;
+  private opening: Steps<Versions> | null = null;
+  private versions: Versions | null = null;
   private isLeft = false;
   private damage: Error | null = null;
 
-  /** `current`: the generation that is in use. */
-  constructor(backend: Backend, current: number, hasher: Hasher, tuning: StorageTuning) {
+  /** `current`: the generation that is in use. `buffer`: the store's, through which the new state will read and write. */
+  constructor(backend: Backend, buffer: WriteBuffer, current: number, hasher: Hasher, tuning: StorageTuning) {
+    this.buffer = buffer;
     this.backend = backend;
     this.current = current;
     this.tuning = tuning;
@@ -106,14 +116,18 @@ export class GenerationWriter {
     else done();
   }
 
-  /** Checks that everything came, commits the rest of it, and returns the generation that holds the state. */
-  finish(): number {
+  /** Checks that everything came, commits the rest of it, and returns where the state is. */
+  finish(): RestoredGeneration {
     if (this.damage !== null) throw this.damage;
     this.parser.finish();
     invariant(!this.isCommitting, "a part of the snapshot is still being written to disk");
     if (this.failure !== null) throw this.failure;
     this.commit();
     while (this.needsConversion) this.convertSome(10 * convertedRecords).buffer.commitNow();
+    return { generation: this.generation, versions: this.versions };
+  }
+
+  private get generation(): number {
     return this.migration?.target ?? this.received;
   }
 
@@ -121,13 +135,15 @@ export class GenerationWriter {
     return this.parser.format === SnapshotFormat.portable && !this.isConverted;
   }
 
-  /** Converts a portable snapshot that has arrived completely, in many commits. */
+  /** Converts a snapshot that has arrived completely if it is portable, and opens it. Other work runs during the commits. */
   private convert(done: (error: Error | null) => void): void {
     try {
       this.parser.finish();
-      while (this.needsConversion && this.failure === null && !this.isLeft) {
-        const { buffer } = this.convertSome(convertedRecords);
-        this.startCommit((end) => buffer.commit(end));
+      while (this.versions === null && this.failure === null && !this.isLeft) {
+        if (this.needsConversion) {
+          const { buffer } = this.convertSome(convertedRecords);
+          this.startCommit((end) => buffer.commit(end));
+        } else if (!this.openSome()) this.startCommit((end) => this.backend.commit(changesOf([]), end));
         if (!this.isCommitting) continue;
         this.whenIdle = () => this.convert(done);
         return;
@@ -137,6 +153,14 @@ export class GenerationWriter {
       this.damage = error instanceof Error ? error : new Error(String(error));
     }
     done(this.failure);
+  }
+
+  /** Returns whether the versions are open now. */
+  private openSome(): boolean {
+    this.opening ??= Versions.openInSteps(this.buffer, this.generation, this.tuning);
+    const step = this.opening.next();
+    if (step.done === true) this.versions = step.value;
+    return step.done === true;
   }
 
   private convertSome(recordsMax: number): Migration {

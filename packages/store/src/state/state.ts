@@ -62,7 +62,20 @@ export function migrateState(
   sink: (event: StoreEvent) => void,
   done: (error: Error | null) => void,
 ): void {
-  const steps = migrationSteps(backend, storageTuning(), sink);
+  migrateTuned(backend, {}, sink, done);
+}
+
+/**
+ * {@link migrateState} with other sizes.
+ * @internal
+ */
+export function migrateTuned(
+  backend: Backend,
+  tuning: Partial<StorageTuning>,
+  sink: (event: StoreEvent) => void,
+  done: (error: Error | null) => void,
+): void {
+  const steps = migrationSteps(backend, storageTuning(tuning), sink);
   const proceed = (failure: Error | null): void => {
     let step: IteratorResult<WriteBuffer, void>;
     try {
@@ -80,10 +93,14 @@ export function migrateState(
 }
 
 /**
- * Opens the current generation, or begins the first one. One in an earlier format appears without its keys. Throws `corrupt` or
- * `format`.
+ * Opens the current generation, or begins the first one. One in an earlier format appears without its keys. `opened` is its
+ * versions, if the caller has opened them. Throws `corrupt` or `format`.
  */
-export function loadState(buffer: WriteBuffer, { sink, counts, tuning }: StateSettings): State {
+export function loadState(
+  buffer: WriteBuffer,
+  { sink, counts, tuning }: StateSettings,
+  opened: Versions | null = null,
+): State {
   const generation = currentGeneration(buffer);
   const stored = buffer.get(metaKey(generation));
   const isPortable = isPortableMeta(stored);
@@ -93,7 +110,7 @@ export function loadState(buffer: WriteBuffer, { sink, counts, tuning }: StateSe
     throw damagedState("it has no meta record");
   const isStored = stored !== undefined && !isPortable;
   const versions = isStored
-    ? Versions.open(buffer, generation, tuning)
+    ? (opened ?? Versions.open(buffer, generation, tuning))
     : Versions.create(buffer, generation, tuning);
   const rows = new RowTables(buffer, generation);
   if (isStored) rows.open();

@@ -1,0 +1,46 @@
+/** How much room the state takes in an LMDB file. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { rangeRequest, type Store } from "../src/index.ts";
+import { b, text } from "./bytes-of.ts";
+import { Driver } from "./driver.ts";
+import { openLmdb } from "./temp-folder.ts";
+
+async function commit(store: Store): Promise<void> {
+  for (store.flush(); store.flushing || store.pendingEntries > 0; store.flush()) await sleep(1);
+}
+
+for (const valueBytes of [4096, 8192, 5000])
+  test(`a value of ${valueBytes} bytes takes no page for its last bytes`, async (context) => {
+    const { backend, close } = openLmdb();
+    context.after(close);
+    const driver = new Driver({ backend });
+    const valueFor = (number: number): string => `${number}`.padEnd(valueBytes - 1, "abc") + (number % 10);
+    for (let number = 0; number < 500; number++) driver.put(`k${number}`, valueFor(number));
+    await commit(driver.store);
+    assert.ok(backend.sizes().inUseBytes < 1.15 * 500 * valueBytes);
+    const result = new Driver({ backend }).store.range(rangeRequest({ key: b("k"), rangeEnd: b("l") }));
+    assert.ok(result.ok && result.response.kvs.length === 500);
+    for (const { key, value } of result.response.kvs)
+      assert.equal(text(value), valueFor(Number(text(key).slice(1))));
+  });
+
+test("under steady overwrites and compaction, the file stays within twice the live data", async (context) => {
+  const { backend, close } = openLmdb();
+  context.after(close);
+  const driver = new Driver({ backend });
+  const { store } = driver;
+  const [keys, value] = [5000, "v".repeat(1000)];
+  for (let number = 0; number < keys; number++) driver.put(`key/${number}`, value);
+  for (let round = 0, state = 1; round < 30; round++) {
+    for (let left = keys / 10; left > 0; left--)
+      driver.put(`key/${(state = (state * 48271) % 0x7fffffff) % keys}`, value);
+    driver.compact(store.revision);
+    while (!store.compactStep()) await commit(store);
+    await commit(store);
+  }
+  const ratio = backend.sizes().totalBytes / (keys * value.length);
+  assert.ok(ratio < 2, `${ratio}`);
+});
