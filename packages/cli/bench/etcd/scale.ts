@@ -10,7 +10,7 @@ import { amount, duration, inRounds, memoryMiB, type Side } from "./measure.ts";
 import { addMember } from "./other-loads.ts";
 
 /** More than the index delta holds, so that every round pays for its merges. */
-const putsPerRound = 300_000;
+const putsPerRound = 400_000;
 
 export async function atScale(sides: readonly Side[], keys: number): Promise<void> {
   const seconds = Number.POSITIVE_INFINITY;

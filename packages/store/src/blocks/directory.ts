@@ -34,14 +34,17 @@ export type DirectoryShape = {
   readonly summed: number;
 };
 
-type Page = {
+type Fences = {
+  readonly fences: Uint8Array;
+  /** Where each fence starts, and where the last one ends. */
+  readonly offsets: readonly number[];
+};
+
+type Page = Fences & {
   readonly owner: object;
   readonly id: number;
   readonly rows: number;
   readonly values: Float64Array;
-  readonly fences: Uint8Array;
-  /** Where each fence starts, and where the last one ends. */
-  readonly offsets: readonly number[];
   sum: number;
   isDirty: boolean;
 };
@@ -49,12 +52,15 @@ type Page = {
 const writer = new ByteWriter({ capacityBytes: 4096 });
 
 export class Directory {
+  rowCount = 0;
   private readonly records: NumberedRecords;
   private readonly shape: DirectoryShape;
   private readonly columns: number;
   private readonly pageRows: number;
   private owner: object = {};
   private pages: Page[] = [];
+  /** Each page's first fence, in one place, so that a search touches only one page. Null if it is outdated. */
+  private firstFences: Fences | null = null;
 
   constructor(records: NumberedRecords, shape: DirectoryShape, pageRows: number) {
     this.records = records;
@@ -76,6 +82,7 @@ export class Directory {
         rows.push({ fence, values });
       }
       this.pages.push({ ...this.pageOf(id, rows), isDirty: false });
+      this.rowCount += rows.length;
     }
     if (this.pages.length !== expectedPages)
       throw damagedState(
@@ -108,6 +115,8 @@ export class Directory {
   clone(): Directory {
     const copy = new Directory(this.records, this.shape, this.pageRows);
     copy.pages = this.pages.slice();
+    copy.rowCount = this.rowCount;
+    copy.firstFences = this.firstFences;
     this.owner = {};
     return copy;
   }
@@ -145,26 +154,10 @@ export class Directory {
 
   /** The last row whose fence is at most `key`. The first row's fence must be empty. */
   find(key: Uint8Array): Place {
-    const { pages } = this;
-    let low = 1;
-    let high = pages.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const { fences, offsets } = pages[middle] as Page;
-      if (compareParts(fences, 0, offsets[1] as number, key) <= 0) low = middle + 1;
-      else high = middle;
-    }
-    const page = low - 1;
-    const { fences, offsets, rows } = pages[page] as Page;
-    low = 1;
-    high = rows;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (compareParts(fences, offsets[middle] as number, offsets[middle + 1] as number, key) <= 0)
-        low = middle + 1;
-      else high = middle;
-    }
-    return (page << rowBits) + low - 1;
+    this.firstFences ??= joinFences(this.pages.map(({ fences, offsets }) => fences.subarray(0, offsets[1])));
+    const page = lastAtMost(this.firstFences.fences, this.firstFences.offsets, this.pages.length, key);
+    const { fences, offsets, rows } = this.pages[page] as Page;
+    return (page << rowBits) + lastAtMost(fences, offsets, rows, key);
   }
 
   /** The last row with at most `value` in a column, or nowhere. Such rows must precede all others. */
@@ -237,7 +230,9 @@ export class Directory {
   /** Adds a row at the end. It has no fence. */
   append(values: readonly number[]): void {
     const page = this.pages.at(-1);
+    this.rowCount++;
     if (page === undefined || page.rows >= this.pageRows) {
+      this.firstFences = null;
       this.pages.push(this.pageOf(this.records.nextId++, [{ fence: noBytes, values }]));
       return;
     }
@@ -263,6 +258,7 @@ export class Directory {
       return;
     }
     const { pages, pageRows, records } = this;
+    this.rowCount += replacements.length - count;
     const at = place >> rowBits;
     const page = this.pageAt(place);
     const row = place & rowMask;
@@ -291,6 +287,7 @@ export class Directory {
     }
     for (const { id } of old) records.remove(id);
     pages.splice(at, replaced, ...made);
+    if (replaced > 1 || made.length !== 1 || row === 0) this.firstFences = null;
   }
 
   private pageAt(place: Place): Page {
@@ -323,13 +320,8 @@ export class Directory {
 
   private pageOf(id: number, rows: readonly Row[]): Page {
     const values = new Float64Array(rows.length * this.columns);
-    const fences = new Uint8Array(rows.reduce((bytes, { fence }) => bytes + fence.length, 0));
-    const offsets = [0];
-    for (const [at, row] of rows.entries()) {
-      values.set(row.values, at * this.columns);
-      fences.set(row.fence, offsets[at]);
-      offsets.push((offsets[at] as number) + row.fence.length);
-    }
+    for (const [at, row] of rows.entries()) values.set(row.values, at * this.columns);
+    const { fences, offsets } = joinFences(rows.map(({ fence }) => fence));
     return this.makePage(id, values, fences, offsets);
   }
 
@@ -340,6 +332,41 @@ export class Directory {
     const offsets = fences.length === 0 ? noOffsets : given;
     return { owner: this.owner, id, rows, values, fences, offsets, sum, isDirty: true };
   }
+}
+
+function joinFences(parts: readonly Uint8Array[]): Fences {
+  const fences = new Uint8Array(parts.reduce((bytes, { length }) => bytes + length, 0));
+  const offsets = [0];
+  for (const [at, part] of parts.entries()) {
+    fences.set(part, offsets[at]);
+    offsets.push((offsets[at] as number) + part.length);
+  }
+  return { fences, offsets };
+}
+
+/** The last of `count` fences that is at most `key`, or the first. */
+function lastAtMost(fences: Uint8Array, offsets: readonly number[], count: number, key: Uint8Array): number {
+  let low = 1;
+  let high = count;
+  // The key shares this many bytes with the fence on either side, and so do all fences between them.
+  let sharedLow = 0;
+  let sharedHigh = 0;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    const start = offsets[middle] as number;
+    const length = (offsets[middle + 1] as number) - start;
+    const end = Math.min(length, key.length);
+    let shared = Math.min(sharedLow, sharedHigh);
+    while (shared < end && fences[start + shared] === key[shared]) shared++;
+    if (shared < end ? (fences[start + shared] as number) < (key[shared] as number) : length <= key.length) {
+      low = middle + 1;
+      sharedLow = shared;
+    } else {
+      high = middle;
+      sharedHigh = shared;
+    }
+  }
+  return low - 1;
 }
 
 /** The offsets of a page without fences. */

@@ -84,7 +84,7 @@ export class IndexDelta {
     words[at + Word.end] = segment.used;
     this.bytes += segment.used - used;
     this.newest[hash & (this.newest.length - 1)] = sequence;
-    if (sequence - this.oldest > this.newest.length / 8 + 1) this.growTable(sequence);
+    if (sequence - this.oldest > this.newest.length / 4 + 1) this.growTable(sequence);
   }
 
   /** The newest entry of a key in a list, which has no entries before `first`. */

@@ -2,7 +2,8 @@
  * The key index: each key's newest version, in key order. A deleted key stays as a tombstone until its deletion is compacted.
  *
  * Writing a block for every put would cost most of the put. A new entry therefore goes to the delta in memory, and a block is
- * rewritten when many entries wait for it, or when one of them has become the oldest of a full delta. The delta is not stored:
+ * rewritten when many entries wait for it, or by a sweep in key order, which passes all blocks before the delta's oldest entry
+ * reaches its bound. In that order a commit changes few pages of the directory and of the backend's tree. The delta is not stored:
  * opening a state rebuilds it from the version log.
  */
 
@@ -49,7 +50,7 @@ const emptyBlock = new Block();
 const noEntries: readonly DeltaEntry[] = [];
 
 /** The delta of a small index is bounded by this many entries per directory row, since more would save few writes. */
-const deltaEntriesPerRow = 32;
+const deltaEntriesPerRow = 48;
 /** One step of compaction rewrites this many blocks at most. */
 const purgedBlocksMax = 64;
 /** What it costs to rewrite a block, and to delete a key in it, relative to a put. */
@@ -70,6 +71,9 @@ export class KeyIndex {
   private lastKey: Uint8Array | null = null;
   private lastPlace: Place = nowhere;
   private lastHash = 0;
+  /** The fence at which the sweep continues, and the number of rows that it is behind. */
+  private sweptTo: Uint8Array = noBytes;
+  private dueRows = 0;
 
   /** An index without blocks. Call {@link load} next. */
   constructor(tables: BlockTables, view: BackendView, tuning: StorageTuning, mergedBefore: number) {
@@ -138,6 +142,7 @@ export class KeyIndex {
     this.lastKey = null;
     this.add(place, key, entry, wasLive);
     if (directory.get(place, Column.waiting) >= tuning.blockDeltaEntries) this.merge(place);
+    this.sweep();
     // Two at a time shrink a delta that is above its bound without a long pause.
     this.shrinkDelta(2);
     while (delta.bytes > tuning.deltaBytes) this.mergeOldest();
@@ -255,13 +260,29 @@ export class KeyIndex {
     return head === 0 ? noEntries : this.delta.sorted(head, range);
   }
 
+  private get entriesMax(): number {
+    return Math.min(
+      this.tuning.deltaEntries,
+      Math.max(this.tuning.pageRows, this.directory.rowCount) * deltaEntriesPerRow,
+    );
+  }
+
+  /** Does one version's share of the sweep. */
+  private sweep(): void {
+    const { directory } = this;
+    // A little faster than necessary, since the index may grow meanwhile.
+    this.dueRows += Math.min(1, (1.1 * directory.rowCount) / this.entriesMax);
+    if (this.dueRows < 1) return;
+    this.dueRows--;
+    const place = directory.find(this.sweptTo);
+    const following = directory.next(place);
+    this.sweptTo = following === nowhere ? noBytes : directory.fence(following);
+    if (directory.get(place, Column.waiting) > 0) this.merge(place);
+  }
+
   /** Drops up to `versions` of the oldest versions while the delta is above its bound. Returns the number of merges. */
   private shrinkDelta(versions: number): number {
-    const { directory, delta, tuning } = this;
-    const entriesMax = Math.min(
-      tuning.deltaEntries,
-      directory.pageCount * tuning.pageRows * deltaEntriesPerRow,
-    );
+    const { delta, entriesMax } = this;
     let merges = 0;
     for (let left = versions; left > 0 && this.next - delta.oldest > entriesMax; left--)
       if (this.mergeOldest()) merges++;
@@ -301,10 +322,12 @@ export class KeyIndex {
       const slot = slots[at] as number;
       size += end - start - (slot < 0 ? -offsetBytes : block.end(slot) - block.start(slot));
     }
-    // Where keys arrive in order, the blocks behind them stay full. Elsewhere a split leaves room in each part.
+    // Where keys arrive in order, the blocks behind them keep only the room that their entries may grow by. Elsewhere a split leaves
+    // each part about half full.
+    const slackBytes = blockBytes / 16;
     const isAppended = slots[0] === ~block.count;
-    const evenSize = size / Math.ceil(size / blockBytes) + blockBytes / 16;
-    const sizeMax = isAppended || size <= blockBytes ? blockBytes : Math.min(blockBytes, evenSize);
+    const splitSize = isAppended ? blockBytes - slackBytes : size / Math.ceil(size / blockBytes) + slackBytes;
+    const sizeMax = size <= blockBytes ? blockBytes : Math.min(blockBytes, splitSize);
     this.rewrite(place, 1, sizeMax, (_, packer) =>
       mergeInto(packer, block, waiting, slots, (low, high) => packer.addRun(block, low, high)),
     );

@@ -36,7 +36,7 @@ const defaults: StorageTuning = {
   cachedBlocks: 8192,
   inlineValueBytes: 1280,
   blockDeltaEntries: 64,
-  deltaEntries: 256 * 1024,
+  deltaEntries: 384 * 1024,
   deltaBytes: 32 * 1024 * 1024,
   replayedVersions: 2000,
   migratedRecords: 50_000,
