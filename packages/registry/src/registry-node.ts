@@ -134,6 +134,7 @@ export class RegistryNode {
   /** The instances that an operator recently removed, as far as this member knows, and when each ban ends. */
   private readonly bans = new Map<string, number>();
   private cancelTick: CancelTimer;
+  private isResting = false;
   private sweptAtMs: number;
 
   constructor(seams: RegistrySeams, settings: RegistrySettings = {}) {
@@ -209,7 +210,10 @@ export class RegistryNode {
     this.ownership = new Ownership({ recordStore, liveness, links, clock });
     this.drains = new DrainConfirmation({ directory, links, clock, requestTimeoutMs });
     this.warnings = new PeerWarnings({ clock, wallNow, liveness, timing, emit });
-    this.recordStore.subscribe(({ key, record }) => this.noteBan(key, record));
+    this.recordStore.subscribe(({ key, record }) => {
+      this.noteBan(key, record);
+      if (this.isResting) this.armTick(false);
+    });
     if (settings.restored !== undefined) this.restore(settings.restored);
     const nowMs = clock.now();
     this.sweptAtMs = nowMs;
@@ -545,6 +549,7 @@ export class RegistryNode {
   /** Stops the registry, after sending pending changes to the reachable members. */
   async stop(): Promise<void> {
     this.cancelTick();
+    this.isResting = false;
     await this.gossip.flush();
     this.gossip.stop();
     this.indexExchange.stop();
@@ -573,11 +578,13 @@ export class RegistryNode {
       if (count > 0) this.emit({ kind: "removals-forgotten", count });
     }
     const isUnused = this.counts.instances + this.counts.removals + this.indexes.size === 0;
-    const isSettled = this.awake.now > this.timing.suspicionMs;
-    this.cancelTick = this.seams.clock.setTimer(
-      () => this.tick(),
-      isUnused && isSettled ? unusedTickMs : tickMs,
-    );
+    this.armTick(isUnused && this.awake.now > this.timing.suspicionMs);
+  }
+
+  private armTick(isResting: boolean): void {
+    this.cancelTick();
+    this.isResting = isResting;
+    this.cancelTick = this.seams.clock.setTimer(() => this.tick(), isResting ? unusedTickMs : tickMs);
   }
 
   /** Timed from now on the local clock, because other members' clocks are not comparable. */

@@ -52,12 +52,15 @@ describe("registrations", () => {
   });
 
   test("reach a member through another at once when their link broke a moment ago", async () => {
-    const cluster = new RegistryCluster(3);
-    await cluster.clock.advance(10_100);
-    cluster.cutOneWay(1, 3);
-    cluster.node(1).register(reporting("a"));
-    await cluster.clock.advance(1500);
-    assert.equal(cluster.seen(3), "a");
+    // One of these moments is during a comparison with that member, which then fails before the push does.
+    for (let atMs = 9900; atMs <= 10_600; atMs += 100) {
+      const cluster = new RegistryCluster(3);
+      await cluster.clock.advance(atMs);
+      cluster.cutOneWay(1, 3);
+      cluster.node(1).register(reporting("a"));
+      await cluster.clock.advance(1500);
+      assert.equal(cluster.seen(3), "a", `at ${atMs} ms`);
+    }
   });
 
   test("go on at once from whoever learns of them by comparison", async () => {

@@ -151,6 +151,7 @@ export class Gossip {
     const first = this.encodePush(firstKeys, false);
     const replicateTo = async (peer: NodeId): Promise<void> => {
       const outbox = this.outboxOf(peer);
+      const wasBehind = outbox.isBehind;
       try {
         for (let at = 0; at < keys.length; ) {
           const some = at === 0 ? firstKeys : this.batchOf(keys, at);
@@ -158,7 +159,7 @@ export class Gossip {
           at += some.length;
         }
       } catch (error) {
-        this.giveUp(peer, outbox, error);
+        this.giveUp(peer, outbox, error, wasBehind);
       }
     };
     await Promise.all(peers.map(replicateTo));
@@ -251,12 +252,13 @@ export class Gossip {
     if (outbox.isSending || this.isStopped) return true;
     if (outbox.keys.size > keysMax) outbox.isBehind = true;
     outbox.isSending = true;
+    const wasBehind = outbox.isBehind;
     let hasAnswered = true;
     try {
       while (outbox.keys.size > 0 && outbox.isKept && !this.isStopped) await this.sendSome(peer, outbox);
     } catch (error) {
       hasAnswered = false;
-      this.giveUp(peer, outbox, error);
+      this.giveUp(peer, outbox, error, wasBehind);
     }
     if (!outbox.isKept) outbox.keys.clear();
     outbox.isSending = false;
@@ -268,9 +270,12 @@ export class Gossip {
     this.giveUp(peer, this.outboxOf(peer), error);
   }
 
-  /** A peer does not respond; other members may still reach it. */
-  private giveUp(peer: NodeId, outbox: Outbox, error: unknown): void {
-    if (!outbox.isBehind) {
+  /**
+   * A peer does not respond; other members may still reach it. `wasBehind`: it was known to be behind when its keys were sent, so the
+   * others have been asked to relay them.
+   */
+  private giveUp(peer: NodeId, outbox: Outbox, error: unknown, wasBehind = outbox.isBehind): void {
+    if (!wasBehind) {
       for (const other of this.outboxes.values()) {
         if (other === outbox || !other.isKept) continue;
         for (const key of outbox.keys) other.keys.add(key);
