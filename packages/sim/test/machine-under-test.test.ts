@@ -183,7 +183,10 @@ test("D1: one that asks for random numbers or the time is not deterministic, and
 });
 
 test("D1: one that depends on how commands are grouped is not deterministic", async () => {
-  const { invariant, text } = await failureOf({ added: (amount, _sums, position) => amount + position });
+  const { invariant, text } = await failureOf({
+    added: (amount, _sums, position) => amount + position,
+    answered: ({ count }) => ({ sum: 0, count }),
+  });
   assert.equal(invariant, "D1");
   assert.match(text, /is not deterministic\. Does its state depend on how commands are grouped/);
 });

@@ -55,15 +55,15 @@ test("clients that are not heard, or do not hear, give up, and what they asked f
     direction,
   });
   const quiet: Plan = { ...plan, safetyMs: 6000, faults: [] };
+  // A call that is in flight when the run ends is unknown, too.
   const { figures: heard } = await runPlan(quiet, { checkers: allCheckers });
-  assert.equal(heard.unknown, 0);
   for (const direction of ["to", "from"] as const) {
     const report = await runPlan(
       { ...quiet, faults: [cut(direction)] },
       { checkers: allCheckers, searches: true },
     );
     assert.deepEqual(report.verdict, { kind: "pass" });
-    assert.ok(report.figures.unknown > 0, direction);
+    assert.ok(report.figures.unknown > heard.unknown, direction);
     assert.ok((report.coverage.get("fault x-client-cut") ?? 0) > 0);
   }
 });
