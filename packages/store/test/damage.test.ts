@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changesOf } from "../src/backend/backend.ts";
+import { equalBytes } from "@quorate/bytes";
+import { type BackendView, changesOf } from "../src/backend/backend.ts";
 import { MemoryBackend, rangeRequest, Store, StoreError } from "../src/index.ts";
 import { AuthDriver } from "./auth-driver.ts";
 import { b } from "./bytes-of.ts";
@@ -98,4 +99,49 @@ test("a native snapshot does not pass a damaged record on", () => {
   const { key, value } = records.at(-1) ?? assert.fail();
   backend.commitNow(changesOf([{ key, value: flipped(value, 3) }]));
   assert.throws(() => snapshotBytes(store, true), { code: "corrupt", message: /replace this member/ });
+});
+
+/** A backend in which a damaged page number makes scans show the record before `at` twice, and miss the one at `at`. */
+function misdirected(at: number): MemoryBackend {
+  const backend = new MemoryBackend();
+  backend.commitNow(changesOf(records));
+  const [repeated, missed] = [records[at - 1] ?? assert.fail(), records[at] ?? assert.fail()];
+  const misdirect = (view: BackendView): void => {
+    const open = view.cursor.bind(view);
+    view.cursor = (...range) => {
+      const cursor = open(...range);
+      const shown = () => (cursor.key && equalBytes(cursor.key, missed.key) ? repeated : cursor);
+      return {
+        next: () => cursor.next(),
+        close: () => cursor.close(),
+        get key() {
+          return shown().key;
+        },
+        get value() {
+          return shown().value;
+        },
+      };
+    };
+  };
+  const pin = backend.pin.bind(backend);
+  backend.pin = () => {
+    const view = pin();
+    misdirect(view);
+    return view;
+  };
+  misdirect(backend);
+  return backend;
+}
+
+test("a scan that repeats one record in place of the next gives no wrong result and no snapshot", () => {
+  for (let at = 1; at < records.length; at++) {
+    if (records[at]?.key[1] !== records[at - 1]?.key[1]) continue;
+    const store = orFailure(() => new Store({ backend: misdirected(at), tuning }));
+    if (store === "failed") continue;
+    for (const [number, read] of reads.entries()) {
+      const result = orFailure(() => plain(read(store)));
+      if (result !== "failed") assert.deepEqual(result, right[number], `record ${at}, read ${number}`);
+    }
+    assert.throws(() => snapshotBytes(store, true), { code: "corrupt" }, `record ${at}`);
+  }
 });

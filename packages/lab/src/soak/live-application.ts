@@ -67,7 +67,8 @@ export class LiveApplication implements Application {
     const { gate } = this;
     gate.pause();
     return () => {
-      for (const callback of gate.resume()) setImmediate(() => gate.enter("timers", callback));
+      // At once, because a message that arrives before the next iteration would overtake these.
+      for (const callback of gate.resume()) gate.enter("timers", callback);
     };
   }
 

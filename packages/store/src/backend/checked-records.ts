@@ -4,7 +4,7 @@
  * because a snapshot is restored into another generation.
  */
 
-import { crc32, partOf, readU32be, writeU32be } from "@quorate/bytes";
+import { compareBytes, crc32, partOf, readU32be, writeU32be } from "@quorate/bytes";
 import { StoreError } from "../store-error.ts";
 import type { Cursor } from "./backend.ts";
 
@@ -41,14 +41,25 @@ export function contentsOf(key: Uint8Array, record: Uint8Array | undefined): Uin
   return partOf(verified, 0, verified.length - checksumBytes);
 }
 
-/** Shows the contents of a cursor's records. `next` throws `corrupt`. */
+/**
+ * Checks that a scan goes from one key to a higher one. A damaged page number in the backend makes it repeat valid records in place
+ * of others. Throws `corrupt`.
+ */
+export function verifyOrder(previous: Uint8Array | null, key: Uint8Array): void {
+  if (previous !== null && compareBytes(previous, key) >= 0) throw damagedRecord(key, "is out of order");
+}
+
+/** Shows the contents of an ascending cursor's records. `next` throws `corrupt`. */
 export function checkedCursor(cursor: Cursor): Cursor {
+  let previous: Uint8Array | null = null;
   const checked = {
     key: cursor.key,
     value: cursor.value,
     next: (): boolean => {
       if (!cursor.next()) return false;
       try {
+        verifyOrder(previous, cursor.key);
+        previous = cursor.key;
         checked.key = cursor.key;
         checked.value = contentsOf(cursor.key, cursor.value);
       } catch (error) {

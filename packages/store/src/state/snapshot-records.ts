@@ -5,7 +5,7 @@
 
 import { equalBytes, noBytes } from "@quorate/bytes";
 import type { BackendView, Cursor } from "../backend/backend.ts";
-import { verify } from "../backend/checked-records.ts";
+import { verify, verifyOrder } from "../backend/checked-records.ts";
 import { EventType } from "../keys/change.ts";
 import { plainKey, Table } from "../keys/key-layout.ts";
 import type { ReadableKeys } from "../keys/key-space.ts";
@@ -71,9 +71,10 @@ function* changes(generation: number, { reader: { log }, compactRevision }: Read
 
 function* scan(cursor: Cursor): SnapshotRecords {
   try {
-    for (;;) {
+    for (let previous: Uint8Array | null = null; ; previous = cursor.key) {
       while (cursor.skipDeleted?.()) for (let skipped = 0; skipped < portionKeys; skipped++) yield null;
       if (!cursor.next()) return;
+      verifyOrder(previous, cursor.key);
       yield { key: cursor.key, value: cursor.value };
     }
   } finally {

@@ -1,0 +1,17 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
+import { makeNodeStoreHost } from "@quorate/store-member/node";
+import { LiveApplication } from "../src/soak/live-application.ts";
+
+test("what arrives after a pause does not overtake what arrived during it", async () => {
+  const application = new LiveApplication("app", "", { host: makeNodeStoreHost(), ports: null, tls: {} });
+  const arrived = [];
+  const arrive = (name) => application.gate.enter("arrivals", () => arrived.push(name));
+  const resume = application.pause();
+  arrive("during");
+  resume();
+  arrive("after");
+  await setImmediate();
+  assert.deepEqual(arrived, ["during", "after"]);
+});
