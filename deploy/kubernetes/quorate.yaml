@@ -1,4 +1,4 @@
-# Three members of Quorate: kubectl apply -f quorate.yaml. What to change, and how to restart and upgrade: ../README.md
+# Three members of Quorate: kubectl apply -f quorate.yaml. For its secret, scaling and upgrades, see ../README.md
 #
 # For members to find each other. Their names must be known before they are ready: they become ready by finding each other.
 apiVersion: v1
@@ -85,7 +85,9 @@ spec:
             - --advertise-client-urls=http://$(POD_NAME).quorate-members.$(POD_NAMESPACE).svc:2379
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --initial-cluster-token=quorate
-            - --initial-cluster=quorate-0=http://quorate-0.quorate-members.$(POD_NAMESPACE).svc:2380,quorate-1=http://quorate-1.quorate-members.$(POD_NAMESPACE).svc:2380,quorate-2=http://quorate-2.quorate-members.$(POD_NAMESPACE).svc:2380
+            - --join=quorate-members.$(POD_NAMESPACE).svc:2380
+            - --bootstrap-expect=3
+            - --peer-secret-file=/etc/quorate/secret
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -127,7 +129,10 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/quorate }
             - { name: temporary, mountPath: /tmp }
+            - { name: peer-secret, mountPath: /etc/quorate, readOnly: true }
       volumes:
+        - name: peer-secret
+          secret: { secretName: quorate-peers }
         - name: temporary
           emptyDir: {}
   volumeClaimTemplates:

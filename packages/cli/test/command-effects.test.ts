@@ -49,6 +49,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
     "member replace",
   ],
   "command-operator.test.ts": ["member isolate", "member reinstate"],
+  "self-forming.test.ts": ["status", "pause", "resume", "voters"].map((name) => `autopilot ${name}`),
   "command-check.test.ts": ["check perf", "check datascale"],
   "command-registry.test.ts": [
     "register",

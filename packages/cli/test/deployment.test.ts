@@ -119,6 +119,7 @@ describe("kubernetes", () => {
     const command = join(dir, "quorate");
     writeFileSync(command, `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, { mode: 0o755 });
     writeFileSync(join(dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n", { mode: 0o755 });
+    writeFileSync(join(dir, "secret"), "the secret of the pods");
     const ports = await portsFor(replicas);
     const nameOf = (ordinal: number): string => `quorate-${ordinal}`;
     const hosts = new Map(ports.map((own, at) => [`${nameOf(at)}.${set.serviceName}.default.svc`, own]));
@@ -138,7 +139,14 @@ describe("kubernetes", () => {
         );
         const args = container.args.map((arg) =>
           here(
-            arg.replaceAll(/\$\((\w+)\)/g, (found, name: string) => variables.get(name) ?? found),
+            arg
+              .replaceAll(/\$\((\w+)\)/g, (found, name: string) => variables.get(name) ?? found)
+              // The headless service stands for all pods.
+              .replace(
+                `=${set.serviceName}.default.svc:2380`,
+                `=${[...hosts.keys()].map((host) => `${host}:2380`).join()}`,
+              )
+              .replace("/etc/quorate", dir),
             new Map([...hosts, ["0.0.0.0", own]]),
           ).replace("/var/lib/quorate", join(dir, nameOf(ordinal))),
         );
@@ -210,6 +218,32 @@ describe("kubernetes", () => {
     }
     assert.deepEqual(await stopWriting(), []);
   });
+});
+
+test("the containers of the Compose file form a cluster by its command", async (context) => {
+  const [file] = parseAllDocuments(read("container/compose.yaml"));
+  type Service = { command: string[]; deploy: { replicas: number }; secrets: string[] };
+  const { services } = (file ?? assert.fail()).toJS() as { services: { quorate: Service } };
+  const { command, secrets } = services.quorate;
+  const { replicas } = services.quorate.deploy;
+  const dir = scratch(context);
+  for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
+  const ports = await portsFor(replicas);
+  const peers = ports.map((own) => `127.0.0.1:${own.get(2380)}`);
+  const containers = ports.map((own, at) => {
+    const args = command.map((arg) =>
+      here(arg, new Map([["0.0.0.0", own]]))
+        .replace("--join=quorate", `--join=${peers.join()}`)
+        .replace("/run/secrets", dir)
+        .replace("/var/lib/quorate", join(dir, `volume-${at}`)),
+    );
+    // A container has a host name and an address of its own.
+    return quorate(context, args, {
+      QUORATE_NAME: `host-${at}`,
+      QUORATE_LISTEN_PEER_URLS: `http://${peers[at]}`,
+    });
+  });
+  for (const container of containers) await container.line(ready);
 });
 
 describe("systemd", () => {

@@ -2,7 +2,8 @@
  * Starts a server inside another program, with the flags' defaults. This entry of the package does not load the logger.
  */
 
-import { type PeerSpec, peerSpecs } from "@quorate/member";
+import { hostname } from "node:os";
+import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
 import { warnOfUnknownOptions } from "@quorate/options";
 import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 import { startNodeServer } from "./assembly/node-server.ts";
@@ -12,7 +13,12 @@ import { defaultServerSettings } from "./settings/settings.ts";
 export { startNodeServer };
 
 /** The settings that `startServer` accepts. */
-export type StartServerSettings = Partial<ServerSettings> & {
+export type StartServerSettings = Partial<Omit<ServerSettings, "join">> & {
+  /**
+   * Names of the other nodes, as `HOST` or `HOST:PORT`; each stands for all its A, AAAA or SRV records. `name` then defaults to the
+   * host name, and `advertisePeerUrls` to `listenPeerUrls`, which with `peerSecret` default to port 2380 on all interfaces.
+   */
+  readonly join?: string | readonly string[];
   /**
    * `host:port` of every member, this one included, by name, as for `startMember`. It stands for `initialCluster`, and this
    * member's entry is the default of `listenPeerUrls` and `advertisePeerUrls`.
@@ -48,12 +54,12 @@ function completeSettings(all: StartServerSettings): ServerSettings {
     if (Array.isArray(server[setting as keyof ServerSettings]) && !Array.isArray(value))
       throw new Error(`the setting ${setting} must be a list; put its value in brackets`);
   }
-  const name = given.name ?? server.name;
-  const chosen = { ...fromPeers(all, name), ...given };
+  const chosen = { ...fromPeers(all, given.name ?? server.name), ...given, ...fromJoin(all) };
+  const name = chosen.name ?? server.name;
   const advertisePeerUrls = chosen.advertisePeerUrls ?? server.advertisePeerUrls;
   return {
     ...server,
-    dataDir: `${name}.etcd`,
+    dataDir: `${given.name ?? server.name}.etcd`,
     initialCluster: [{ name, peerUrls: advertisePeerUrls }],
     // Otherwise the member list would send clients to port 2379, where this member does not listen.
     advertiseClientUrls: chosen.listenClientUrls ?? server.advertiseClientUrls,
@@ -61,6 +67,22 @@ function completeSettings(all: StartServerSettings): ServerSettings {
     auth: { ...server.auth, ...given.auth },
     registry: { checkNetworks: [], ...given.registry },
   };
+}
+
+function fromJoin(given: StartServerSettings): Partial<ServerSettings> {
+  if (given.join === undefined) return {};
+  const join = namesToJoin(given.join);
+  if (join === null) throw new Error('join must have the names of the other nodes, such as "peers.internal"');
+  if (given.peers !== undefined || given.initialCluster !== undefined)
+    throw new Error("join finds the members by itself; leave out peers and initialCluster");
+  const {
+    name = hostname(),
+    listenPeerUrls = given.peerSecret === undefined
+      ? defaultServerSettings().listenPeerUrls
+      : ["http://0.0.0.0:2380"],
+    advertisePeerUrls = listenPeerUrls,
+  } = given;
+  return { join, name, listenPeerUrls, advertisePeerUrls };
 }
 
 function fromPeers(

@@ -112,8 +112,13 @@ function logStart(log: Log, { server, notices }: ServeSettings, { versions, warn
     dataDir: resolve(server.dataDir),
     clientUrls: server.listenClientUrls,
     peerUrls: server.listenPeerUrls,
-    initialCluster: server.initialCluster.map(({ name, peerUrls }) => `${name}=${peerUrls.join(",")}`),
-    clusterState: server.clusterState,
+    initialCluster:
+      server.join === undefined
+        ? server.initialCluster.map(({ name, peerUrls }) => `${name}=${peerUrls.join(",")}`)
+        : [],
+    ...(server.join === undefined
+      ? { clusterState: server.clusterState }
+      : { join: server.join, bootstrapExpect: server.bootstrapExpect }),
     heartbeatMs: server.heartbeatMs,
     electionMs: [server.electionMinMs, server.electionMaxMs],
   });
@@ -144,7 +149,7 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
     removal.removed.then(() => {
       log.write(
         "removed",
-        "this member was removed from the cluster and is shutting down. To rejoin, it must be added again with an empty data directory",
+        `this member was removed from the cluster and is shutting down. ${settings.server.join === undefined ? "To rejoin, it must be added again with an empty data directory" : "At its next start it joins with a new ID"}`,
       );
       return null;
     }),

@@ -423,10 +423,13 @@ test("checks of the registry go where the operator says", () => {
 
 test("what somebody would rely on and is not there is refused with the reason", () => {
   const table: readonly (readonly [string, string])[] = [
-    ["--discovery http://x/y", "--discovery http://x/y: name all members in --initial-cluster instead"],
+    [
+      "--discovery http://x/y",
+      "--discovery http://x/y: use --join, --discovery-srv or --initial-cluster instead",
+    ],
     [
       "--discovery-srv example.com --initial-cluster a=http://a:1",
-      "--discovery-srv example.com: name all members in --initial-cluster instead",
+      "--discovery-srv example.com finds the members by itself; remove --initial-cluster",
     ],
     [
       "--unsafe-no-fsync",

@@ -98,6 +98,12 @@ export const logEvents = {
   "bootstrap-waiting": ["info", "A new member is waiting for the others", "unheard"],
   "bootstrap-mismatch": ["warn", "A new peer has a different `--initial-cluster`", "peer"],
   "join-waiting": ["info", "The member cannot join the cluster yet", "error"],
+  "autopilot-acted": ["info", "The autopilot changed the members or the leader", "decision"],
+  "data-set-aside": [
+    "info",
+    "A removed member's data was renamed, so that its machine can join again",
+    "paths",
+  ],
   "configuration-changed": ["info", "The voters or learners changed", "voters"],
   "member-added": ["info", "A member was added", "peer", "peerId"],
   "member-removed": ["info", "A member was removed", "peer", "peerId"],

@@ -3,11 +3,14 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { LiveApplication } from "../src/soak/live-application.ts";
+import { PortPool } from "../src/soak/port-pool.ts";
 
-test("what arrives after a pause does not overtake what arrived during it", async () => {
-  const application = new LiveApplication("app", "", { host: makeNodeStoreHost(), ports: null, tls: {} });
-  const arrived = [];
-  const arrive = (name) => application.gate.enter("arrivals", () => arrived.push(name));
+test("what arrives after a pause does not overtake what arrived during it", async (context) => {
+  const ports = await PortPool.open();
+  context.after(() => ports.close());
+  const application = new LiveApplication("app", "", { host: makeNodeStoreHost(), ports, tls: {} });
+  const arrived: string[] = [];
+  const arrive = (name: string) => application.gate.enter("arrivals", () => arrived.push(name));
   const resume = application.pause();
   arrive("during");
   resume();

@@ -3,8 +3,9 @@
  */
 
 import type { NodeId, Random } from "@quorate/raft";
-import type { IsolationMark } from "@quorate/storage";
+import type { IsolationMark, JoinRecord } from "@quorate/storage";
 import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
+import { type SelfForming, SelfManagement } from "./autopilot/self-management.ts";
 import type { MemberClock } from "./clock.ts";
 import {
   Bootstrap,
@@ -17,6 +18,9 @@ import type { Inquired } from "./cluster/look-up.ts";
 import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
 import type { SourcedEvent } from "./event.ts";
+import { decodePromises, decodeQuestion, encodeMessage } from "./forming/messages.ts";
+import { type Entrance, Newcomer } from "./forming/newcomer.ts";
+import { type FormingSettings, namesToJoin } from "./forming/settings.ts";
 import { memberIdOf } from "./identity.ts";
 import { Engine } from "./loop/engine.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
@@ -30,6 +34,7 @@ import { Replica } from "./replica/replica.ts";
 import { describeMember } from "./replica/roster.ts";
 import { checkNewMember, latestSnapshot, loadReplica } from "./replica/state-loading.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
+import { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 import { resolveTiming, type Timing, type TimingProfile } from "./timing.ts";
 import type { MemberTracer } from "./tracer.ts";
 
@@ -46,43 +51,51 @@ export type PeerSpec = {
 };
 
 /** The settings of a member that are independent of its runtime. */
-export type MemberSettings<Result> = {
-  /** Unique in the cluster, and never reusable if the ID is derived from it. */
-  readonly name: string;
-  /** This member's ID, if it is not derived from token and name: see `newMemberId`, `lookUp`. */
-  readonly id?: NodeId;
-  /** Same for all members; keeps clusters apart. Default `quorate`. */
-  readonly token?: string;
-  /** `host:port` of every member of a new cluster, this one included, or of some members of the one to join. */
-  readonly peers: Readonly<Record<string, string>> | readonly PeerSpec[];
-  /** The URLs at which clients reach this member, published to the others after its start. Default: none. */
-  readonly clientUrls?: readonly string[];
-  /** Rejects additions and removals that would leave no quorum of started, reachable members. Default true. */
-  readonly strictReconfig?: boolean;
-  /** Whether this member was added to a running cluster with `addMember`. Default false. */
-  readonly join?: boolean;
-  /**
-   * The initial state that each durable state machine of a new cluster already holds; the same on all members. Default:
-   * empty. Ignored after bootstrap.
-   */
-  readonly origin?: ClusterOrigin;
-  readonly stateMachine: StateMachine<Result>;
-  /** Default `default`: elections after 150–300 ms, heartbeats every 50 ms. */
-  readonly profile?: TimingProfile;
-  readonly timing?: Partial<Timing>;
-  readonly limits?: Partial<MemberLimits>;
-  /** Whether reads may rely on the leader's lease; the same on all members. Default false. */
-  readonly leaseReads?: boolean;
-  /** Records traces; see `MemberTracer`. Default: none. */
-  readonly tracer?: MemberTracer;
-  /** Receives every event from the start. */
-  readonly onEvent?: (event: SourcedEvent) => void;
-  /**
-   * Also emits an event for each message that the core receives or queues. These are the bulk of all events. Default
-   * true.
-   */
-  readonly messageEvents?: boolean;
-};
+export type MemberSettings<Result> = FormingSettings &
+  StartLimits & {
+    /** Unique in the cluster, and never reusable if the ID is derived from it. */
+    readonly name: string;
+    /** This member's ID, if it is not derived from token and name: see `newMemberId`, `lookUp`. */
+    readonly id?: NodeId;
+    /** Same for all members; keeps clusters apart. Default `quorate`. */
+    readonly token?: string;
+    /**
+     * `host:port` of every member of a new cluster, this one included, or of some members of the one to join. Required unless `join`
+     * has names.
+     */
+    readonly peers?: Readonly<Record<string, string>> | readonly PeerSpec[];
+    /** The URLs at which clients reach this member, published to the others after its start. Default: none. */
+    readonly clientUrls?: readonly string[];
+    /** Rejects additions and removals that would leave no quorum of started, reachable members. Default true. */
+    readonly strictReconfig?: boolean;
+    /**
+     * Names of the other nodes, as `HOST` or `HOST:PORT`; each stands for all its A, AAAA or SRV records. A member without data then
+     * joins their cluster or bootstraps one with them (see `bootstrapExpect`), and the autopilot manages it. `true` means that this
+     * member was added to a running cluster with `addMember`. Default false.
+     */
+    readonly join?: boolean | string | readonly string[];
+    /**
+     * The initial state that each durable state machine of a new cluster already holds; the same on all members. Default:
+     * empty. Ignored after bootstrap.
+     */
+    readonly origin?: ClusterOrigin;
+    readonly stateMachine: StateMachine<Result>;
+    /** Default `default`: elections after 150–300 ms, heartbeats every 50 ms. */
+    readonly profile?: TimingProfile;
+    readonly timing?: Partial<Timing>;
+    readonly limits?: Partial<MemberLimits>;
+    /** Whether reads may rely on the leader's lease; the same on all members. Default false. */
+    readonly leaseReads?: boolean;
+    /** Records traces; see `MemberTracer`. Default: none. */
+    readonly tracer?: MemberTracer;
+    /** Receives every event from the start. */
+    readonly onEvent?: (event: SourcedEvent) => void;
+    /**
+     * Also emits an event for each message that the core receives or queues. These are the bulk of all events. Default
+     * true.
+     */
+    readonly messageEvents?: boolean;
+  };
 
 /** The opened dependencies of a member, such as its clock, random source, transport and log. */
 export type MemberSeams = {
@@ -104,6 +117,8 @@ export type MemberSeams = {
    * Sends an anonymous inquiry to an address, which is the only way to reach an isolated member. Default: unavailable.
    */
   readonly inquire?: (address: string, question: Uint8Array) => Promise<Inquired>;
+  /** Required if `join` has names. @internal */
+  readonly forming?: SelfForming & { readonly record: JoinRecord; readonly close: () => void };
 };
 
 /**
@@ -114,6 +129,25 @@ export async function assembleMember<Result>(
   settings: MemberSettings<Result>,
   seams: MemberSeams,
 ): Promise<Member<Result>> {
+  try {
+    return await withStartSignal(seams.clock, settings, (signal) => assemble({ ...settings, signal }, seams));
+  } catch (error) {
+    await closeLinks(seams);
+    throw error;
+  }
+}
+
+/** Closes the network seams. @internal */
+export async function closeLinks({ transport, forming }: MemberSeams): Promise<void> {
+  forming?.close();
+  await transport.close();
+}
+
+async function assemble<Result>(
+  settings: MemberSettings<Result>,
+  seams: MemberSeams,
+): Promise<Member<Result>> {
+  const { forming = null } = seams;
   const token = settings.token ?? "quorate";
   const derivedId = memberIdOf(token, settings.name);
   const id = seams.id ?? settings.id ?? derivedId;
@@ -129,9 +163,17 @@ export async function assembleMember<Result>(
   seams.transport.start(gate.handlers());
   let log: MemberLog | null = null;
   try {
+    throwIfAborted(settings.signal, "it had not begun");
+    if (forming === null && namesToJoin(settings.join) !== null)
+      throw definiteError(
+        "invalid",
+        "joining by name needs real sockets and a data directory; use startMember",
+      );
     const limits = completeLimits(settings.limits ?? {});
     const timing = resolveTiming(settings.profile ?? "default", settings.timing);
-    const infos = initialMembers(settings, token, id);
+    // The members of a restored cluster are given.
+    const isSelfForming = forming !== null && settings.origin === undefined;
+    const infos = isSelfForming ? [] : initialMembers(settings, token, id);
     const mark = seams.isolationMark ?? forgetfulMark();
     const isIsolated = await mark.isSet();
     // Before it can be taken for one of them.
@@ -147,11 +189,25 @@ export async function assembleMember<Result>(
       origin: settings.origin?.content ?? "",
       others: otherVoters(infos, id),
       isJoining: settings.join === true,
+      signal: settings.signal,
       removal: () => seams.troubles?.removal ?? null,
       onWaiting: (unheard, otherList) =>
         emit({ source: "member", event: { kind: "bootstrap-waiting", unheard, otherList } }),
     });
-    const opened = await openLog(seams.logPlace, settings, bootstrap, gate);
+    const onWaiting = (reason: string): void =>
+      emit({ source: "member", event: { kind: "join-waiting", reason } });
+    const { clock, random } = seams;
+    const opened = isSelfForming
+      ? await openOrEnter(
+          seams,
+          settings,
+          new Newcomer({ ...forming, clock, random, signal: settings.signal, onWaiting }),
+          gate,
+        )
+      : {
+          ...(await openLog(seams.logPlace, settings, bootstrap, gate)),
+          founders: settings.join === true ? null : infos,
+        };
     log = opened.log;
     for (const { kind, file, offset, what } of log.warnings) {
       const message = `${file}${offset === null ? "" : ` at byte ${offset}`}: ${what}`;
@@ -160,8 +216,10 @@ export async function assembleMember<Result>(
     const replica = new Replica<Result>(settings.stateMachine, limits.sessionsMax);
     const origin = opened.isNew ? (settings.origin ?? null) : null;
     const isOld = origin === null && (await loadReplica(replica, log));
-    if (!isOld && settings.join !== true)
-      await makeFirstState(replica, log, infos, opened.incarnation ?? unnumbered, origin);
+    if (!isOld && opened.founders !== null)
+      await makeFirstState(replica, log, opened.founders, opened.incarnation ?? unnumbered, origin);
+    // Before the member takes part: a record that outlived the log would give its ID to an empty disk.
+    await forming?.record.remove();
     const engine = new Engine({
       id,
       clock: seams.clock,
@@ -171,6 +229,7 @@ export async function assembleMember<Result>(
       log,
       linkErrors: seams.troubles ?? new LinkErrors(),
       advertised: seams.advertised ?? null,
+      followsMoves: forming !== null,
       replica,
       limits,
       timing,
@@ -181,26 +240,32 @@ export async function assembleMember<Result>(
       messageEvents: settings.messageEvents ?? true,
       onFailure: (error) => {
         reportFailure(error);
-        void seams.transport.close();
+        void closeLinks(seams);
       },
     });
     tracer?.attach(id, (peer, type, bytes) => seams.transport.note(peer, type, bytes));
-    const server = new PeerServer(engine, seams.wallNow, settings.strictReconfig ?? true, {
-      mark,
-      inquire: seams.inquire ?? inquireNobody,
-    });
+    const server = new PeerServer(
+      engine,
+      seams.wallNow,
+      settings.strictReconfig ?? true,
+      {
+        mark,
+        inquire: seams.inquire ?? inquireNobody,
+      },
+      (deps) => new SelfManagement(deps, forming),
+    );
     if (isIsolated) engine.conditions.isolate(true);
     if (replica.applied > 0) engine.links.follow();
     gate.open(server, log);
     engine.start();
     announce(engine, settings, id === derivedId);
     const close = async (): Promise<void> => {
-      await seams.transport.close();
+      await closeLinks(seams);
       await opened.log.close();
     };
     return new Member({ name: settings.name, engine, server, listeners, close, failed });
   } catch (error) {
-    await seams.transport.close();
+    await closeLinks(seams);
     await log?.close();
     throw error;
   }
@@ -230,6 +295,38 @@ async function openLog<Result>(
   }
 }
 
+type OpenedLog = Awaited<ReturnType<typeof openLog>> & {
+  /** The first members, if this one has to create the cluster's first state. */
+  readonly founders: readonly FirstMember[] | null;
+};
+
+/** Opens the log of a self-forming member. A node that has never taken part first founds a cluster or joins one. */
+async function openOrEnter<Result>(
+  { id, logPlace, transport, forming }: MemberSeams,
+  { stateMachine }: MemberSettings<Result>,
+  newcomer: Newcomer,
+  gate: Gate,
+): Promise<OpenedLog> {
+  const promises = await forming?.record.read();
+  const log = await logPlace.open();
+  const isEntering = promises && decodePromises(promises).id === id;
+  if (log !== null && !(isEntering && isUntouched(log)))
+    return { log, incarnation: null, isNew: false, founders: null };
+  await log?.close();
+  checkNewMember(stateMachine);
+  gate.noteNewcomer(newcomer);
+  const entrance: Entrance = await newcomer.run();
+  const members = "founders" in entrance ? entrance.founders : entrance.members;
+  transport.setPeers(new Map(members.map((member) => [member.id, member.addresses])));
+  return {
+    log: (await logPlace.open()) ?? (await logPlace.create()),
+    incarnation: entrance.incarnation,
+    isNew: true,
+    founders:
+      "founders" in entrance ? entrance.founders.map((founder) => ({ ...founder, isVoter: true })) : null,
+  };
+}
+
 /** Whether a member stopped between making its log and its first state. */
 function isUntouched(log: MemberLog): boolean {
   return log.storage.lastIndex() === 0 && latestSnapshot(log).metadata.index === 0;
@@ -245,6 +342,11 @@ class Gate {
   private inner: ReturnType<PeerServer["handlers"]> | null = null;
   private log: MemberLog | null = null;
   private bootstrap: Bootstrap | null = null;
+  private newcomer: Newcomer | null = null;
+
+  noteNewcomer(newcomer: Newcomer): void {
+    this.newcomer = newcomer;
+  }
 
   /** This member has no data, so it knows no other member. */
   noteEmpty(bootstrap: Bootstrap): void {
@@ -271,8 +373,11 @@ class Gate {
         throw starting();
       },
       onInquiry: async (bytes) => {
-        if (this.inner === null) throw starting();
-        return this.inner.onInquiry(bytes);
+        if (this.inner !== null) return this.inner.onInquiry(bytes);
+        const question = this.newcomer && decodeQuestion(bytes);
+        const status = question && this.newcomer?.answer(question);
+        if (!status) throw starting();
+        return encodeMessage(status);
       },
       onIsolatedInquiry: async (bytes) => {
         if (this.inner === null) throw starting();
@@ -304,7 +409,7 @@ function initialMembers<Result>(
   if (settings.join !== true && !infos.some(({ id }) => id === self)) {
     throw definiteError(
       "invalid",
-      `peers must name this member (${settings.name}) too, or join must be true; peers are ${infos.map(describeMember).join(", ") || "none"}`,
+      `peers must name this member (${settings.name}) too, or join must be true or have names; peers are ${infos.map(describeMember).join(", ") || "none"}`,
     );
   }
   const byId = new Map<NodeId, string>();
@@ -321,7 +426,7 @@ function initialMembers<Result>(
 }
 
 /** Normalizes both forms of the `peers` setting. */
-export function peerSpecs(peers: MemberSettings<unknown>["peers"]): readonly PeerSpec[] {
+export function peerSpecs(peers: MemberSettings<unknown>["peers"] = []): readonly PeerSpec[] {
   if (isList(peers)) return peers;
   return Object.entries(peers).map(([name, address]) => ({ name, addresses: [address] }));
 }

@@ -55,6 +55,12 @@ export type MemberEvent =
       /** Members that were given a different member list and so cannot bootstrap with this one. */
       readonly otherList: readonly string[];
     }
+  /** A node without data can neither join a cluster nor found one yet. */
+  | { readonly kind: "join-waiting"; readonly reason: string }
+  /** The data of this machine's former member, which was removed, now has names that match `paths`. */
+  | { readonly kind: "data-set-aside"; readonly paths: readonly string[] }
+  /** Emitted by the leader, when an action of the autopilot has taken effect. */
+  | { readonly kind: "autopilot"; readonly reason: string }
   /** A repair made when the log was opened, such as a truncated torn tail or a damaged copy. */
   | { readonly kind: "recovered"; readonly message: string; readonly repair?: RecoveryWarning["kind"] }
   /** `cause`: the error that the member cannot continue after. */

@@ -13,6 +13,7 @@ import {
   type WallClock,
 } from "@quorate/transport";
 import type { MemberClock } from "./clock.ts";
+import type { ResolveName } from "./forming/discovery.ts";
 
 /** The network, disk, clocks and random source of one process. TLS always uses Node's sockets and files. @internal */
 export type Host = {
@@ -21,6 +22,10 @@ export type Host = {
   readonly clock: MemberClock;
   readonly wallNow: WallClock;
   readonly random: Random;
+  /** Default: the system's resolver. */
+  readonly resolveName?: ResolveName;
+  /** Whether only members can reach these sockets, as in a simulation, so that joining needs no credentials. */
+  readonly isNetworkTrusted?: boolean;
   /** Replaces the defaults of every log on this host, such as the segment size. */
   readonly logOptions?: Omit<LogStoreOptions, "identity" | "now" | "events">;
 };

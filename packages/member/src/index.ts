@@ -5,11 +5,13 @@
 export { RisingMap } from "@quorate/bytes";
 export {
   assembleMember,
+  closeLinks,
   type MemberSeams,
   type MemberSettings,
   type PeerSpec,
   peerSpecs,
 } from "./assemble.ts";
+export { autopilotRequester } from "./autopilot/autopilot.ts";
 export { type MemberClock, ownTurn } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-requests.ts";
 export { randomIncarnation } from "./cluster/bootstrap.ts";
@@ -21,7 +23,13 @@ export {
   type LookUpQuestion,
   lookUp,
 } from "./cluster/look-up.ts";
-export type { LinkStatus, MemberHealth, MemberStatus, PeerStatus } from "./cluster/member-status.ts";
+export {
+  failureTolerance,
+  type LinkStatus,
+  type MemberHealth,
+  type MemberStatus,
+  type PeerStatus,
+} from "./cluster/member-status.ts";
 export type { AddedAs } from "./cluster/membership-checks.ts";
 export {
   better,
@@ -37,6 +45,7 @@ export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
 export { definitely, drawBirth, perhaps, type Tell } from "./deprecated.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { FormatError } from "./format.ts";
+export { type AutopilotTiming, type FormingSettings, isNameToJoin, namesToJoin } from "./forming/settings.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./identity.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
 export type { Consistency } from "./loop/engine.ts";
@@ -58,7 +67,7 @@ export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
 export { checkStateMachine, type StateMachineReport } from "./replica/check-state-machine.ts";
 export type { ClusterOrigin } from "./replica/first-state.ts";
-export type { ConfigVersion, MemberInfo, NewMember } from "./replica/roster.ts";
+export type { AutopilotState, ConfigVersion, MemberInfo, NewMember, Placement } from "./replica/roster.ts";
 export type {
   Command,
   PacedWriter,
@@ -68,5 +77,6 @@ export type {
   SnapshotWriter,
   StateMachine,
 } from "./replica/state-machine.ts";
+export { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
 export { resolveTiming, type TickTiming, type Timing, type TimingProfile, tickMs } from "./timing.ts";
 export type { MemberTracer, SendTraceNote } from "./tracer.ts";

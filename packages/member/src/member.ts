@@ -23,7 +23,7 @@ import type { SourcedEvent } from "./event.ts";
 import type { Consistency, Engine } from "./loop/engine.ts";
 import { definiteError, indeterminateError } from "./member-error.ts";
 import type { MemberLimits } from "./options.ts";
-import type { ConfigVersion, MemberInfo, NewMember } from "./replica/roster.ts";
+import type { AutopilotState, ConfigVersion, MemberInfo, NewMember } from "./replica/roster.ts";
 import type { TickTiming } from "./timing.ts";
 
 /** Options of a call. */
@@ -357,6 +357,15 @@ export class Member<Result> {
     return this.change({ kind: "update", id, addresses }, options);
   }
 
+  /**
+   * Pauses or resumes the autopilot, or sets the wanted number of voters, from 1 to 9.
+   * @throws MemberError `refused` in a static cluster; `invalid`, `no-leader`, `change-pending`, `timeout`
+   */
+  async setAutopilot(change: Partial<AutopilotState>, options: ChangeOptions = {}): Promise<void> {
+    const { by = this.name, timeoutMs = 10_000 } = options;
+    await this.deps.server.adminAfterElection({ kind: "set-autopilot", change, by }, timeoutMs);
+  }
+
   private async change(request: MembershipRequest, options: ChangeOptions): Promise<ConfState> {
     const timeoutMs = options.timeoutMs ?? this.engine.limits.changeTimeoutMs;
     const admin = { kind: "membership", request, by: options.by ?? this.name, timeoutMs } as const;
@@ -403,7 +412,10 @@ export class Member<Result> {
     return this.engine.snapshotNow();
   }
 
-  /** Stops the member. A leader first transfers leadership if it can do so immediately. Safe to call twice. */
+  /**
+   * Stops the member. A leader first transfers leadership if it can do so immediately, and a voter gives its vote to a standby. Safe
+   * to call twice.
+   */
   stop(): Promise<void> {
     this.stopping ??= this.stopOnce();
     return this.stopping;
@@ -414,6 +426,7 @@ export class Member<Result> {
       // Best effort: without it, the other members notice after an election timeout.
       await this.stepDown({ force: true }).catch(() => undefined);
     }
+    await this.deps.server.management.handOverVote();
     await this.engine.stop();
     await this.deps.close();
   }

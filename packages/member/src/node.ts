@@ -9,14 +9,19 @@ import {
   DiskError,
   type Identity,
   isolationMark,
+  isSetAside,
   joinPath,
+  joinRecord,
   LogStore,
   NodeDisk,
+  type OtherData,
   readIdentity,
   StorageError,
+  setAside,
 } from "@quorate/storage";
 import {
   Inquirer,
+  type InquirerOptions,
   nodeRandom,
   parseAddress,
   type TcpLimits,
@@ -28,6 +33,8 @@ import { assembleMember, type MemberSeams, type MemberSettings, peerSpecs } from
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
+import { newcomerId, openDiscovery, ownAddresses, wasRemoved } from "./forming/node-forming.ts";
+import { readForming } from "./forming/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
@@ -42,13 +49,16 @@ import { resolveTiming, tickMs } from "./timing.ts";
 export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory } from "@quorate/storage";
 /** Node's clock and random source, and certificate handling, for servers that apply the same rules to clients. */
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */
+/* oxlint-enable typescript/no-deprecated */
 export {
   type CertificateEnd,
   type CertificateRefusal,
   type CertificateRejection,
   CredentialFiles,
   type Credentials,
+  findOwnHost,
   isForHost,
+  isWildcard,
   makeNodeClock,
   nodeRandom,
   nodeSockets,
@@ -60,7 +70,6 @@ export {
   type Sockets,
   subjectOf,
 } from "@quorate/transport";
-/* oxlint-enable typescript/no-deprecated */
 export { type Host, makeNodeHost, nodeSettingNames };
 
 /** Certificates of a member, for mutual TLS; files are read again when they change. See the transport's `TlsOptions`. */
@@ -70,9 +79,12 @@ export type TlsFiles = Omit<TlsOptions, "requireClientCert" | "pollMs">;
 export type StartSettings<Result> = MemberSettings<Result> & {
   /** The directory of the log and snapshots; created if missing. */
   readonly dataDir: string;
-  /** `host:port` to listen on for peers. Default: this member's own address in `peers`. */
+  /** `host:port` to listen on for peers. Default: this member's own address in `peers`, or `0.0.0.0:2380` if `join` has names. */
   readonly listen?: string;
-  /** Where peers reach this member, `host:port`. Default: its own addresses in `peers`, else `listen`. */
+  /**
+   * Where peers reach this member, `host:port`. Default: its own addresses in `peers`, else `listen`. If `join` has names and `listen`
+   * is a wildcard, the address through which this machine reaches them.
+   */
   readonly advertise?: readonly string[];
   /**
    * The cluster's ID, where the data directory takes precedence over the token; see {@link readMemberIdentity}.
@@ -81,6 +93,11 @@ export type StartSettings<Result> = MemberSettings<Result> & {
   readonly clusterId?: bigint;
   /** Mutual TLS between members. Default: none. */
   readonly tls?: TlsFiles;
+  /**
+   * A random text of at least 16 characters that all members know. It authenticates and encrypts their links, in place of `tls`.
+   * Joining by name needs one of the two, unless `listen` is a loopback address. Default: none.
+   */
+  readonly secret?: string;
   /** Limits of the peer links. */
   readonly linkLimits?: Partial<TcpLimits>;
   /** Size of a log segment in bytes, a multiple of 512. Default 64 MiB. */
@@ -104,13 +121,37 @@ export async function startMember<Result>(settings: StartSettings<Result>): Prom
     ...nodeSettingNames,
     stateMachine: true,
   });
-  const member = await assembleMember<Result>(settings, await openNodeSeams(settings));
+  const host = makeNodeHost();
+  await makeWayForNewMember(host, settings);
+  const member = await assembleMember<Result>(settings, await openNodeSeamsOn(host, settings));
   if (settings.exitOnFailure ?? true) exitWith(member);
   return member;
 }
 
 /** The settings of {@link openNodeSeams}: everything but the state machine. */
 export type NodeSettings = Omit<StartSettings<unknown>, "stateMachine">;
+
+/**
+ * Sets the data of a self-forming member aside if its cluster has removed it, so that the start joins as a new member.
+ * @throws MemberError `invalid`; DiskError, StorageError, TransportError
+ * @internal
+ */
+export async function makeWayForNewMember(
+  host: Host,
+  settings: NodeSettings,
+  other?: OtherData,
+): Promise<void> {
+  const { disk } = host;
+  const { dataDir } = settings;
+  const forming = readForming(settings);
+  const identity = forming === null ? null : await readMemberIdentityOn(disk, dataDir);
+  if (forming === null || identity === null) return;
+  const id = identity.memberId;
+  if (!(await isSetAside(disk, dataDir, id)) && !(await wasRemoved(host, settings, forming, identity)))
+    return;
+  const paths = await setAside(disk, dataDir, id, other);
+  settings.onEvent?.({ source: "member", event: { kind: "data-set-aside", paths } });
+}
 
 /** Opens Node's seams for a member: it listens, but nothing is read or written yet. @throws MemberError, TransportError */
 export async function openNodeSeams(settings: NodeSettings): Promise<MemberSeams> {
@@ -128,20 +169,18 @@ function pingIntervalMs({ profile = "default", timing, linkLimits }: NodeSetting
 export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promise<MemberSeams> {
   const { sockets, disk, clock, wallNow, random } = host;
   const token = settings.token ?? "quorate";
-  const memberId = await ownId(disk, settings, token);
+  const forming = readForming(settings);
+  const memberId =
+    forming === null
+      ? await ownId(disk, settings, token)
+      : (settings.id ??
+        (await readMemberIdentityOn(disk, settings.dataDir))?.memberId ??
+        (await newcomerId(host, settings.dataDir)));
   const clusterId = settings.clusterId ?? clusterIdOf(token);
-  const own = peerSpecs(settings.peers).find(({ id, name }) =>
-    id === undefined ? name === settings.name : id === memberId,
-  );
-  const address = settings.listen ?? own?.addresses[0];
-  if (address === undefined) {
-    throw definiteError(
-      "invalid",
-      `there is no address to listen on: give listen, or name ${settings.name} in peers`,
-    );
-  }
+  const { listen: address, advertised } =
+    forming === null ? staticAddresses(settings, memberId) : await ownAddresses(host, settings, forming);
+  const security = { tls: settings.tls ?? null, secret: settings.secret ?? null };
   const linkErrors = new LinkErrors();
-  const advertised = settings.advertise ?? own?.addresses ?? [address];
   const transport = await TcpTransport.listen({
     clusterId,
     self: memberId,
@@ -152,8 +191,13 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     clock,
     wallNow,
     random,
-    tls: settings.tls ?? null,
-    limits: { heartbeatMs: pingIntervalMs(settings), ...settings.linkLimits },
+    ...security,
+    followsMoves: forming !== null,
+    limits: {
+      heartbeatMs: pingIntervalMs(settings),
+      ...(forming === null ? {} : pollingLimits),
+      ...settings.linkLimits,
+    },
     onEvent: (event) => {
       settings.onEvent?.({ source: "transport", event });
       settings.tracer?.note({ source: "transport", event });
@@ -168,7 +212,7 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     ...(settings.segmentBytes === undefined ? {} : { segmentBytes: settings.segmentBytes }),
   });
   const links = { transport, troubles: linkErrors, advertised };
-  return {
+  const seams: MemberSeams = {
     id: memberId,
     clock,
     wallNow,
@@ -176,19 +220,44 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     logPlace,
     ...links,
     isolationMark: isolationMark(disk, settings.dataDir),
-    inquire: (address, question) =>
-      inquireOnce(host, { clusterId, tls: settings.tls ?? null }, address, question),
+    inquire: (address, question) => inquireOnce(host, { clusterId, ...security }, address, question),
   };
+  if (forming === null) return seams;
+  const access = { ...settings, advertise: advertised };
+  const finding = await openDiscovery(host, access, forming, { clusterId, memberId }).catch(
+    async (error: unknown) => {
+      await transport.close();
+      throw error;
+    },
+  );
+  const self = { id: memberId, name: settings.name, addresses: advertised, placement: forming.placement };
+  return { ...seams, forming: { ...forming, ...finding, self, record: joinRecord(disk, settings.dataDir) } };
+}
+
+/** Every node polls every other one while a cluster forms. */
+const pollingLimits = { inquiriesMax: 32, inquiriesPerSecondMax: 200 };
+
+function staticAddresses(
+  { peers, name, listen, advertise }: NodeSettings,
+  memberId: NodeId,
+): { readonly listen: string; readonly advertised: readonly string[] } {
+  const own = peerSpecs(peers).find((peer) =>
+    peer.id === undefined ? peer.name === name : peer.id === memberId,
+  );
+  const address = listen ?? own?.addresses[0];
+  if (address === undefined)
+    throw definiteError("invalid", `there is no address to listen on: give listen, or name ${name} in peers`);
+  return { listen: address, advertised: advertise ?? own?.addresses ?? [address] };
 }
 
 /** Sends an anonymous inquiry to an address. This is rare, so the certificates are read each time. */
 async function inquireOnce(
   { sockets, clock, wallNow }: Host,
-  { clusterId, tls }: { readonly clusterId: bigint; readonly tls: TlsFiles | null },
+  access: Pick<InquirerOptions, "clusterId" | "tls" | "secret">,
   address: string,
   question: Uint8Array,
 ): Promise<Inquired> {
-  const inquirer = await Inquirer.open({ clusterId, tls, sockets, clock, wallNow });
+  const inquirer = await Inquirer.open({ ...access, sockets, clock, wallNow });
   try {
     const answer = await inquirer.ask(address, question);
     return answer.ok
@@ -249,13 +318,15 @@ const identityName = "identity";
 const storeLogName = "log";
 
 /** Settings of {@link lookUpMember}. */
-export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWaiting"> & {
+export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWaiting" | "signal"> & {
   /** Default `quorate`. */
   readonly token?: string;
   /** The cluster's ID, for a caller that does not know the token. Default: derived from the token. */
   readonly clusterId?: bigint;
   /** The same TLS files as for the peer links. */
   readonly tls?: TlsFiles;
+  /** The members' shared secret, if they use one. */
+  readonly secret?: string;
   /** How long to keep retrying. Default 10 s. */
   readonly timeoutMs?: number;
 };
@@ -275,12 +346,14 @@ export async function lookUpMemberOn(host: Host, settings: LookUpSettings): Prom
   const inquirer = await Inquirer.open({
     clusterId: settings.clusterId ?? clusterIdOf(settings.token ?? "quorate"),
     tls: settings.tls ?? null,
+    secret: settings.secret ?? null,
     sockets,
     clock,
     wallNow,
   });
   try {
     return await lookUp({
+      signal: settings.signal,
       addresses: settings.addresses,
       self: settings.self,
       timeoutMs: settings.timeoutMs ?? 10_000,

@@ -243,3 +243,14 @@ test("a replica's snapshot comes back whole, in chunks of any size, and garbage 
   assert.throws(() => writer.finish(), FormatError);
   assert.equal(untouched.applied, 0);
 });
+
+test("a roster of format 3 is read, and written back unchanged", () => {
+  const member =
+    '{"id":7,"name":"","addresses":["a:1"],"clientUrls":[],"awaitsVote":false,"placement":{"zone":"x","leaderPriority":2,"formerName":"a"}}';
+  const stored = `{"format":3,"autopilot":{"voters":5,"isPaused":true},"birth":9,"members":[${member}],"removed":[3],"active":[7],"versions":[]}`;
+  const roster = new Roster();
+  roster.decode(text(stored));
+  assert.deepEqual(roster.autopilot, { voters: 5, isPaused: true });
+  assert.deepEqual(roster.get(7)?.placement, { zone: "x", leaderPriority: 2, formerName: "a" });
+  assert.deepEqual(new Uint8Array(roster.encode()), new Uint8Array(text(stored)));
+});

@@ -2,7 +2,7 @@
  * The handle of a running server, and the options for observing one. `@quorate/daemon` assembles it.
  */
 
-import type { MemberTracer, SourcedEvent } from "@quorate/member";
+import type { MemberTracer, SourcedEvent, StartLimits } from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
 import type { CallTracer, RpcServer } from "@quorate/rpc";
 import type { StoreEvent } from "@quorate/store";
@@ -22,7 +22,7 @@ const stopGraceMs = 5000;
 export type Tracing = { readonly calls: CallTracer; readonly member: MemberTracer };
 
 /** Listeners for a server's logs, events and traces, and its behaviour on failure. */
-export type ServerOptions = {
+export type ServerOptions = StartLimits & {
   /** Receives log lines, each with a stable code in `fields.event`. Default: none. */
   readonly log?: ServerLog;
   /** Returns the latest log lines, which `/debug/report` serves to administrators. Default: none. */

@@ -2,6 +2,7 @@
  * The settings of a server. docs/configuration.md lists the flag and the default of each.
  */
 
+import type { FormingSettings } from "@quorate/member";
 import type { TlsSettings } from "@quorate/rpc";
 import { defaultQuotaBytes } from "@quorate/store";
 import type { StoreMemberSettings } from "@quorate/store-member";
@@ -21,73 +22,81 @@ export type HandedSettings = Required<
 >;
 
 /** All settings of one server. Times are in milliseconds and sizes in bytes. */
-export type ServerSettings = HandedSettings & {
-  readonly name: string;
-  readonly dataDir: string;
-  /** The directory of the write-ahead log; null puts it in the data directory. */
-  readonly walDir: string | null;
-  readonly clusterToken: string;
-  /** The ID of the running cluster to join, in place of its token. Used at the first start with `clusterState: "existing"`. */
-  readonly joinClusterId?: bigint;
-  readonly initialCluster: readonly InitialMember[];
-  readonly clusterState: "new" | "existing";
-  readonly listenPeerUrls: readonly string[];
-  readonly advertisePeerUrls: readonly string[];
-  readonly listenClientUrls: readonly string[];
-  readonly advertiseClientUrls: readonly string[];
-  /** Separate URLs for HTTP clients; the client URLs then serve only gRPC. Default none. */
-  readonly listenClientHttpUrls?: readonly string[];
-  /** Where only /metrics and /health are served, besides the client URLs. */
-  readonly listenMetricsUrls: readonly string[];
-  readonly heartbeatMs: number;
-  /** Election timeouts are drawn from [min, max]. */
-  readonly electionMinMs: number;
-  readonly electionMaxMs: number;
-  /** Entries between two log compactions, and entries kept after one. */
-  readonly snapshotEntries: number;
-  readonly catchUpEntries: number;
-  /** 0: etcd's default of 2 GiB; negative: none. */
-  readonly quotaBytes: number;
-  readonly txnOpsMax: number;
-  readonly requestBytesMax: number;
-  readonly concurrentStreamsMax: number;
-  /** A client that pings more often than this, or without an active call, is disconnected. */
-  readonly keepaliveMinMs: number;
-  /** The server pings a connection after this idle time, and closes it if no response arrives in time. 0 disables pings. */
-  readonly keepaliveIntervalMs: number;
-  readonly keepaliveTimeoutMs: number;
-  readonly clientTls: TlsSettings | null;
-  readonly peerTls: TlsSettings | null;
-  readonly gateway: boolean;
-  /** Whether `/dashboard` is served. Default true. */
-  readonly dashboard?: boolean;
-  readonly corsOrigins: readonly string[];
-  readonly hostWhitelist: readonly string[];
-  readonly watchProgressIntervalMs: number;
-  /**
-   * How often the leader records the remaining TTL of leases whose TTL is longer than this, so that a leader election or a restart does
-   * not renew them in full. Default 0: never.
-   */
-  readonly leaseCheckpointMs?: number;
-  readonly strictReconfigCheck: boolean;
-  readonly learnersMax: number;
-  readonly forceNewCluster: boolean;
-  /**
-   * Revisions to skip when `forceNewCluster` takes effect; all history is then compacted. Default 0, as in etcd: revisions and fencing
-   * tokens that only the lost members had are issued again.
-   */
-  readonly forceNewClusterBumpRevision?: number;
-  readonly metrics: "basic" | "extensive";
-  readonly pprof: boolean;
-  readonly auth: AuthSettings;
-  readonly slowRequestMs: number;
-  /** Regular backups of this member's state. Default null: none are made. */
-  readonly backups?: BackupSettings | null;
-  /** Default: health checks may connect only to the address that registered the instance. */
-  readonly registry?: RegistryServerSettings;
-  /** Default: no encryption keys, so the member cannot join a cluster that has encrypted values. */
-  readonly encryption?: ServerEncryption;
-};
+export type ServerSettings = HandedSettings &
+  FormingSettings & {
+    readonly name: string;
+    readonly dataDir: string;
+    /** The directory of the write-ahead log; null puts it in the data directory. */
+    readonly walDir: string | null;
+    readonly clusterToken: string;
+    /** The ID of the running cluster to join, in place of its token. Used at the first start with `join` or `clusterState: "existing"`. */
+    readonly joinClusterId?: bigint;
+    readonly initialCluster: readonly InitialMember[];
+    readonly clusterState: "new" | "existing";
+    /**
+     * Names of the other nodes, in place of `initialCluster`: `HOST` or `HOST:PORT`, each standing for all its A, AAAA or SRV records.
+     * Wildcard addresses in the advertised URLs are then replaced with this machine's. Default: none.
+     */
+    readonly join?: readonly string[];
+    /** A random text of at least 16 characters that authenticates and encrypts peer links, in place of `peerTls`. Default: none. */
+    readonly peerSecret?: string;
+    readonly listenPeerUrls: readonly string[];
+    readonly advertisePeerUrls: readonly string[];
+    readonly listenClientUrls: readonly string[];
+    readonly advertiseClientUrls: readonly string[];
+    /** Separate URLs for HTTP clients; the client URLs then serve only gRPC. Default none. */
+    readonly listenClientHttpUrls?: readonly string[];
+    /** Where only /metrics and /health are served, besides the client URLs. */
+    readonly listenMetricsUrls: readonly string[];
+    readonly heartbeatMs: number;
+    /** Election timeouts are drawn from [min, max]. */
+    readonly electionMinMs: number;
+    readonly electionMaxMs: number;
+    /** Entries between two log compactions, and entries kept after one. */
+    readonly snapshotEntries: number;
+    readonly catchUpEntries: number;
+    /** 0: etcd's default of 2 GiB; negative: none. */
+    readonly quotaBytes: number;
+    readonly txnOpsMax: number;
+    readonly requestBytesMax: number;
+    readonly concurrentStreamsMax: number;
+    /** A client that pings more often than this, or without an active call, is disconnected. */
+    readonly keepaliveMinMs: number;
+    /** The server pings a connection after this idle time, and closes it if no response arrives in time. 0 disables pings. */
+    readonly keepaliveIntervalMs: number;
+    readonly keepaliveTimeoutMs: number;
+    readonly clientTls: TlsSettings | null;
+    readonly peerTls: TlsSettings | null;
+    readonly gateway: boolean;
+    /** Whether `/dashboard` is served. Default true. */
+    readonly dashboard?: boolean;
+    readonly corsOrigins: readonly string[];
+    readonly hostWhitelist: readonly string[];
+    readonly watchProgressIntervalMs: number;
+    /**
+     * How often the leader records the remaining TTL of leases whose TTL is longer than this, so that a leader election or a restart does
+     * not renew them in full. Default 0: never.
+     */
+    readonly leaseCheckpointMs?: number;
+    readonly strictReconfigCheck: boolean;
+    readonly learnersMax: number;
+    readonly forceNewCluster: boolean;
+    /**
+     * Revisions to skip when `forceNewCluster` takes effect; all history is then compacted. Default 0, as in etcd: revisions and fencing
+     * tokens that only the lost members had are issued again.
+     */
+    readonly forceNewClusterBumpRevision?: number;
+    readonly metrics: "basic" | "extensive";
+    readonly pprof: boolean;
+    readonly auth: AuthSettings;
+    readonly slowRequestMs: number;
+    /** Regular backups of this member's state. Default null: none are made. */
+    readonly backups?: BackupSettings | null;
+    /** Default: health checks may connect only to the address that registered the instance. */
+    readonly registry?: RegistryServerSettings;
+    /** Default: no encryption keys, so the member cannot join a cluster that has encrypted values. */
+    readonly encryption?: ServerEncryption;
+  };
 
 /** The settings that admission, the registry service and the maintenance service need. */
 export type BaseSettings = Pick<

@@ -120,7 +120,7 @@ export { attachHostDisk } from "./world/host-disk.ts";
 export type { BegunProcess, ListenToProcess, Machine, ProcessListener } from "./world/machine.ts";
 export { MachineClock } from "./world/machine-clock.ts";
 export { MachineDisk } from "./world/machine-disk.ts";
-export type { LinkFault } from "./world/network.ts";
+export { type LinkFault, noLinkFault } from "./world/network.ts";
 export { ProcessGate } from "./world/process-gate.ts";
 export type { Running } from "./world/subject.ts";
 export type { VirtualTime } from "./world/virtual-time.ts";

@@ -24,10 +24,12 @@ export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";
 export type { Identity, IdentityFile } from "./identity.ts";
 export { type IsolationMark, isolationMark } from "./isolation-mark.ts";
+export { type JoinRecord, joinRecord } from "./join-record.ts";
 export { LogStore, type LogStoreOptions, type LogWrite } from "./log-store.ts";
 export { readIdentity } from "./recovery/initialization.ts";
 export { type InspectedState, type Inspection, inspect } from "./recovery/inspect.ts";
 export type { SegmentSurvey } from "./recovery/recovery.ts";
+export { isSetAside, type OtherData, setAside } from "./set-aside.ts";
 export {
   type SnapshotDraft,
   type SnapshotOffer,

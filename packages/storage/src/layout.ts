@@ -40,6 +40,7 @@ export const Magic = {
   batch: magic("QBAT"),
   snapshot: magic("QSNP"),
   trailer: magic("QEND"),
+  joinRecord: magic("QJOI"),
 } as const;
 
 function magic(letters: string): number {
@@ -79,6 +80,17 @@ export const identityDraftName = "identity-draft";
 export const stateNames = ["state-a", "state-b"] as const;
 export const spareName = "log-spare";
 export const isolatedName = "isolated";
+export const joinRecordName = "joining";
+
+/** What the names of a removed member's files begin with. */
+export function setAsidePrefix(id: number): string {
+  return `removed-${id.toString(16)}.`;
+}
+
+/** The names that belong to a log. A directory that has only others is empty. */
+export function namesOfLog(names: readonly string[]): readonly string[] {
+  return names.filter((name) => !name.startsWith(joinRecordName) && !/^removed-[0-9a-f]+\./.test(name));
+}
 
 const digits = 16;
 

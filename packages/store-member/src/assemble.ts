@@ -4,6 +4,7 @@
 
 import {
   assembleMember,
+  closeLinks,
   type Member,
   type MemberSeams,
   type MemberSettings,
@@ -138,7 +139,7 @@ export async function assembleStoreMember(
     if (storeMember !== null) {
       await storeMember.stop();
     } else {
-      await (member?.stop() ?? seams.transport.close());
+      await (member?.stop() ?? closeLinks(seams));
       await closeBackend();
     }
     throw error;

@@ -2,8 +2,10 @@
  * The entry point `@quorate/store-member/node`: store members on Node, with LMDB and real disks, sockets and time.
  */
 
+import { closeLinks, namesToJoin } from "@quorate/member";
 import {
   exitWith,
+  makeWayForNewMember,
   type NodeSettings,
   nodeSettingNames,
   openNodeSeamsOn,
@@ -102,14 +104,21 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
   const { disk } = host;
   const restored = await readRestoredOn(disk, dataDir);
   await checkWhole(disk, dataDir, restored !== null || (await readMemberIdentityOn(disk, walDir)) !== null);
-  const settings = { ...given, ...restored };
+  const names = namesToJoin(given.join);
+  const settings = { ...given, ...restored, ...(names === null ? {} : { join: names }) };
+  // A server keeps the registry's journal beside the state.
+  await makeWayForNewMember(
+    host,
+    { ...settings, dataDir: walDir },
+    { directory: dataDir, names: ["state", "registry"] },
+  );
   await disk.createDirectory(stateDir);
   const seams = await openNodeSeamsOn(host, { ...settings, dataDir: walDir });
   let backend: OpenBackend;
   try {
     backend = await openState(host, dataDir, stateDir);
   } catch (error) {
-    await seams.transport.close();
+    await closeLinks(seams);
     throw error;
   }
   const opened: StoreMemberSeams = { ...seams, backend, closeBackend: () => backend.close() };

@@ -139,7 +139,7 @@ test("a scan that repeats one record in place of the next gives no wrong result 
     const store = orFailure(() => new Store({ backend: misdirected(at), tuning }));
     if (store === "failed") continue;
     for (const [number, read] of reads.entries()) {
-      const result = orFailure(() => plain(read(store)));
+      const result: unknown = orFailure((): unknown => plain(read(store)));
       if (result !== "failed") assert.deepEqual(result, right[number], `record ${at}, read ${number}`);
     }
     assert.throws(() => snapshotBytes(store, true), { code: "corrupt" }, `record ${at}`);

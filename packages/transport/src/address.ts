@@ -24,6 +24,12 @@ export function parseAddress(address: string): HostPort {
   return { host, port };
 }
 
+/** Whether a text is a valid address. */
+export function isAddress(address: string): boolean {
+  const port = Number(pattern.exec(address)?.[3]);
+  return port > 0 && port <= portMax;
+}
+
 /** Joins an address. */
 export function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;

@@ -110,6 +110,10 @@ export type Transport = {
   note(peer: NodeId, type: MessageType, bytes: Uint8Array): void;
   /** Sets the other members. Links to members that are not listed are closed; an entry for this member is ignored. */
   setPeers(peers: PeerAddresses): void;
+  /** Dials a known peer at the addresses where it was just found. Absent in transports whose members cannot move. */
+  locate?(peer: NodeId, addresses: readonly string[]): void;
+  /** The addresses at which a peer is dialed now. Absent where `locate` is. */
+  addressesOf?(peer: NodeId): readonly string[];
   /**
    * Marks a member as permanently removed: its links are closed, and its connections are refused from now on. This
    * cannot be undone for an ID.

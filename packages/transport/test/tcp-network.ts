@@ -20,6 +20,8 @@ export const largest: Random = { below: (bound) => bound - 1 };
 export type TcpMemberOptions = ContractMemberOptions & {
   readonly clusterId?: bigint;
   readonly tls?: TlsOptions;
+  readonly secret?: string;
+  readonly followsMoves?: boolean;
   readonly versions?: TcpTransportOptions["versions"];
   readonly port?: number;
 };
@@ -93,6 +95,8 @@ export class TcpNetwork implements ContractNetwork {
       limits,
       tombstones,
       tls: options.tls ?? null,
+      secret: options.secret ?? null,
+      followsMoves: options.followsMoves ?? false,
       onEvent: (event) => events.push(event),
       ...(options.versions === undefined ? {} : { versions: options.versions }),
     });

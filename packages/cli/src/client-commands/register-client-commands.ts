@@ -13,6 +13,7 @@ import { addWatchCommand } from "./keys/watch-command.ts";
 import { addElectCommand } from "./leases/elect-command.ts";
 import { addLeaseCommands } from "./leases/lease-commands.ts";
 import { addLockCommand } from "./leases/lock-command.ts";
+import { addAutopilotCommands } from "./members/autopilot-commands.ts";
 import { addCheckCommands } from "./members/check-commands.ts";
 import { addEndpointCommands } from "./members/endpoint-commands.ts";
 import { addMaintenanceCommands } from "./members/maintenance-commands.ts";
@@ -49,6 +50,7 @@ export function registerClientCommands(program: Command, streams: CommandIo = pr
   addMemberCommands(program, io);
   addEndpointCommands(program, io);
   addStepDownCommand(program, io);
+  addAutopilotCommands(program, io);
   addMaintenanceCommands(program, io);
   addRegistryCommands(program, io);
   addRescueSurvivorsCommand(program, io);

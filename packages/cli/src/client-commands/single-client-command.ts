@@ -29,6 +29,7 @@ const clientCommands: ReadonlyMap<string, () => Promise<AddCommands>> = new Map(
   ["endpoint", async () => (await import("./members/endpoint-commands.ts")).addEndpointCommands],
   ["rescue", async () => (await import("./members/rescue-survivors.ts")).addRescueSurvivorsCommand],
   ["step-down", async () => (await import("./members/operator-commands.ts")).addStepDownCommand],
+  ["autopilot", async () => (await import("./members/autopilot-commands.ts")).addAutopilotCommands],
   ["compaction", loadMaintenance],
   ["defrag", loadMaintenance],
   ["alarm", loadMaintenance],

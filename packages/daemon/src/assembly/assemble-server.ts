@@ -7,7 +7,7 @@
  */
 
 import type { ConsulServer, ConsulSettings } from "@quorate/consul";
-import type { MemberClock } from "@quorate/member";
+import { type MemberClock, throwIfAborted, withStartSignal } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import type { Random } from "@quorate/raft";
 import { Router, RpcCode, RpcError, type RpcSeams, RpcServer, rpcLimitsDefault } from "@quorate/rpc";
@@ -56,7 +56,7 @@ import { withRealPorts } from "./member-settings.ts";
 /** What the server attaches to its member. */
 export type MemberWiring = Pick<
   StoreMemberSettings,
-  "tracer" | "onEvent" | "onStoreEvent" | "onWork" | "encryption"
+  "tracer" | "onEvent" | "onStoreEvent" | "onWork" | "encryption" | "signal"
 >;
 
 /** A running member, and the ID of its cluster. */
@@ -106,7 +106,17 @@ const registryDefault: RegistryServerSettings = { checkNetworks: [] };
  * Starts a server on its seams, and resolves when it serves clients.
  * @throws Error that names the input and the remedy; nothing is left running
  */
-export async function assembleServer(
+export function assembleServer(
+  settings: AssemblySettings,
+  options: ServerOptions,
+  seams: ServerSeams,
+): Promise<Server> {
+  return withStartSignal(seams.clock, options, (signal) =>
+    assembleWithConsul(settings, { ...options, signal }, seams),
+  );
+}
+
+async function assembleWithConsul(
   { consul: consulSettings = null, ...settings }: AssemblySettings,
   options: ServerOptions,
   seams: ServerSeams,
@@ -211,7 +221,7 @@ async function assemble(
     teardown.add(() => registry.stop());
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
-    await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log);
+    await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
     core.login.prepare();
@@ -258,7 +268,7 @@ async function loadPlayground() {
 
 function memberWiring(
   settings: ServerSettings,
-  { log, onEvent, onStoreEvent, tracing }: ServerOptions,
+  { log, onEvent, onStoreEvent, tracing, signal }: ServerOptions,
   http: ServerHttp,
   keyring: Keyring | null,
 ): MemberWiring {
@@ -274,6 +284,7 @@ function memberWiring(
       onStoreEvent?.(event);
     },
     onWork: http.member.store.noteWork,
+    signal,
     ...(keyring === null ? {} : { encryption: memberEncryption(settings, keyring, loggerFor(log)) }),
   };
 }
@@ -332,28 +343,37 @@ function memberEncryption(
 
 /**
  * Resolves when the member may serve clients: see `Member.ready`.
- * @throws StoreError if it lacks an encryption key that the cluster uses
+ * @throws StoreError if it lacks an encryption key that the cluster uses; MemberError `aborted`, `timeout`
  */
 async function catchUp(
   storeMember: StoreMember,
   clock: MemberClock,
   quorumWaitMs: number,
   log: Logger,
+  signal: AbortSignal | undefined,
 ): Promise<void> {
   const { member } = storeMember;
+  const activity = (): string => (member.lead === 0 ? "waiting for a leader" : "catching up with the leader");
   const logProgress = (): void => {
-    const { lead, appliedIndex, commitIndex } = member;
-    const what = lead === 0 ? "waiting for a leader" : "catching up with the leader";
-    log("not-ready", `not serving clients yet: ${what}`, { appliedIndex, commitIndex });
+    const { appliedIndex, commitIndex } = member;
+    log("not-ready", `not serving clients yet: ${activity()}`, { appliedIndex, commitIndex });
     cancelProgress = clock.setTimer(logProgress, catchUpLogEveryMs);
   };
   let cancelProgress = clock.setTimer(logProgress, catchUpLogEveryMs);
-  try {
+  const { promise: aborted, resolve } = Promise.withResolvers<void>();
+  const abort = (): void => resolve();
+  signal?.addEventListener("abort", abort);
+  const untilReady = async (): Promise<void> => {
     const hasLeader = await leaderKnown(storeMember, clock, quorumWaitMs);
     await storeMember.encryption.checkAgainstLeader();
     await member.ready({ quorumWaitMs: hasLeader ? quorumWaitMs : 0 });
+  };
+  try {
+    if (signal?.aborted !== true) await Promise.race([untilReady(), aborted]);
+    throwIfAborted(signal, activity());
   } finally {
     cancelProgress();
+    signal?.removeEventListener("abort", abort);
   }
 }
 

@@ -3,8 +3,15 @@
  */
 
 import { join } from "node:path";
-import { clusterIdOf } from "@quorate/member";
-import { type Host, lookUpMemberOn, readMemberIdentityOn, type TlsFiles } from "@quorate/member/node";
+import { clusterIdOf, type FormingSettings } from "@quorate/member";
+import {
+  findOwnHost,
+  type Host,
+  isWildcard,
+  lookUpMemberOn,
+  readMemberIdentityOn,
+  type TlsFiles,
+} from "@quorate/member/node";
 import {
   effectiveQuotaBytes,
   requestTimeoutMs,
@@ -36,6 +43,7 @@ export async function memberSettings(
   host: Host,
   settings: ServerSettings,
   onWaiting: WaitListener,
+  signal?: AbortSignal,
 ): Promise<StartStoreSettings> {
   const { walDir, peerTls, leaseReads, autoCompaction, corruptCheckMs, initialCorruptCheck } = settings;
   const tls = peerTls === null ? {} : { tls: peerFiles(peerTls) };
@@ -44,8 +52,11 @@ export async function memberSettings(
   const commandBytesMax = settings.requestBytesMax + sealedBytes;
   const unitBytes = 2 * commandBytesMax + envelopeBytes;
   return {
-    ...(await identity(host, settings, onWaiting)),
+    ...(await identity(host, settings, onWaiting, signal)),
     ...tls,
+    ...secretOf(settings),
+    ...formingOf(settings),
+    signal,
     name: settings.name,
     token: settings.clusterToken,
     dataDir: settings.dataDir,
@@ -98,6 +109,7 @@ async function identity(
   host: Host,
   settings: ServerSettings,
   onWaiting: WaitListener,
+  signal: AbortSignal | undefined,
 ): Promise<Pick<StartStoreSettings, "id" | "clusterId" | "peers" | "join" | "origin">> {
   const { initialCluster, clusterToken, peerTls } = settings;
   const restored = await readRestoredOn(host.disk, settings.dataDir);
@@ -105,6 +117,8 @@ async function identity(
   const peers = initialCluster.map(({ name, peerUrls }) => ({ name, addresses: peerUrls.map(peerAddress) }));
   // Only the log proves an earlier start: the other directories exist after any attempt.
   const known = await readMemberIdentityOn(host.disk, settings.walDir ?? join(settings.dataDir, "log"));
+  if (settings.join !== undefined)
+    return { clusterId: known?.clusterId ?? settings.joinClusterId ?? clusterIdOf(clusterToken) };
   if (known !== null && known.clusterId !== clusterIdOf(clusterToken)) {
     // As in etcd, the token applies only to the first start. Afterwards the data directory lists the members.
     const { memberId: id, clusterId } = known;
@@ -120,9 +134,49 @@ async function identity(
     clusterId,
     timeoutMs: lookUpMs,
     onWaiting,
+    signal,
+    ...secretOf(settings),
     ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),
   });
   return { id, clusterId, peers: members, join: true };
+}
+
+function secretOf({ peerSecret }: ServerSettings): Pick<StartStoreSettings, "secret"> {
+  return peerSecret === undefined ? {} : { secret: peerSecret };
+}
+
+function formingOf(settings: ServerSettings): FormingSettings & Pick<StartStoreSettings, "join"> {
+  const { join: names, bootstrapExpect = 0, zone = "", leaderPriority = 0, autopilot = {} } = settings;
+  return {
+    ...(names === undefined ? {} : { join: names }),
+    bootstrapExpect,
+    zone,
+    leaderPriority,
+    autopilot,
+  };
+}
+
+/**
+ * Replaces wildcard addresses in the advertised URLs of a self-forming server with the address at which its peers reach it.
+ * @throws TransportError `config` if that cannot be found
+ */
+export async function withOwnHost(settings: ServerSettings): Promise<ServerSettings> {
+  const { join: names, advertisePeerUrls, advertiseClientUrls } = settings;
+  const wildcard = /(?<=:\/\/)(?:0\.0\.0\.0|\[::\])(?=:)/;
+  if (
+    names === undefined ||
+    ![...advertisePeerUrls, ...advertiseClientUrls].some((url) => wildcard.test(url))
+  )
+    return settings;
+  const [, peerHost = "", port] = /^\[?(.*?)\]?:(\d+)$/.exec(peerAddress(advertisePeerUrls[0] ?? "")) ?? [];
+  const host = isWildcard(peerHost) ? await findOwnHost(names, peerHost, Number(port)) : peerHost;
+  const replaced = (urls: readonly string[]): readonly string[] =>
+    urls.map((url) => url.replace(wildcard, host.includes(":") ? `[${host}]` : host));
+  return {
+    ...settings,
+    advertisePeerUrls: replaced(advertisePeerUrls),
+    advertiseClientUrls: replaced(advertiseClientUrls),
+  };
 }
 
 function listenAddress(urls: readonly string[]): string {

@@ -26,7 +26,7 @@ import {
   startStoreMemberOn,
 } from "@quorate/store-member/node";
 import { assembleServer, type MemberWiring, type StartedMember } from "./assemble-server.ts";
-import { memberSettings } from "./member-settings.ts";
+import { memberSettings, withOwnHost } from "./member-settings.ts";
 import { serverSettingNames } from "./setting-names.ts";
 
 /**
@@ -48,9 +48,11 @@ export async function startNodeServer(
     onAudit: true,
     tracing: true,
     exitOnFailure: true,
+    signal: true,
+    startTimeoutMs: true,
   });
   const host = makeNodeStoreHost();
-  return assembleServer({ ...settings, consul }, options, {
+  return assembleServer({ ...(await withOwnHost(settings)), consul }, options, {
     ...host,
     fillRandom: randomFillSync,
     simulatedSockets: null,
@@ -80,7 +82,7 @@ export async function startMemberOn(
     logged = message;
   };
   await applyForceNewCluster(host, settings, log);
-  const chosen = await memberSettings(host, settings, onWaiting);
+  const chosen = await memberSettings(host, settings, onWaiting, wiring.signal);
   const clusterId = chosen.clusterId ?? clusterIdOf(settings.clusterToken);
   log("identity", "cluster identity", { clusterId: clusterId.toString(16) });
   const storeMember = await startStoreMemberOn(host, { ...chosen, ...wiring, exitOnFailure });

@@ -31,6 +31,9 @@ exist only in Quorate.
 Examples:
   $ quorate serve
       one member, for clients on http://localhost:2379, data in default.etcd
+  $ quorate serve --join quorate.internal --bootstrap-expect 3 \\
+      --peer-secret-file secret --listen-client-urls http://0.0.0.0:2379
+      a member of a cluster that manages itself; the same on every machine
   $ quorate serve --name a --data-dir /var/lib/quorate \\
       --listen-peer-urls http://10.0.0.1:2380 \\
       --initial-advertise-peer-urls http://10.0.0.1:2380 \\
@@ -38,7 +41,7 @@ Examples:
       --advertise-client-urls http://10.0.0.1:2379 \\
       --initial-cluster a=http://10.0.0.1:2380,b=http://10.0.0.2:2380,\\
   c=http://10.0.0.3:2380
-      a member of a new cluster of three; run it on b and c too
+      a member of a static cluster of three; run it on b and c too
   $ quorate serve --name d … --initial-cluster-state existing
       a member that was added with quorate member add
   $ ETCD_NAME=a quorate serve        a flag from the environment

@@ -4,7 +4,7 @@
 
 import { section } from "./flag.ts";
 
-const staticOnly = "name all members in --initial-cluster instead";
+const staticOnly = "use --join, --discovery-srv or --initial-cluster instead";
 
 /** These flags tune parts that Quorate does not have. The log names those that are set. */
 export const ignoredFlags = section(
@@ -217,8 +217,6 @@ export const rejectedFlags = section(
     { name: "discovery", kind: "text", help: staticOnly },
     { name: "discovery-token", kind: "text", help: staticOnly },
     { name: "discovery-endpoints", kind: "list", help: staticOnly },
-    { name: "discovery-srv", kind: "text", help: staticOnly },
-    { name: "discovery-srv-name", kind: "text", help: staticOnly },
     { name: "discovery-proxy", kind: "text", help: staticOnly },
     { name: "discovery-cert", kind: "path", help: staticOnly },
     { name: "discovery-key", kind: "path", help: staticOnly },

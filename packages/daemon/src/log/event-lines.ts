@@ -136,6 +136,17 @@ const memberLines: Table<EventOf<"member">> = {
           `cannot bootstrap: ${otherList.join(", ")} started with a different member list; all members need the same --initial-cluster and, if restored, the same snapshot`,
           { peer: otherList[0], unheard },
         ],
+  "join-waiting": ({ reason }) => [
+    "join-waiting",
+    `waiting to join or bootstrap a cluster: ${reason}`,
+    { error: reason },
+  ],
+  "data-set-aside": ({ paths }) => [
+    "data-set-aside",
+    `the cluster has removed this member, so it joins with a new ID. Its former data is in ${paths.join(" and ")}, and can be deleted`,
+    { paths },
+  ],
+  autopilot: ({ reason }) => ["autopilot-acted", `autopilot: ${reason}`, { decision: reason }],
   recovered: ({ message, repair = "unknown" }) => [
     "log-repaired",
     `the log was repaired: ${message}`,

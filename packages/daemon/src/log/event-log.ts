@@ -16,6 +16,7 @@ type Named = { readonly id: number; readonly name: string };
 /** Events that change a member's status. */
 const statusKinds: ReadonlySet<string> = new Set([
   "bootstrap-waiting",
+  "join-waiting",
   "leader-changed",
   "quorum-lost",
   "quorum-regained",
@@ -232,7 +233,8 @@ export class EventLog {
       this.hasLeader = event.lead !== 0;
       if (event.lead !== 0) this.noteLeader();
     }
-    if (source === "member" && event.kind === "bootstrap-waiting") this.isWaiting = true;
+    if (source === "member" && (event.kind === "bootstrap-waiting" || event.kind === "join-waiting"))
+      this.isWaiting = true;
     if (source === "member" && event.kind === "failed") this.failureCause ??= event.cause;
     if (source === "transport" && event.kind === "dial-failed") this.linkErrors.set(event.peer, event.text);
     if (source === "transport" && event.kind === "connected" && event.direction === "out")

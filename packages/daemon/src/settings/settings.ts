@@ -2,7 +2,6 @@
  * Builds a member's settings from the values of its flags, and checks the flags against each other.
  */
 
-import { join } from "node:path";
 import { parseDurationMs } from "@quorate/bytes";
 import type { ConsulSettings } from "@quorate/consul";
 import { checkNetworks, type InitialMember, type ServerSettings } from "@quorate/server";
@@ -14,7 +13,9 @@ import { checkChoices, checkWriting, describe, FlagValues, parseSwitch } from ".
 import { configError } from "../daemon-error.ts";
 import { type AuditTarget, type ReadFile, readAuditTarget, readAuth } from "./auth-settings.ts";
 import { readConsul } from "./consul-settings.ts";
+import { dataDirOf } from "./data-directory.ts";
 import { readEncryption } from "./encryption-settings.ts";
+import { isJoining, readJoining, readPeerSecret, withJoinDefaults } from "./join-settings.ts";
 import { type LogSettings, readLogSettings } from "./log-settings.ts";
 import { readTiming } from "./timing-settings.ts";
 import { readClientTls, readPeerTls } from "./tls-settings.ts";
@@ -63,12 +64,13 @@ export function readSettings(
 ): ServeSettings {
   checkWriting(given.assignments);
   checkChoices(given.assignments);
-  const values = new FlagValues(given.assignments);
+  const values = new FlagValues(withJoinDefaults(given.assignments));
   const notices: Notice[] = [...given.notices, ...checkUnsupported(given.assignments)];
   const addresses = readAddresses(values, notices);
-  const dataDir = values.has("data-dir") ? values.text("data-dir") : join(`${addresses.name}.etcd`);
+  const dataDir = dataDirOf(new FlagValues(given.assignments));
   if (dataDir === "") throw configError(`${values.shown("data-dir")}: the value must name a directory`);
   const walDir = values.text("wal-dir") || null;
+  const joining = readJoining(values, addresses.listenPeerUrls);
   const initialCluster = readInitialCluster(values, addresses, hasData(dataDir, walDir));
   const server: ServerSettings = {
     ...values.options(),
@@ -77,6 +79,8 @@ export function readSettings(
     walDir,
     ...readClusterId(values),
     initialCluster,
+    ...joining,
+    ...readPeerSecret(values, addresses.listenPeerUrls, readFile),
     ...readTiming(values),
     ...readListenerOptions(values),
     clientTls: readClientTls(
@@ -120,8 +124,10 @@ function readClusterId(values: FlagValues): Pick<ServerSettings, "joinClusterId"
   if (text === "") return {};
   if (!/^[0-9a-f]{1,16}$/i.test(text))
     return values.reject("initial-cluster-id", "a cluster ID in hex, as 'quorate member add' prints it");
-  if (values.choice("initial-cluster-state") === "new")
-    throw configError(`${values.shown("initial-cluster-id")} needs --initial-cluster-state existing`);
+  if (values.choice("initial-cluster-state") === "new" && !isJoining(values))
+    throw configError(
+      `${values.shown("initial-cluster-id")} needs --initial-cluster-state existing, or --join`,
+    );
   return { joinClusterId: BigInt(`0x${text}`) };
 }
 
@@ -159,7 +165,7 @@ function readAddresses(values: FlagValues, notices: Notice[]): Addresses {
   };
   checkPeerSchemes(values, addresses);
   for (const flag of ["initial-advertise-peer-urls", "advertise-client-urls"] as const) {
-    if (!readUrls(values, flag).some(isUnspecified)) continue;
+    if (isJoining(values) || !readUrls(values, flag).some(isUnspecified)) continue;
     notices.push({
       level: "warn",
       text: `${values.shown(flag)} is a wildcard address, which other machines cannot connect to; give an address of this machine`,

@@ -27,6 +27,7 @@ import { ByteReader } from "../format.ts";
 import { voterListId } from "../identity.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
+import { throwIfAborted } from "../start-signal.ts";
 
 const askEveryMs = 50;
 /** Poll interval while another member is about to start the cluster, which takes one write. */
@@ -131,6 +132,7 @@ export type BootstrapDeps = {
   readonly isJoining: boolean;
   /** The reason that peers gave for rejecting this member as removed; null if none did. */
   readonly removal: () => string | null;
+  readonly signal?: AbortSignal | undefined;
   /** Called every two seconds with the members that have not responded and those that have a different voter list. */
   readonly onWaiting: (unheard: readonly string[], otherList: readonly string[]) => void;
 };
@@ -184,7 +186,7 @@ export class Bootstrap {
    * than restarted; `removed`
    */
   async find(): Promise<number | null> {
-    const { clock, self } = this.deps;
+    const { clock, self, others, signal } = this.deps;
     let reportAtMs = clock.now() + reportEveryMs;
     for (;;) {
       const hasAsked = this.chooses;
@@ -196,6 +198,8 @@ export class Bootstrap {
         if (incarnation !== this.ownChoice) this.found = incarnation;
         return incarnation;
       }
+      const silent = [...others].filter(([id]) => !answers.has(id)).map(([, name]) => name);
+      throwIfAborted(signal, `waiting for ${silent.join(", ") || "the other members"}`);
       if (clock.now() >= reportAtMs) {
         reportAtMs = clock.now() + reportEveryMs;
         this.reportWaiting();

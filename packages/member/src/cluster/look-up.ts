@@ -13,6 +13,7 @@ import { decodeText, FormatError } from "../format.ts";
 import { addressKey } from "../loop/address-book.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
+import { throwIfAborted } from "../start-signal.ts";
 
 /** A member as a look-up reports it. */
 export type FoundMember = MemberInfo & { readonly role: "voter" | "learner" };
@@ -35,6 +36,8 @@ export type LookUpQuestion = {
   readonly timeoutMs: number;
   readonly ask: (address: string, question: Uint8Array) => Promise<Inquired>;
   readonly clock: Pick<MemberClock, "now" | "setTimer">;
+  /** Ends the retries with MemberError `aborted`. */
+  readonly signal?: AbortSignal | undefined;
   /** Called with the reason when a round of queries finds nothing. */
   readonly onWaiting?: (reason: MemberError) => void;
 };
@@ -71,6 +74,7 @@ export async function lookUp(question: LookUpQuestion): Promise<LookedUp> {
     const reason = explain(round, self);
     if (reason.code === "wrong-cluster" || reason.code === "invalid" || clock.now() >= deadlineMs)
       throw reason;
+    throwIfAborted(question.signal, reason.message);
     question.onWaiting?.(reason);
     await new Promise<void>((resolve) => clock.setTimer(resolve, askEveryMs));
   }

@@ -2,12 +2,12 @@
  * A member's status, for operators, metrics and readiness checks.
  */
 
-import { type ConfState, type NodeId, none, roleName } from "@quorate/raft";
+import { type ConfState, majoritySize, type NodeId, none, roleName } from "@quorate/raft";
 import type { PeerStats } from "@quorate/transport";
 import type { Engine } from "../loop/engine.ts";
 import type { PeerHealth } from "../loop/failure-detector.ts";
 import type { WriteTimesReport } from "../loop/write-times.ts";
-import type { MemberInfo } from "../replica/roster.ts";
+import type { AutopilotState, MemberInfo } from "../replica/roster.ts";
 
 /** One peer as this member sees it. */
 export type PeerStatus = MemberInfo & {
@@ -51,6 +51,8 @@ export type MemberStatus = {
   /** Latencies of recent writes by this member's callers; null if there were none. */
   readonly writeTimes: WriteTimesReport | null;
   readonly peers: readonly PeerStatus[];
+  /** Absent in a static cluster. */
+  readonly autopilot?: AutopilotState;
 };
 
 /** A link to a peer, with its measurements. */
@@ -67,7 +69,7 @@ export type MemberHealth = {
   readonly hasLeader: boolean;
   /** No leader could be elected for a while, so a majority must be unreachable. */
   readonly hasLostQuorum: boolean;
-  /** False for a member that was added as a voter and is waiting for automatic promotion. */
+  /** False for a standby, and for a member that was added as a voter and is waiting for automatic promotion. */
   readonly isLearner: boolean;
   readonly isIsolated: boolean;
   readonly isRemoved: boolean;
@@ -84,11 +86,12 @@ export type MemberHealth = {
 /** See {@link MemberHealth}. */
 export function describeHealth({ id, node, conditions, replica }: Engine): MemberHealth {
   const { voters, learners } = node.config;
+  const own = replica.roster.get(id);
   return {
     hasLeader: node.lead !== none,
     hasLostQuorum: conditions.hasLostQuorum,
     // The configuration can arrive before the state that records how this member was added.
-    isLearner: learners.includes(id) && replica.roster.get(id)?.awaitsVote === false,
+    isLearner: learners.includes(id) && own?.awaitsVote === false && own.placement === undefined,
     isIsolated: conditions.isIsolated,
     isRemoved: conditions.isRemoved,
     isDiskStalled: conditions.isDiskStalled,
@@ -97,6 +100,11 @@ export function describeHealth({ id, node, conditions, replica }: Engine): Membe
     startedVoters: voters.filter((voter) => voter === id || voter === node.lead || replica.isActive(voter)),
     connectedVoters: voters.filter((voter) => voter === id || conditions.health(voter) === "alive"),
   };
+}
+
+/** How many more voters may fail before the quorum is lost, as one member sees it; 0 also if it is lost already. */
+export function failureTolerance({ voters, connectedVoters }: MemberHealth): number {
+  return Math.max(0, connectedVoters.length - majoritySize(voters.length));
 }
 
 /** See {@link MemberStatus}. */
@@ -118,6 +126,7 @@ export function describeStatus(engine: Engine, name: string): MemberStatus {
     hasLostQuorum: conditions.hasLostQuorum,
     electionMs: conditions.electionMs,
     writeTimes: engine.proposals.times.report(),
+    ...(replica.roster.autopilot === null ? {} : { autopilot: replica.roster.autopilot }),
     peers: replica.roster.list().map((info): PeerStatus => {
       const stats = info.id === id ? null : transport.stats(info.id);
       return {

@@ -13,7 +13,12 @@ import {
 } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError } from "../member-error.ts";
-import { describeMember, encodeChangeContext, type NewMember } from "../replica/roster.ts";
+import {
+  type ChangeContext,
+  describeMember,
+  encodeChangeContext,
+  type NewMember,
+} from "../replica/roster.ts";
 import { type AddedAs, describeLag, type MembershipChecks } from "./membership-checks.ts";
 import { waitFor } from "./waiting.ts";
 
@@ -40,7 +45,7 @@ export type MembershipRequest =
 export type ChangeTerms = { readonly by: string; readonly timeoutMs: number; readonly wallNow: () => number };
 
 /** The member data that accompanies a change. */
-type Said = { readonly members: readonly NewMember[]; readonly awaitingVote: readonly NodeId[] };
+export type Said = Pick<ChangeContext, "members" | "awaitingVote" | "autopilot">;
 
 const nothingSaid: Said = { members: [], awaitingVote: [] };
 
@@ -83,17 +88,39 @@ export class MembershipChanger {
     await this.occupied("promotion", () => this.promote(id, terms));
   }
 
+  /**
+   * Resolves when this leader has applied every earlier change, so that a decision can rely on the configuration.
+   * @throws MemberError `no-leader`, `change-pending`
+   */
+  async untilIdle(): Promise<void> {
+    const { node, limits } = this.engine;
+    const isDone = (): true | null => node.role !== Role.leader || this.isIdle() || null;
+    await waitFor(this.engine, isDone, limits.requestTimeoutMs / 4);
+    this.checkIdle();
+  }
+
+  /** Proposes a change that was decided just now, from the current configuration. It never waits for another one. */
+  async proposeNow(changes: readonly ConfChangeSingle[], said: Said, terms: ChangeTerms): Promise<void> {
+    this.checkIdle();
+    await this.occupied("promotion", () => this.propose(changes, said, terms));
+  }
+
+  private isIdle(): boolean {
+    return !this.isBusy && !this.engine.node.isChangePending;
+  }
+
+  private checkIdle(): void {
+    this.checkLeads();
+    if (!this.isIdle()) throw changePending();
+  }
+
   private checkLeads(): void {
     if (this.engine.node.role !== Role.leader)
       throw definiteError("no-leader", "this member is not the leader");
   }
 
   private async occupied<Value>(work: "request" | "promotion", run: () => Promise<Value>): Promise<Value> {
-    if (this.work !== "none")
-      throw definiteError(
-        "change-pending",
-        "another membership change is in progress; wait until it finishes",
-      );
+    if (this.work !== "none") throw changePending();
     this.work = work;
     try {
       return await run();
@@ -312,6 +339,10 @@ async function afterFirstStep<Value>(member: NewMember, rest: () => Promise<Valu
       `${error.message}; ${describeMember({ id: member.id, name: member.name ?? "" })} is a learner now: promote or remove it`,
     );
   }
+}
+
+function changePending(): MemberError {
+  return definiteError("change-pending", "another membership change is in progress; wait until it finishes");
 }
 
 function refuseFor(risk: MemberError | null): void {

@@ -9,6 +9,7 @@ import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
 import { decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
+import type { AutopilotState, Candidate } from "../replica/roster.ts";
 import { tickMs } from "../timing.ts";
 import { ApplicationRequests } from "./application-requests.ts";
 import { type BootstrapRequest, decodeBootstrapRequest, encodeBootstrapResponse } from "./bootstrap.ts";
@@ -39,9 +40,40 @@ export type AdminRequest =
   | { readonly kind: "plan-step-down"; readonly to?: NodeId }
   /** Queries how many entries each other member lags behind. */
   | { readonly kind: "lags" }
+  | AutopilotRequest
   | IsolateRequest
   | PlanIsolationRequest
   | LeaveRequest;
+
+/** A request to the leader's autopilot. */
+export type AutopilotRequest =
+  /** Adds a node as a standby, or updates a member's entry. */
+  | { readonly kind: "register"; readonly candidate: Candidate }
+  /** A voter is about to stop. */
+  | { readonly kind: "hand-over"; readonly id: NodeId }
+  | { readonly kind: "set-autopilot"; readonly change: Partial<AutopilotState>; readonly by: string };
+
+/** The part of a member that deals with joining nodes and the autopilot. */
+export type Management = {
+  /** Whether this member must not be given a vote or the leadership any more. */
+  readonly isStopping: boolean;
+  /** Called ten times per second. */
+  poll(): void;
+  /** Serves a request on the leader. @throws MemberError */
+  serve(request: AutopilotRequest): Promise<unknown>;
+  /** Null for an inquiry of another kind. @throws FormatError, MemberError */
+  answerInquiry(bytes: Uint8Array): Promise<Uint8Array | null>;
+  /** Gives this member's vote to a standby before it stops, if there is one. Never rejects. */
+  handOverVote(): Promise<void>;
+};
+
+export type ManagementDeps = {
+  readonly engine: Engine;
+  readonly changer: MembershipChanger;
+  readonly checks: MembershipChecks;
+  readonly wallNow: () => number;
+  readonly admin: PeerServer["admin"];
+};
 
 type AdminResponse =
   | { readonly ok: true; readonly value: unknown }
@@ -69,12 +101,19 @@ const lookUpTimeoutMs = 2000;
 export class PeerServer {
   readonly application: ApplicationRequests;
   readonly isolation: Isolation;
+  readonly management: Management;
   private readonly engine: Engine;
   private readonly changer: MembershipChanger;
   private readonly wallNow: () => number;
   private readonly loggedAtStart: number;
 
-  constructor(engine: Engine, wallNow: () => number, isStrict: boolean, seams: IsolationSeams) {
+  constructor(
+    engine: Engine,
+    wallNow: () => number,
+    isStrict: boolean,
+    seams: IsolationSeams,
+    manage: (deps: ManagementDeps) => Management,
+  ) {
     this.engine = engine;
     this.loggedAtStart = engine.status().lastIndex;
     this.wallNow = wallNow;
@@ -87,7 +126,17 @@ export class PeerServer {
     const checks = new MembershipChecks(engine, isStrict);
     this.changer = new MembershipChanger(engine, checks);
     const promoter = new VotePromoter(engine, this.changer, checks, wallNow);
-    engine.conditions.onPoll = () => promoter.poll();
+    this.management = manage({
+      engine,
+      changer: this.changer,
+      checks,
+      wallNow,
+      admin: this.admin.bind(this),
+    });
+    engine.conditions.onPoll = () => {
+      promoter.poll();
+      this.management.poll();
+    };
   }
 
   /** The transport's handlers, except those for snapshots. */
@@ -101,7 +150,10 @@ export class PeerServer {
       // Proposals are frequent, and create their own promise.
       onRequest: (peer, kind, bytes) =>
         kind === requestKind.propose ? this.answerProposals(bytes) : this.answer(peer, kind, bytes),
-      onInquiry: async (bytes) => (await this.answerOperator(bytes)) ?? this.answerInquiry(bytes),
+      onInquiry: async (bytes) =>
+        (await this.answerOperator(bytes)) ??
+        (await this.management.answerInquiry(bytes)) ??
+        this.answerInquiry(bytes),
       onIsolatedInquiry: async (bytes) => {
         const answer = await this.answerOperator(bytes);
         if (answer !== null) return answer;
@@ -116,7 +168,8 @@ export class PeerServer {
       case requestKind.probe:
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
-        if (!this.engine.isRunning) throw new TransportError("refused", "this member is stopping", false);
+        if (!this.engine.isRunning || this.management.isStopping)
+          throw new TransportError("refused", "this member is stopping", false);
         return new Uint8Array(0);
       case requestKind.freshness:
         return this.answerFreshness(peer, decodeBootstrapRequest(bytes));
@@ -245,6 +298,10 @@ export class PeerServer {
         return this.isolation.leave(request);
       case "membership":
         return this.changeMembership(request);
+      case "register":
+      case "hand-over":
+      case "set-autopilot":
+        return this.management.serve(request);
       default:
         throw definiteError("refused", "this member does not support that request; upgrade it");
     }

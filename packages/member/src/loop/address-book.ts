@@ -38,7 +38,8 @@ export class AddressBook {
     const problem = linkErrors.of(peer);
     if (problem === null) return;
     const name = describeMember(replica.roster.get(peer) ?? { id: peer, name: "" });
-    const message = `${name} ${problem}; if it has moved, change its address (member update)`;
+    const remedy = this.loop.followsMoves ? "" : "; if it has moved, change its address (member update)";
+    const message = `${name} ${problem}${remedy}`;
     this.loop.emit({ kind: "membership", step: "not-found", message });
   }
 
@@ -61,7 +62,7 @@ export class AddressBook {
   private move(): string | null {
     const { id, replica, advertised } = this.loop;
     const known = replica.roster.get(id)?.addresses;
-    if (advertised === null || known === undefined) return null;
+    if (advertised === null || known === undefined || this.loop.followsMoves) return null;
     const keys = new Set(advertised.map(addressKey));
     if (known.some((address) => keys.has(addressKey(address)))) return null;
     return `is at ${advertised.join(", ")} now, but the other members connect to ${known.join(", ")}: change its address (member update)`;

@@ -24,6 +24,8 @@ type Environment = {
   readonly linkErrors: LinkErrors;
   /** The addresses that this member advertises; null if unknown. */
   readonly advertised: readonly string[] | null;
+  /** Whether members announce their new addresses themselves. */
+  readonly followsMoves: boolean;
   readonly replica: Replica<unknown>;
   readonly limits: MemberLimits;
   readonly timing: TickTiming;

@@ -60,6 +60,7 @@ export class Engine implements LoopContext {
   readonly log: MemberLog;
   readonly linkErrors: LinkErrors;
   readonly advertised: readonly string[] | null;
+  readonly followsMoves: boolean;
   readonly replica: Replica<unknown>;
   readonly limits: MemberLimits;
   readonly timing: TickTiming;
@@ -99,6 +100,7 @@ export class Engine implements LoopContext {
     this.log = deps.log;
     this.linkErrors = deps.linkErrors;
     this.advertised = deps.advertised;
+    this.followsMoves = deps.followsMoves;
     this.replica = deps.replica;
     this.limits = deps.limits;
     this.timing = deps.timing;

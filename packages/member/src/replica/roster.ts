@@ -11,6 +11,23 @@ import { decodeText, FormatError } from "../format.ts";
 import { voterListId } from "../identity.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 
+/** What the autopilot knows of a member that it manages. */
+export type Placement = {
+  /** Empty if it has none. */
+  readonly zone: string;
+  readonly leaderPriority: number;
+  /** The name that this member had until a node without data joined under it. */
+  readonly formerName?: string;
+};
+
+/** The autopilot's replicated settings. */
+export type AutopilotState = {
+  /** The wanted number of voters. Further members are standbys. */
+  readonly voters: number;
+  /** While it is paused, nodes still join and move, but no member gains or loses a vote, or is removed. */
+  readonly isPaused: boolean;
+};
+
 /** A member's data. */
 export type MemberInfo = {
   readonly id: NodeId;
@@ -22,11 +39,21 @@ export type MemberInfo = {
   readonly clientUrls: readonly string[];
   /** A learner that the leader promotes as soon as it has caught up. */
   readonly awaitsVote: boolean;
+  /** Present if the autopilot manages the member. Such a learner is a *standby*, and serves clients. */
+  readonly placement?: Placement;
 };
 
 /** A member to add. One without a name publishes its name when it runs. */
 export type NewMember = Pick<MemberInfo, "id" | "addresses"> &
-  Partial<Pick<MemberInfo, "name" | "clientUrls">>;
+  Partial<Pick<MemberInfo, "name" | "clientUrls" | "placement">>;
+
+/** A node as it describes itself. */
+export type Candidate = {
+  readonly id: NodeId;
+  readonly name: string;
+  readonly addresses: readonly string[];
+  readonly placement: Placement;
+};
 
 /** Formats a member for a message. */
 export function describeMember({ id, name }: Pick<MemberInfo, "id" | "name">): string {
@@ -39,6 +66,8 @@ export type ChangeContext = {
   readonly members: readonly NewMember[];
   /** Learners among them that are to become voters when they have caught up. */
   readonly awaitingVote?: readonly NodeId[];
+  /** The autopilot's new settings, if they change. */
+  readonly autopilot?: AutopilotState;
   /** The requester: a member's name, or a text that an operator gave. */
   readonly by: string;
   /** Milliseconds since 1970 at the proposer. */
@@ -60,9 +89,10 @@ export type ConfigVersion = {
   readonly proposedAtMs: number;
 };
 
-/** Format 1 had members without `clientUrls` and `awaitsVote`. */
+/** Format 1 had members without `clientUrls` and `awaitsVote`. Format 3 is written only once there is an autopilot. */
 type RosterState = {
-  readonly format: 1 | 2;
+  readonly format: 1 | 2 | 3;
+  readonly autopilot?: AutopilotState;
   /** The cluster incarnation; absent in clusters that have none. */
   readonly birth?: number;
   /** Only of clusters that were restored from a backup. */
@@ -90,6 +120,8 @@ export function decodeChangeContext(bytes: Uint8Array): ChangeContext | null {
 
 /** The members of one cluster. */
 export class Roster {
+  /** Null in a static cluster. */
+  autopilot: AutopilotState | null = null;
   private members = new Map<NodeId, MemberInfo>();
   private removedIds = new Set<NodeId>();
   private activeIds = new Set<NodeId>();
@@ -132,6 +164,8 @@ export class Roster {
     this.incarnationNumber = birth;
     this.origin = origin;
     for (const member of members) this.learn(member);
+    if (members.some(({ placement }) => placement !== undefined))
+      this.autopilot = { voters: config.voters.length, isPaused: false };
     this.versions = [
       { version: 1, index, term, config, members: this.list(), by: "bootstrap", proposedAtMs: 0 },
     ];
@@ -139,6 +173,7 @@ export class Roster {
 
   /** Records that a change took effect. */
   change(index: number, term: number, config: ConfState, context: ChangeContext | null): void {
+    this.autopilot = context?.autopilot ?? this.autopilot;
     for (const member of context?.members ?? []) this.learn(member);
     for (const id of context?.awaitingVote ?? []) this.setAwaitsVote(id, true);
     for (const id of config.voters) this.setAwaitsVote(id, false);
@@ -179,13 +214,28 @@ export class Roster {
   /** Records a member's data outside a membership change. Omitted fields stay unchanged. */
   learn(member: NewMember): void {
     const known = this.members.get(member.id);
+    const placement = member.placement ?? known?.placement;
     this.members.set(member.id, {
       id: member.id,
       name: member.name ?? known?.name ?? "",
       addresses: [...member.addresses],
       clientUrls: [...(member.clientUrls ?? known?.clientUrls ?? [])],
       awaitsVote: known?.awaitsVote ?? false,
+      ...(placement === undefined ? {} : { placement }),
     });
+  }
+
+  /** Whether a member's entry has this name, these addresses and this placement. */
+  isCurrent({ id, name, addresses, placement }: NewMember): boolean {
+    const known = this.members.get(id);
+    return (
+      known !== undefined &&
+      known.name === name &&
+      known.addresses.join() === addresses.join() &&
+      known.placement?.zone === placement?.zone &&
+      known.placement?.leaderPriority === placement?.leaderPriority &&
+      known.placement?.formerName === undefined
+    );
   }
 
   private setAwaitsVote(id: NodeId, awaitsVote: boolean): void {
@@ -252,9 +302,9 @@ export class Roster {
   }
 
   encode(): Uint8Array {
-    const { birth, origin, former } = this;
+    const { birth, origin, former, autopilot } = this;
     const state: RosterState = {
-      format: 2,
+      ...(autopilot === null ? { format: 2 } : { format: 3, autopilot }),
       ...(birth === 0 ? {} : { birth }),
       ...(origin === "" ? {} : { origin }),
       ...(former.length === 0 ? {} : { formerClusters: former.map((id) => id.toString(16)) }),
@@ -269,9 +319,9 @@ export class Roster {
   /** Replaces everything. @throws FormatError */
   decode(bytes: Uint8Array): void {
     const state = parse(bytes, "the roster in a snapshot") as RosterState | null;
-    if (state?.format !== 1 && state?.format !== 2)
+    if (state?.format !== 1 && state?.format !== 2 && state?.format !== 3)
       throw new FormatError(
-        `the roster has format ${String(state?.format)}, but this member supports only 1 and 2`,
+        `the roster has format ${String(state?.format)}, but this member supports only 1 to 3`,
       );
     const { birth = 0, origin = "", formerClusters = [] } = state;
     if (!Number.isSafeInteger(birth) || birth < 0)
@@ -291,6 +341,7 @@ export class Roster {
       this.incarnationNumber = birth;
       this.origin = origin;
       this.former = former;
+      this.autopilot = state.autopilot ?? null;
     } catch (error) {
       throw new FormatError(`the roster in a snapshot is incomplete: ${String(error)}`);
     }
@@ -304,8 +355,16 @@ function completeInfo({
   addresses,
   clientUrls,
   awaitsVote,
+  placement,
 }: NewMember & Partial<MemberInfo>): MemberInfo {
-  return { id, name: name ?? "", addresses, clientUrls: clientUrls ?? [], awaitsVote: awaitsVote ?? false };
+  const info = {
+    id,
+    name: name ?? "",
+    addresses,
+    clientUrls: clientUrls ?? [],
+    awaitsVote: awaitsVote ?? false,
+  };
+  return placement === undefined ? info : { ...info, placement };
 }
 
 function parse(bytes: Uint8Array, what: string): unknown {

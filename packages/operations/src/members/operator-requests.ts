@@ -1,5 +1,5 @@
 /**
- * Requests to the members' operator routes: the member list, isolation, step-down and replacement. Any member can serve them, so
+ * Requests to the members' operator routes: the member list, isolation, step-down, replacement and the autopilot. Any member can serve them, so
  * an endpoint that does not respond is skipped.
  */
 
@@ -130,6 +130,35 @@ export function stepDown(
 /** What {@link stepDown} would do. */
 export function planStepDown(access: ClusterAccess, to: string): Promise<StepDownPlan> {
   return requestOperator(access, `/raft/stepdown${to === "" ? "" : `?to=${encodeURIComponent(to)}`}`);
+}
+
+/** The autopilot, as the responding member knows it. */
+export type AutopilotView = {
+  readonly isPaused: boolean;
+  readonly wantedVoters: number;
+  readonly voters: number;
+  /** How many more voters may fail. */
+  readonly failureTolerance: number;
+  readonly members: readonly (Pick<ClusterNode, "id" | "name" | "status"> & {
+    readonly role: "leader" | "voter" | "standby" | "learner";
+    readonly zone: string;
+    readonly leaderPriority: number;
+  })[];
+  /** The latest ones, oldest first. `at` is an ISO 8601 time. */
+  readonly decisions: readonly { readonly at: string; readonly reason: string }[];
+};
+
+/** The autopilot's status, from the first endpoint that responds. */
+export function readAutopilot(access: ClusterAccess): Promise<AutopilotView> {
+  return requestOperator(access, "/autopilot");
+}
+
+/** Pauses or resumes the autopilot, or sets the wanted number of voters. */
+export function setAutopilot(
+  access: ClusterAccess,
+  change: { readonly isPaused?: boolean; readonly voters?: number },
+): Promise<AutopilotView> {
+  return requestOperator(access, "/autopilot", change);
 }
 
 /** Short, because isolation is only an annotation in the member list. */

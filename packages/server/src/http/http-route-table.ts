@@ -39,6 +39,7 @@ export const httpRoutes: readonly HttpRoute[] = [
   ...get("root", "/nodes", "/state/sha256", "/debug/report"),
   { path: "/nodes/:id/status", methods: ["GET", "POST"], access: "root" },
   { path: "/nodes/:id/replace", methods: ["POST"], access: "root" },
+  { path: "/autopilot", methods: ["GET", "POST"], access: "root" },
   { path: "/raft/stepdown", methods: ["GET", "POST"], access: "root" },
 ];
 

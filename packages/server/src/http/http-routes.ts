@@ -56,7 +56,7 @@ const welcome = `This is Quorate, which speaks etcd's API, version 3.
   dashboard   /dashboard
   health      /health /livez /readyz
   about       /version /metrics
-  members     /nodes /raft/stepdown
+  members     /nodes /autopilot /raft/stepdown
 `;
 
 /** The prefixes of the gateway's paths: the current one, and those of older releases of etcd. */

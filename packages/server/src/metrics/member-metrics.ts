@@ -3,10 +3,11 @@
  * from events; current state is read at scrape time.
  */
 
-import type { MemberClock } from "@quorate/member";
 import {
+  failureTolerance,
   LeaderLoss,
   type LeaderLossReason,
+  type MemberClock,
   type MemberStatus,
   type SourcedEvent,
   tickMs,
@@ -396,6 +397,11 @@ export class MemberMetrics {
     );
     gauge("quorate_quorum_lost", "Whether the cluster has lost its quorum.", (status) =>
       Number(status.hasLostQuorum),
+    );
+    metricSet.gauge(
+      "quorate_failure_tolerance",
+      "How many more voters may fail without loss of the quorum.",
+      () => (this.storeMember === null ? null : failureTolerance(this.storeMember.member.health())),
     );
     gauge("quorate_disk_stalled", "Whether the disk has stalled.", (status) => Number(status.isDiskStalled));
     gauge("quorate_isolated", "Whether an operator isolated this member.", ({ isIsolated }) =>

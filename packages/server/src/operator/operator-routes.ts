@@ -6,6 +6,8 @@
  *   GET  /nodes/ID/status                                reasons not to isolate or stop the member
  *   POST /nodes/ID/status   {"status": "isolated"}       or "active"; "force": true
  *   POST /nodes/ID/replace  {"by": "ID"}                 a learner that has caught up takes its place
+ *   GET  /autopilot                                      voters, standbys, failure tolerance and latest decisions
+ *   POST /autopilot         {"isPaused": true}           or "voters": N
  *   GET  /raft/stepdown?to=ID                            the effect of a step-down, and reasons against it
  *   POST /raft/stepdown     {"to": "ID", "force": true}  both fields are optional
  *   GET  /state/sha256?revision=N                        a hash of the keys that exist at a revision
@@ -85,6 +87,10 @@ export class OperatorRoutes {
       this.serveReport(request, response);
       return true;
     }
+    if (path === "/autopilot") {
+      this.serveAutopilot(request, response);
+      return true;
+    }
     const isStepDown = path === "/raft/stepdown";
     if (path !== "/nodes" && node === null && !isStepDown) return false;
     const isRead = request.method === "GET" || request.method === "HEAD";
@@ -107,6 +113,19 @@ export class OperatorRoutes {
       );
     }
     return true;
+  }
+
+  private serveAutopilot(request: HttpRequest, response: HttpResponse): void {
+    if (request.method === "POST")
+      this.respondWith(request, response, () => this.act(request, readAutopilotChange));
+    else if (request.method === "GET" || request.method === "HEAD")
+      this.respondWith(request, response, () =>
+        this.inspect(request, "/autopilot", async (service) => service.autopilot()),
+      );
+    else {
+      closeAfter(request, response);
+      respondWrongMethod(response, "GET, POST");
+    }
   }
 
   private serveDigest(text: string, request: HttpRequest, response: HttpResponse): void {
@@ -204,6 +223,20 @@ function readStepDown(fields: Fields): Change {
   return {
     what: `step down${to === null ? "" : ` for ${to}`}${force ? " by force" : ""}`,
     run: (service) => service.stepDown(to, force),
+  };
+}
+
+function readAutopilotChange(fields: Fields): Change {
+  demandKnown(fields, ["isPaused", "voters"]);
+  const { voters } = fields;
+  if (voters !== undefined && typeof voters !== "number") throw badRequest('"voters" must be a number');
+  const change = {
+    ...(fields.isPaused === undefined ? {} : { isPaused: readSwitch(fields, "isPaused") }),
+    ...(voters === undefined ? {} : { voters }),
+  };
+  return {
+    what: `set the autopilot to ${JSON.stringify(change)}`,
+    run: (service, by) => service.setAutopilot(change, by),
   };
 }
 

@@ -4,7 +4,10 @@
  */
 
 import {
+  type AutopilotState,
+  autopilotRequester,
   definiteError,
+  failureTolerance,
   type Member,
   MemberError,
   type MemberErrorCode,
@@ -56,6 +59,24 @@ export type StepDownView = {
   /** The reasons against the step-down, if any. */
   readonly reasons: readonly string[];
   readonly canForce: boolean;
+};
+
+/** The autopilot, as the responding member knows it. */
+export type AutopilotView = {
+  readonly isPaused: boolean;
+  readonly wantedVoters: number;
+  readonly voters: number;
+  /** How many more voters may fail. */
+  readonly failureTolerance: number;
+  readonly members: readonly (NamedNode & {
+    /** A learner, unlike a standby, is managed by an operator. */
+    readonly role: "leader" | "voter" | "standby" | "learner";
+    readonly status: NodeStatus;
+    readonly zone: string;
+    readonly leaderPriority: number;
+  })[];
+  /** The latest ten, oldest first. `at` is an ISO 8601 time. */
+  readonly decisions: readonly { readonly at: string; readonly reason: string }[];
 };
 
 /** A rejected operator request. */
@@ -160,6 +181,47 @@ export class OperatorService {
     return { id: hexOf(member.id), leader: lead === 0 ? null : hexOf(lead), term, nodes };
   }
 
+  /** Works without a quorum. @throws OperatorError in a static cluster */
+  autopilot(): AutopilotView {
+    const { member } = this;
+    const { autopilot, config, peers } = member.status();
+    if (autopilot === undefined)
+      throw new OperatorError(409, "refused", "this cluster has no autopilot; start all members with --join");
+    const roleOf = ({ id, placement }: PeerStatus): AutopilotView["members"][number]["role"] => {
+      if (config.voters.includes(id)) return id === member.lead ? "leader" : "voter";
+      return placement === undefined ? "learner" : "standby";
+    };
+    return {
+      isPaused: autopilot.isPaused,
+      wantedVoters: autopilot.voters,
+      voters: config.voters.length,
+      failureTolerance: failureTolerance(member.health()),
+      members: peers
+        .toSorted((one, other) => (one.name < other.name ? -1 : 1))
+        .map((peer) => ({
+          ...this.named(peer.id),
+          role: roleOf(peer),
+          status: this.statusOf(peer),
+          zone: peer.placement?.zone ?? "",
+          leaderPriority: peer.placement?.leaderPriority ?? 0,
+        })),
+      decisions: member
+        .history()
+        .filter(({ by }) => by.startsWith(autopilotRequester))
+        .slice(-10)
+        .map(({ by, proposedAtMs }) => ({
+          at: new Date(proposedAtMs).toISOString(),
+          reason: by.slice(autopilotRequester.length),
+        })),
+    };
+  }
+
+  /** Resolves when this member has applied the change. @throws OperatorError */
+  async setAutopilot(change: Partial<AutopilotState>, by: string): Promise<AutopilotView> {
+    await this.withRemedy("", () => this.member.setAutopilot(change, { by }));
+    return this.withRemedy("", () => this.member.read(() => this.autopilot()));
+  }
+
   /**
    * Returns a member's status, and the reasons not to isolate or stop it now.
    * @throws OperatorError
@@ -244,12 +306,12 @@ export class OperatorService {
     throw definiteError("learner-not-ready", `member ${id} has not caught up: ${how}; try again when it has`);
   }
 
-  private statusOf({ name, health, isIsolated }: PeerStatus): NodeStatus {
+  private statusOf({ name, health, isIsolated, placement }: PeerStatus): NodeStatus {
     if (isIsolated) return "isolated";
     if (health === "self") return "active";
     if (this.member.isIsolated) return "unknown";
     if (health !== "failed") return "active";
-    return name === "" ? "unstarted" : "unreachable";
+    return name === "" && placement === undefined ? "unstarted" : "unreachable";
   }
 
   private find(idOrName: string): number {

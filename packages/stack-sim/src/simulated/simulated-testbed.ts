@@ -53,6 +53,8 @@ export class SimulatedTestbed implements Testbed {
   readonly machines: readonly SimulatedMachine[];
   /** The applications that are running. */
   readonly applications = new Set<SimulatedApplication>();
+  /** The `host:port` addresses of each name. Any other name is an IP address. */
+  readonly dns = new Map<string, readonly string[]>();
   readonly recorder: Recorder;
   /** Receives the servers' log lines; null if nobody reads them. */
   readonly log: ((source: string, text: string) => void) | null;
@@ -150,6 +152,8 @@ export class SimulatedTestbed implements Testbed {
       random: { below: (bound) => random.below(bound) },
       sockets: this.tcp.attach({ ip, gate, clock }),
       logOptions: { segmentBytes },
+      isNetworkTrusted: true,
+      resolveName: async (name, port) => this.dns.get(name) ?? [`${name}:${port}`],
     };
   }
 

@@ -16,7 +16,7 @@ import {
   type IdentityFile,
   logSeedOf,
 } from "../identity.ts";
-import { identityDraftName, identityName } from "../layout.ts";
+import { identityDraftName, identityName, namesOfLog } from "../layout.ts";
 import { createFirstSegment, type SegmentSetOptions } from "../log/segment-set.ts";
 import { readSmallFile, StateFiles } from "../log/state-files.ts";
 import { removeIfThere } from "../snapshots/snapshot-file.ts";
@@ -48,7 +48,7 @@ export async function initializeDirectory(
     `${memberId} is not a valid member ID`,
   );
   assertUse(clusterId >= 0n && clusterId < 1n << 64n, directory, "a cluster ID must fit in 64 bits");
-  const names = await disk.list(directory);
+  const names = namesOfLog(await disk.list(directory));
   const isRest = names.includes(identityDraftName) && !names.includes(identityName);
   if (names.length > 0 && !isRest) {
     throw new StorageError("exists", {
@@ -101,7 +101,7 @@ export async function readIdentity(
 ): Promise<IdentityFile> {
   const path = joinPath(directory, identityName);
   if (!names.includes(identityName)) {
-    if (names.length === 0 || names.includes(identityDraftName)) throw wiped(directory);
+    if (namesOfLog(names).length === 0 || names.includes(identityDraftName)) throw wiped(directory);
     throw corrupt(path, null, "the identity is missing, although there is other data");
   }
   return decodeIdentity(path, await readSmallFile(disk, path, identityBytesMax));

@@ -8,9 +8,10 @@ import type { StartSettings } from "@quorate/member/node";
 import { type Disk, DiskError, joinPath, NodeDisk } from "@quorate/storage";
 
 /** The settings that override a restored member's configuration at its first start. */
-export type RestoredSettings = Required<
-  Pick<StartSettings<unknown>, "id" | "clusterId" | "join" | "origin">
-> & { readonly peers: readonly PeerSpec[] };
+export type RestoredSettings = Required<Pick<StartSettings<unknown>, "id" | "clusterId" | "origin">> & {
+  readonly join: boolean;
+  readonly peers: readonly PeerSpec[];
+};
 
 const format = 1;
 

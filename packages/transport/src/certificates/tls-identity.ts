@@ -3,9 +3,12 @@
  */
 
 import { X509Certificate } from "node:crypto";
+import { isIP } from "node:net";
 import {
+  type ConnectionOptions,
   checkServerIdentity,
   createSecureContext,
+  type TlsOptions as NodeTlsOptions,
   type SecureContext,
   type SecureContextOptions,
   type TLSSocket,
@@ -15,8 +18,15 @@ import type { TransportEventSink } from "../event.ts";
 import { TransportError } from "../transport-error.ts";
 import { certificateFields, isForHost } from "./certificate-fields.ts";
 import type { SelfSigned } from "./certificate-maker.ts";
-import { type CertificateRejection, peerCertificate, rejectedCertificate } from "./certificate-rejection.ts";
+import {
+  type CertificateRejection,
+  peerCertificate,
+  rejectedByAlert,
+  rejectedCertificate,
+  rejectionText,
+} from "./certificate-rejection.ts";
 import { CredentialFiles, type Credentials } from "./credential-files.ts";
+import type { LinkSecurity } from "./link-security.ts";
 
 /** TLS between members. All files are PEM or DER. */
 export type TlsOptions = {
@@ -52,8 +62,8 @@ const pollMsDefault = 10_000;
 type Seams = { readonly clock: Clock; readonly wallNow: WallClock; readonly emit: TransportEventSink };
 
 /** What is used now, and the watch over it. */
-export class TlsIdentity {
-  readonly requireClientCert: boolean;
+export class TlsIdentity implements LinkSecurity {
+  private readonly requireClientCert: boolean;
   private readonly options: TlsOptions;
   private readonly seams: Seams;
   private readonly listeners: ((options: SecureContextOptions) => void)[] = [];
@@ -86,13 +96,25 @@ export class TlsIdentity {
     return identity;
   }
 
-  /** For the next connections that this member dials. */
-  get context(): SecureContext {
-    return this.current.dialling;
+  dialOptions(host: string | null): ConnectionOptions {
+    return {
+      secureContext: this.current.dialling,
+      checkServerIdentity: host === null ? () => undefined : checkHost,
+      // A host name is what the certificate is checked against; addresses must not be sent as one.
+      ...(host !== null && isIP(host) === 0 ? { servername: host } : {}),
+    };
   }
 
-  /** For a server. */
-  get serverOptions(): SecureContextOptions {
+  get acceptOptions(): NodeTlsOptions {
+    return { ...this.serverOptions, requestCert: this.requireClientCert };
+  }
+
+  explain(error: Error): string {
+    const refusal = rejectedByAlert(error);
+    return refusal === null ? error.message : rejectionText({ subject: null, ...refusal });
+  }
+
+  private get serverOptions(): SecureContextOptions {
     const { cert, key, ca } = this.current.credentials;
     return { cert, key, ...(ca === null ? {} : { ca }), minVersion: "TLSv1.3" };
   }
@@ -113,10 +135,15 @@ export class TlsIdentity {
     return rejectedCertificate(socket, "client", this.current.credentials.revocations);
   }
 
-  /** Why a peer that was dialled is not the one that was meant; null: it is. */
-  refusalOfServer(socket: TLSSocket, host: string): CertificateRejection | null {
-    if (this.options.caFile === null) return null;
-    return rejectedCertificate(socket, "server", this.current.credentials.revocations, host);
+  refusalOfServer(socket: TLSSocket, host: string | null): string | null {
+    const { caFile, clientCertFile = null } = this.options;
+    if (caFile === null) return null;
+    const { revocations } = this.current.credentials;
+    const rejection = rejectedCertificate(socket, "server", revocations, host ?? socket.remoteAddress);
+    if (rejection !== null) return rejectionText(rejection);
+    // The allowed names are those of client certificates, which may be separate ones.
+    const isAllowed = host !== null || clientCertFile !== null || this.isNameAllowed(socket);
+    return isAllowed ? null : "the name in the peer's certificate is not allowed";
   }
 
   /** Whether a peer's certificate has an allowed name. */
@@ -199,7 +226,7 @@ function commonNamesOf(socket: TLSSocket): readonly string[] {
  * Node's own check of a dialled host, which knows no star before a name of one label: there Go's rules hold, by which etcd's
  * certificates are made.
  */
-export const checkHost: typeof checkServerIdentity = (host, certificate) => {
+const checkHost: typeof checkServerIdentity = (host, certificate) => {
   const error = checkServerIdentity(host, certificate);
   return error === undefined || isForHost(new X509Certificate(certificate.raw), host) ? undefined : error;
 };

@@ -2,12 +2,11 @@
  * Dials an address, and returns either a connection with a completed handshake or the reason for the failure.
  */
 
-import { isIP, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { NodeId } from "@quorate/raft";
 import { type HostPort, parseAddress } from "../address.ts";
-import { rejectionText } from "../certificates/certificate-rejection.ts";
-import { checkHost, type TlsIdentity } from "../certificates/tls-identity.ts";
+import type { LinkSecurity } from "../certificates/link-security.ts";
 import type { DisconnectCause } from "../event.ts";
 import type { Sockets } from "../sockets.ts";
 import { TransportError, WireError } from "../transport-error.ts";
@@ -92,7 +91,7 @@ class Dial {
     socket.setKeepAlive(true, this.environment.limits.keepAliveMs);
     socket.on("connect", () => this.onConnected());
     socket.on("data", (bytes: Buffer) => this.onData(bytes));
-    socket.on("error", (error: Error) => this.fail("error", error.message));
+    socket.on("error", (error: Error) => this.fail("error", tls?.explain(error) ?? error.message));
     socket.on("close", () => this.fail("closed", "the peer closed the connection during the handshake"));
   }
 
@@ -184,32 +183,28 @@ class Dial {
 
 /**
  * Starts connecting. `onReady` is called when the socket is writable and, with TLS, the peer has been verified.
- * Otherwise the socket is destroyed with an error that gives the reason.
+ * Otherwise the socket is destroyed with an error that gives the reason. `host` is what the peer's certificate must name; null
+ * accepts any member's.
  */
 export function openSocket(
   sockets: Sockets,
   to: HostPort,
-  tls: TlsIdentity | null,
+  tls: LinkSecurity | null,
   onReady: () => void,
+  host: string | null = to.host,
 ): Socket {
   if (tls === null) return sockets.connect(to, onReady);
-  const socket = connectTls(
-    {
-      host: to.host,
-      port: to.port,
-      secureContext: tls.context,
-      minVersion: "TLSv1.3",
-      // Verified below, where the error can be more specific.
-      rejectUnauthorized: false,
-      checkServerIdentity: checkHost,
-      // A host name is what the certificate is checked against; addresses must not be sent as one.
-      ...(isIP(to.host) === 0 ? { servername: to.host } : {}),
-    },
-    () => {
-      const refusal = tls.refusalOfServer(socket, to.host);
-      if (refusal === null) onReady();
-      else socket.destroy(new Error(rejectionText(refusal)));
-    },
-  );
+  // The peer is verified below, where the error can be more specific.
+  const options = {
+    ...to,
+    ...tls.dialOptions(host),
+    minVersion: "TLSv1.3",
+    rejectUnauthorized: false,
+  } as const;
+  const socket = connectTls(options, () => {
+    const refusal = tls.refusalOfServer(socket, host);
+    if (refusal === null) onReady();
+    else socket.destroy(new Error(refusal));
+  });
   return socket;
 }

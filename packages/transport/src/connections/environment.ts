@@ -3,7 +3,7 @@
  */
 
 import type { NodeId, Random } from "@quorate/raft";
-import type { TlsIdentity } from "../certificates/tls-identity.ts";
+import type { LinkSecurity } from "../certificates/link-security.ts";
 import type { Clock, WallClock } from "../clock.ts";
 import type { TransportEventSink } from "../event.ts";
 import type { TcpLimits } from "../limits.ts";
@@ -21,7 +21,7 @@ export type Environment = {
   readonly wallNow: WallClock;
   readonly random: Random;
   readonly sockets: Sockets;
-  readonly tls: TlsIdentity | null;
+  readonly tls: LinkSecurity | null;
   readonly emit: TransportEventSink;
   /** The addresses that this member advertises in handshakes. */
   advertised: readonly string[];

@@ -6,7 +6,7 @@
 import type { Server, Socket } from "node:net";
 import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } from "node:tls";
 import { formatAddress } from "../address.ts";
-import { rejectedByAlert, rejectionText } from "../certificates/certificate-rejection.ts";
+import { rejectionText } from "../certificates/certificate-rejection.ts";
 import {
   type AdmissionPolicy,
   admit,
@@ -54,9 +54,7 @@ export class Acceptor {
     server.on("connection", (socket: Socket) => this.onConnection(socket));
     server.on("secureConnection", (socket: TLSSocket) => this.strangers.get(keyOf(socket))?.verify(socket));
     server.on("tlsClientError", (error: Error, socket: TLSSocket) => {
-      const refusal = rejectedByAlert(error);
-      const text = refusal === null ? error.message : rejectionText({ subject: null, ...refusal });
-      this.strangers.get(keyOf(socket))?.drop("error", `TLS: ${text}`);
+      this.strangers.get(keyOf(socket))?.drop("error", `TLS: ${environment.tls?.explain(error)}`);
     });
   }
 
@@ -145,8 +143,7 @@ function detachHandshake(server: Server): (socket: Socket) => void {
 
 function tlsServer(tls: NonNullable<Environment["tls"]>): TlsServer {
   const server = createTlsServer({
-    ...tls.serverOptions,
-    requestCert: tls.requireClientCert,
+    ...tls.acceptOptions,
     // Certificates are verified afterwards (`verify`), because a connection that Node rejects closes without a reason.
     rejectUnauthorized: false,
   });

@@ -5,7 +5,9 @@
 
 import type { Socket } from "node:net";
 import { parseAddress } from "../address.ts";
-import { TlsIdentity, type TlsOptions } from "../certificates/tls-identity.ts";
+import type { LinkSecurity } from "../certificates/link-security.ts";
+import { loadSecurity } from "../certificates/load-security.ts";
+import type { TlsOptions } from "../certificates/tls-identity.ts";
 import type { Clock, WallClock } from "../clock.ts";
 import { type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
 import { openSocket } from "../connections/dial.ts";
@@ -27,6 +29,10 @@ export type InquirerOptions = {
   readonly clusterId: bigint;
   /** Null for plain TCP. Members that use TLS require the same kind of certificate as from another member. */
   readonly tls: TlsOptions | null;
+  /** The members' shared secret, if they use one. */
+  readonly secret?: string | null;
+  /** Accepts any member's certificate, for addresses from DNS, which certificates rarely name. Default false. */
+  readonly anyHost?: boolean;
   readonly clock: Clock;
   readonly wallNow: WallClock;
   /** Default: Node's. */
@@ -44,9 +50,9 @@ export type InquiryResponse =
 /** The client side of inquiries. */
 export class Inquirer {
   private readonly options: InquirerOptions;
-  private readonly tls: TlsIdentity | null;
+  private readonly tls: LinkSecurity | null;
 
-  private constructor(options: InquirerOptions, tls: TlsIdentity | null) {
+  private constructor(options: InquirerOptions, tls: LinkSecurity | null) {
     this.options = options;
     this.tls = tls;
   }
@@ -54,9 +60,7 @@ export class Inquirer {
   /** Reads the certificates. @throws TransportError `config` */
   static async open(options: InquirerOptions): Promise<Inquirer> {
     const { clock, wallNow } = options;
-    const tls =
-      options.tls === null ? null : await TlsIdentity.load(options.tls, { clock, wallNow, emit: () => {} });
-    return new Inquirer(options, tls);
+    return new Inquirer(options, await loadSecurity(options, { clock, wallNow, emit: () => {} }));
   }
 
   /**
@@ -70,16 +74,23 @@ export class Inquirer {
   ): Promise<InquiryResponse> {
     if (bytes.length > inquiryBytesMax)
       throw new RangeError(`an inquiry of ${bytes.length} bytes is too long`);
-    const { clusterId, clock, sockets = nodeSockets } = this.options;
+    const { clusterId, clock, sockets = nodeSockets, anyHost = false } = this.options;
     const question = encodeHandshake({ kind: "inquiry", clusterId, versions: protocolVersions, bytes });
     const { promise, resolve } = Promise.withResolvers<InquiryResponse>();
     let socket: Socket | null = null;
     const fail = (text: string): void => resolve({ ok: false, cause: null, text });
     const cancel = clock.setTimer(() => fail(`no response within ${timeoutMs} ms`), timeoutMs);
     try {
-      const opened = openSocket(sockets, parseAddress(address), this.tls, () => opened.write(question));
+      const to = parseAddress(address);
+      const opened = openSocket(
+        sockets,
+        to,
+        this.tls,
+        () => opened.write(question),
+        anyHost ? null : to.host,
+      );
       socket = opened;
-      opened.on("error", (error: Error) => fail(error.message));
+      opened.on("error", (error: Error) => fail(this.tls?.explain(error) ?? error.message));
       opened.on("close", () => fail("the connection was closed without a response"));
       listen(opened, resolve);
     } catch (error) {

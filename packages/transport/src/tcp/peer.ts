@@ -3,7 +3,7 @@
  */
 
 import type { Message, MessageType, NodeId } from "@quorate/raft";
-import { parseAddress } from "../address.ts";
+import { isAddress } from "../address.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";
 import { PeerMeasurement } from "../measurement.ts";
@@ -11,7 +11,7 @@ import { RequestServer, type RequestTable } from "../requests.ts";
 import type { SnapshotReceiver } from "../snapshots/snapshot-receiver.ts";
 import type { SnapshotSender } from "../snapshots/snapshot-sender.ts";
 import type { PeerStats, TransportHandlers } from "../transport.ts";
-import { TransportError, WireError } from "../transport-error.ts";
+import { WireError } from "../transport-error.ts";
 import { FrameType, type Unit } from "../wire/frame.ts";
 import { notesVersion } from "../wire/handshake.ts";
 import { Lane, laneName, laneOf, noteLaneOf } from "../wire/lane.ts";
@@ -57,7 +57,11 @@ export class Peer {
   /** Let in without having been announced; gone when its connections are. */
   isProvisional: boolean;
   snapshot: SnapshotSender | null = null;
+  /** Where it is dialed. */
   addresses: readonly string[] = nobody;
+  /** The addresses from the member list, and those that the peer last gave itself. */
+  private configured = nobody;
+  private located = nobody;
   private readonly environment: Environment;
   private readonly owner: PeerOwner;
   private readonly links: readonly [Link, Link];
@@ -92,9 +96,23 @@ export class Peer {
     return this.incoming.size > 0;
   }
 
-  /** Sets where it is. Addresses that a peer gave itself may be nonsense: those are left out. */
-  setAddresses(addresses: readonly string[]): void {
-    this.addresses = this.isProvisional ? addresses.filter(isAddress) : addresses;
+  /** Takes the addresses from the member list. They may be older or newer than the peer's own, so both are tried after a change. */
+  configure(addresses: readonly string[]): void {
+    if (addresses.join() === this.configured.join()) return;
+    this.configured = addresses;
+    this.addresses = [...new Set([...this.located, ...addresses])];
+  }
+
+  /** Takes the addresses that the peer gave itself just now, except invalid ones. */
+  locate(addresses: readonly string[]): void {
+    const valid = addresses.filter(isAddress);
+    if (valid.length === 0) return;
+    this.located = valid;
+    this.addresses = valid;
+  }
+
+  /** Dials the current addresses, unless they are connected already. */
+  connect(): void {
     for (const link of this.links) link.setAddresses(this.addresses);
   }
 
@@ -380,14 +398,4 @@ function unitOf(type: FrameType, payload: readonly Uint8Array[], requestId: numb
   let sizeBytes = 0;
   for (const piece of payload) sizeBytes += piece.length;
   return { message: null, type, payload, sizeBytes, requestId };
-}
-
-function isAddress(address: string): boolean {
-  try {
-    parseAddress(address);
-    return true;
-  } catch (error) {
-    if (error instanceof TransportError) return false;
-    throw error;
-  }
 }

@@ -3,8 +3,9 @@
  */
 
 import { type Message, MessageType, type NodeId, type Random } from "@quorate/raft";
-import { formatAddress, parseAddress } from "../address.ts";
-import { TlsIdentity, type TlsOptions } from "../certificates/tls-identity.ts";
+import { formatAddress, isAddress, parseAddress } from "../address.ts";
+import { loadSecurity } from "../certificates/load-security.ts";
+import type { TlsOptions } from "../certificates/tls-identity.ts";
 import type { CancelTimer, Clock, WallClock } from "../clock.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";
@@ -50,6 +51,10 @@ export type TcpTransportOptions = {
   readonly sockets?: Sockets;
   /** Null for plain TCP. */
   readonly tls?: TlsOptions | null;
+  /** A random text of at least 16 characters that all members know. It authenticates and encrypts links in place of `tls`. */
+  readonly secret?: string | null;
+  /** Whether a known peer is dialed at the addresses in its latest hello. Use it only if peers are authenticated. Default false. */
+  readonly followsMoves?: boolean;
   /** Members that were removed, ever. */
   readonly tombstones?: Iterable<NodeId>;
   readonly limits?: Partial<TcpLimits>;
@@ -69,6 +74,7 @@ export class TcpTransport implements Transport {
   private readonly requests: RequestTable;
   private readonly peersById: Map<NodeId, Peer> = new Map();
   private readonly tombstones: Set<NodeId>;
+  private readonly followsMoves: boolean;
   private readonly owner: PeerOwner;
   private handlers: TransportHandlers | null = null;
   private receivers: SnapshotReceivers | null = null;
@@ -80,10 +86,11 @@ export class TcpTransport implements Transport {
   private isolated = false;
   private closed = false;
 
-  private constructor(environment: Environment, acceptor: Acceptor, tombstones: Iterable<NodeId>) {
+  private constructor(environment: Environment, acceptor: Acceptor, options: TcpTransportOptions) {
     this.environment = environment;
     this.acceptor = acceptor;
-    this.tombstones = new Set(tombstones);
+    this.tombstones = new Set(options.tombstones);
+    this.followsMoves = options.followsMoves ?? false;
     this.requests = new RequestTable(environment.clock, environment.limits.requestsPendingMax);
     this.owner = {
       requests: this.requests,
@@ -116,8 +123,7 @@ export class TcpTransport implements Transport {
     const { clock, wallNow, random, self, clusterId, incarnation } = options;
     const emit: TransportEventSink = options.onEvent ?? (() => {});
     const limits = completeLimits(options.limits ?? {});
-    const tlsOptions = options.tls ?? null;
-    const tls = tlsOptions === null ? null : await TlsIdentity.load(tlsOptions, { clock, wallNow, emit });
+    const tls = await loadSecurity(options, { clock, wallNow, emit });
     const versions = options.versions ?? protocolVersions;
     const identity = { self, clusterId, incarnation, versions };
     const environment: Environment = {
@@ -139,7 +145,7 @@ export class TcpTransport implements Transport {
       throw error;
     });
     environment.advertised = options.advertise ?? [formatAddress(host, acceptor.port)];
-    return new TcpTransport(environment, acceptor, options.tombstones ?? []);
+    return new TcpTransport(environment, acceptor, options);
   }
 
   /** The port it listens on. */
@@ -198,9 +204,20 @@ export class TcpTransport implements Transport {
       if (id === this.environment.self || this.tombstones.has(id)) continue;
       const peer = this.peersById.get(id) ?? this.addPeer(id, false);
       peer.isProvisional = false;
-      peer.addresses = addresses;
-      if (!this.isolated) peer.setAddresses(addresses);
+      peer.configure(addresses);
+      if (!this.isolated) peer.connect();
     }
+  }
+
+  locate(id: NodeId, addresses: readonly string[]): void {
+    const peer = this.peersById.get(id);
+    if (peer === undefined || this.isolated) return;
+    peer.locate(addresses);
+    peer.connect();
+  }
+
+  addressesOf(id: NodeId): readonly string[] {
+    return this.peersById.get(id)?.addresses ?? [];
   }
 
   tombstone(id: NodeId): void {
@@ -242,7 +259,7 @@ export class TcpTransport implements Transport {
     if (this.isolated === on || this.closed) return;
     this.isolated = on;
     for (const peer of this.peersById.values()) {
-      if (!on) peer.setAddresses(peer.addresses);
+      if (!on) peer.connect();
       else if (peer.isProvisional) this.removePeer(peer, "this member is isolated");
       else this.stopPeer(peer, "this member is isolated");
     }
@@ -272,11 +289,11 @@ export class TcpTransport implements Transport {
   }
 
   private onAdmitted(connection: Connection, hello: Hello, rest: Uint8Array): void {
-    let peer = this.peersById.get(hello.from);
-    if (peer === undefined) {
-      peer = this.addPeer(hello.from, true);
-      peer.setAddresses(hello.addresses);
-    }
+    const known = this.peersById.get(hello.from);
+    const peer = known ?? this.addPeer(hello.from, true);
+    if (this.followsMoves) peer.locate(hello.addresses);
+    else if (known === undefined) peer.configure(hello.addresses.filter(isAddress));
+    if (this.followsMoves || known === undefined) peer.connect();
     peer.adopt(connection, rest);
   }
 

@@ -23,11 +23,13 @@ import type { Lane } from "./lane.ts";
 export type VersionRange = { readonly min: number; readonly max: number };
 
 /** What this code speaks: frames and messages as described. */
-export const protocolVersions: VersionRange = { min: 1, max: 3 };
+export const protocolVersions: VersionRange = { min: 1, max: 4 };
 /** The first version with notes. */
 export const notesVersion = 2;
 /** The first version whose members read the store's native snapshots. Frames and messages are those of version 2. */
 export const nativeSnapshotsVersion = 3;
+/** The first version whose members keep the autopilot's state. Frames and messages are those of version 2. */
+export const autopilotVersion = 4;
 
 /** The dialer introduces itself. */
 export type Hello = {

@@ -1,0 +1,236 @@
+/**
+ * Real processes with one command line, which form, grow and heal under a client's writes. Only the environment differs between them,
+ * in what a machine would have of its own: its name, its disk and its address.
+ */
+
+import assert from "node:assert/strict";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { ClientError, connect } from "@quorate/client";
+import { freePorts } from "@quorate/member/test/free-ports";
+import { until } from "@quorate/member/test/until";
+import type { AutopilotView } from "@quorate/operations/operator-requests";
+import { Shell } from "./command-cluster-fixture.ts";
+import { type QuorateProcess, quorate, run, scratch } from "./serve-process.ts";
+
+const names = "abcde".split("");
+const ready = /"event":"ready"/;
+
+/** Five machines. Each has two peer ports, to move between. */
+async function machinesFor(context: TestContext) {
+  const dir = scratch(context);
+  const [clientPorts, firstPorts, secondPorts] = [await freePorts(5), await freePorts(5), await freePorts(5)];
+  const secretFile = join(dir, "secret");
+  writeFileSync(secretFile, "a secret that all of these nodes share\n");
+  const processes = new Map<string, QuorateProcess>();
+  const clientUrls = clientPorts.map((port) => `http://127.0.0.1:${port}`);
+  let peerPorts = firstPorts;
+  const start = (name: string, env: Readonly<Record<string, string>> = {}): QuorateProcess => {
+    const at = names.indexOf(name);
+    const args = ["serve", "--bootstrap-expect", "3", "--election-timeout", "1000"];
+    const started = quorate(
+      context,
+      [...args, "--autopilot-stable-time", "1s", "--autopilot-dead-voter-time", "3s"],
+      {
+        // In place of one name in DNS.
+        QUORATE_JOIN: peerPorts
+          .slice(0, 3)
+          .map((port) => `localhost:${port}`)
+          .join(),
+        QUORATE_PEER_SECRET_FILE: secretFile,
+        QUORATE_NAME: name,
+        QUORATE_DATA_DIR: join(dir, name),
+        QUORATE_LISTEN_PEER_URLS: `http://127.0.0.1:${peerPorts[at]}`,
+        QUORATE_LISTEN_CLIENT_URLS: clientUrls[at] ?? "",
+        ...env,
+      },
+    );
+    processes.set(name, started);
+    return started;
+  };
+  const kill = async (name: string): Promise<void> => {
+    processes.get(name)?.child.kill("SIGKILL");
+    await processes.get(name)?.ended;
+  };
+  return { dir, clientUrls, secondPorts, processes, start, kill, move: () => (peerPorts = secondPorts) };
+}
+
+test("a cluster forms, grows and heals without a command, and loses no write", {
+  timeout: 300_000,
+}, async (context) => {
+  const { dir, clientUrls, secondPorts, start, kill, move } = await machinesFor(context);
+  const shell = new Shell(clientUrls.join());
+  const timed = async (what: string, step: () => Promise<unknown>): Promise<void> => {
+    const startMs = performance.now();
+    await step();
+    context.diagnostic(`${what}: ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
+  };
+  let seen = "";
+  const untilStatus = (holds: (view: AutopilotView) => boolean): Promise<AutopilotView> =>
+    until(
+      async () => {
+        const { code, stdout, stderr } = await shell.run("autopilot status -w json");
+        seen = stdout + stderr;
+        const view = code === 0 ? (JSON.parse(stdout) as AutopilotView) : null;
+        return view !== null && holds(view) && view;
+      },
+      () => `${holds.toString()} in ${seen}`,
+    );
+
+  await start("c").line(
+    /"event":"join-waiting".*found 1 of 3 founders \(c\); 127\.0\.0\.1:\d+: connect ECONNREFUSED/,
+  );
+  await timed("form", () => Promise.all(["a", "b"].map((name) => start(name).line(ready))));
+
+  const client = await connect({ endpoints: clientUrls, requestTimeoutMs: 2000 });
+  context.after(() => client.close());
+  const acknowledged: string[] = [];
+  let isWriting = true;
+  context.after(() => (isWriting = false));
+  const writing = (async () => {
+    for (let number = 0; isWriting; number++) {
+      const key = `k/${number}`;
+      const outcome = await client.put(key, key).catch((error: unknown) => error);
+      if (!(outcome instanceof Error)) acknowledged.push(key);
+      else if (!(outcome instanceof ClientError)) throw outcome;
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+  })();
+  const untilWritten = (): Promise<boolean> => {
+    const before = acknowledged.length;
+    return until(() => acknowledged.length > before + 1);
+  };
+
+  await timed("grow to five", () => Promise.all(["d", "e"].map((name) => start(name).line(ready))));
+  const grown = await untilStatus(({ members }) => members.length === 5);
+  assert.deepEqual(
+    grown.members.filter(({ role }) => role === "standby").map(({ name }) => name),
+    ["d", "e"],
+  );
+  assert.equal(await new Shell(clientUrls[4] ?? "").ok("put through standby"), "OK\n");
+
+  await timed("wipe a disk", async () => {
+    await kill("b");
+    rmSync(join(dir, "b"), { recursive: true });
+    await start("b").line(ready);
+    const formerId = grown.members.find(({ name }) => name === "b")?.id;
+    await untilStatus(
+      ({ members, failureTolerance }) => failureTolerance === 1 && members.every(({ id }) => id !== formerId),
+    );
+  });
+
+  const victim =
+    (await untilStatus(({ members }) => members.some(({ role }) => role === "leader"))).members.find(
+      ({ role }) => role === "leader",
+    )?.name ?? "";
+  await timed("kill the leader for good", async () => {
+    await kill(victim);
+    await untilStatus(({ members }) =>
+      members.some(({ name, role }) => name === victim && role === "standby"),
+    );
+    await untilWritten();
+  });
+  assert.match(
+    await shell.ok("autopilot status"),
+    new RegExp(`Z  ${victim} has not responded for \\d+ s, so . takes the vote of ${victim}\n`),
+  );
+
+  const living = names.filter((name) => name !== victim);
+  await timed("restart all at new addresses", async () => {
+    await Promise.all(living.map(kill));
+    move();
+    await Promise.all(living.map((name) => start(name).line(ready)));
+    await untilWritten();
+  });
+  for (const name of living)
+    await shell.eventually(
+      "member list",
+      new RegExp(`${name}, http://127.0.0.1:${secondPorts[names.indexOf(name)]},`),
+    );
+
+  isWriting = false;
+  await writing;
+  for (const name of living) {
+    const stored = new Set(
+      (await new Shell(clientUrls[names.indexOf(name)] ?? "").ok("get k/ --prefix --print-value-only")).split(
+        "\n",
+      ),
+    );
+    assert.deepEqual(
+      acknowledged.filter((key) => !stored.has(key)),
+      [],
+      `lost at ${name}`,
+    );
+  }
+});
+
+test("the autopilot obeys its commands, a wrong secret stays out, and a removed member joins again", {
+  timeout: 300_000,
+}, async (context) => {
+  const { dir, clientUrls, processes, start } = await machinesFor(context);
+  const shell = new Shell(clientUrls.slice(0, 3).join());
+  await Promise.all("abc".split("").map((name) => start(name).line(ready)));
+  await start("d").line(ready);
+  writeFileSync(join(dir, "wrong"), "not the secret of these nodes");
+  await start("e", { QUORATE_PEER_SECRET_FILE: join(dir, "wrong") }).line(
+    /join-waiting.*the peer has another shared secret/,
+  );
+
+  assert.match(
+    await shell.ok("autopilot pause"),
+    /^The autopilot is paused: 3 of 3 wanted voters, failure tolerance \d\n$/,
+  );
+  assert.match(await shell.ok("autopilot voters 4"), /is paused: 3 of 4 wanted/);
+  assert.match(await shell.ok("autopilot resume"), /is running/);
+  const { stdout } = await shell.eventually(
+    "autopilot status",
+    /4 of 4 wanted voters[^]*set to 4 voters by [^]*so d becomes one/,
+  );
+  assert.doesNotMatch(stdout, / e /);
+  await until(async () =>
+    /^quorate_failure_tolerance\S* 1$/m.test(await (await fetch(`${clientUrls[0]}/metrics`)).text()),
+  );
+
+  const id = /^(\w+) +d /m.exec(stdout)?.[1] ?? "";
+  await shell.eventually(`member remove ${id}`, /removed from cluster/);
+  assert.equal((await processes.get("d")?.ended)?.code, 0);
+  await start("d").line(ready);
+  assert.deepEqual(
+    readdirSync(join(dir, "d")).filter((name) => name.endsWith("state")),
+    [`removed-${id}.state`, "state"],
+  );
+  for (const { stdout: lines, stderr } of processes.values())
+    assert.doesNotMatch([...lines, ...stderr].join(), /nodes share/);
+});
+
+test("a start that strangers could join, or with flags that contradict each other, is refused", async (context) => {
+  const dir = scratch(context);
+  const [port, clientPort] = await freePorts(2);
+  writeFileSync(join(dir, "short"), "short\n");
+  const refusals: readonly (readonly [string, RegExp])[] = [
+    [
+      `--join localhost --listen-peer-urls http://0.0.0.0:${port}`,
+      /any host that reaches 0\.0\.0\.0:\d+ could join .*--peer-secret-file/,
+    ],
+    ["--join http://localhost:2380", /--join http:\/\/localhost:2380: .* without a scheme/],
+    ["--join localhost --initial-cluster a=http://127.0.0.1:1", /remove --initial-cluster/],
+    ["--bootstrap-expect 3", /--bootstrap-expect 3 needs --join/],
+    [
+      `--join localhost --peer-secret-file ${join(dir, "short")}`,
+      /the secret must have 16 to 4096 characters; create it with/,
+    ],
+  ];
+  for (const [flags, reason] of refusals) {
+    const env = {
+      QUORATE_DATA_DIR: join(dir, "data"),
+      QUORATE_LISTEN_CLIENT_URLS: `http://127.0.0.1:${clientPort}`,
+    };
+    const { code, stderr } = await run(context, ["serve", ...flags.split(" ")], {
+      ...env,
+      QUORATE_ADVERTISE_CLIENT_URLS: env.QUORATE_LISTEN_CLIENT_URLS,
+    });
+    assert.notEqual(code, 0);
+    assert.match(stderr.join("\n"), reason);
+  }
+});

@@ -1,0 +1,121 @@
+/**
+ * The flags of a member that finds its cluster by itself, and the peers' shared secret.
+ */
+
+import { hostname } from "node:os";
+import { isNameToJoin } from "@quorate/member";
+import type { ServerSettings } from "@quorate/server";
+import type { Assignments } from "../config/assignment.ts";
+import { type FlagName, flagNamed } from "../config/flag-table.ts";
+import { FlagValues } from "../config/flag-values.ts";
+import { configError } from "../daemon-error.ts";
+import type { ReadFile } from "./auth-settings.ts";
+import { isHttps } from "./urls.ts";
+
+type Joining = Pick<ServerSettings, "join" | "bootstrapExpect" | "zone" | "leaderPriority" | "autopilot">;
+
+const dependentFlags = [
+  "bootstrap-expect",
+  "zone",
+  "leader-priority",
+  "autopilot-stable-time",
+  "autopilot-dead-voter-time",
+  "autopilot-dead-standby-time",
+] as const;
+
+const secretLengthMin = 16;
+const secretLengthMax = 4096;
+
+/** Whether the member finds its cluster by name. */
+export function isJoining(values: FlagValues): boolean {
+  return values.list("join").length > 0 || values.text("discovery-srv") !== "";
+}
+
+/** Adds the defaults that let every machine use the same command line. */
+export function withJoinDefaults(given: Assignments): Assignments {
+  const assignments = new Map(given);
+  const values = new FlagValues(assignments);
+  if (!isJoining(values)) return given;
+  const assume = (name: FlagName, text: string): void => {
+    if (!values.has(name)) assignments.set(name, { flag: flagNamed(name), spelling: `--${name}`, text });
+  };
+  assume("name", hostname());
+  if (values.text("peer-secret-file") !== "") assume("listen-peer-urls", "http://0.0.0.0:2380");
+  assume("initial-advertise-peer-urls", values.text("listen-peer-urls"));
+  assume("advertise-client-urls", values.text("listen-client-urls"));
+  return assignments;
+}
+
+/** Empty for a member with a static list. @throws DaemonError */
+export function readJoining(values: FlagValues, listenPeerUrls: readonly string[]): Joining {
+  if (!isJoining(values)) {
+    const stray = dependentFlags.find(
+      (flag) => values.has(flag) && values.text(flag) !== flagNamed(flag).default,
+    );
+    if (stray === undefined) return {};
+    throw configError(`${values.shown(stray)} needs --join with the names of the other nodes`);
+  }
+  const domain = values.text("discovery-srv");
+  const flag = domain === "" ? "join" : "discovery-srv";
+  if (
+    values.text("initial-cluster") !== flagNamed("initial-cluster").default &&
+    values.text("initial-cluster") !== ""
+  )
+    throw configError(`${values.shown(flag)} finds the members by itself; remove --initial-cluster`);
+  const suffix = values.text("discovery-srv-name");
+  const service = [
+    "_etcd-server",
+    ...(listenPeerUrls.some(isHttps) ? ["ssl"] : []),
+    ...(suffix === "" ? [] : [suffix]),
+  ];
+  const join = [...values.list("join"), ...(domain === "" ? [] : [`${service.join("-")}._tcp.${domain}`])];
+  const wrong = join.find((name) => !isNameToJoin(name));
+  if (wrong !== undefined)
+    throw configError(
+      `${values.shown(flag)}: "${wrong}" must be HOST, HOST:PORT or [IPv6]:PORT, without a scheme`,
+    );
+  // As in etcd, the records name the members of a new cluster.
+  const expectsAll =
+    domain !== "" && !values.has("bootstrap-expect") && values.choice("initial-cluster-state") === "new";
+  return {
+    join,
+    bootstrapExpect: expectsAll ? "all" : values.number("bootstrap-expect"),
+    zone: values.text("zone"),
+    leaderPriority: values.number("leader-priority"),
+    autopilot: {
+      stableMs: values.durationMs("autopilot-stable-time"),
+      deadVoterMs: values.durationMs("autopilot-dead-voter-time"),
+      deadStandbyMs: values.durationMs("autopilot-dead-standby-time"),
+    },
+  };
+}
+
+/** White space around the secret, and a byte order mark, are not part of it. @throws DaemonError */
+export function readPeerSecret(
+  values: FlagValues,
+  listenPeerUrls: readonly string[],
+  readFile: ReadFile,
+): Pick<ServerSettings, "peerSecret"> {
+  const path = values.text("peer-secret-file");
+  if (path === "") return {};
+  const shown = values.shown("peer-secret-file");
+  if (listenPeerUrls.some(isHttps))
+    throw configError(`${shown} replaces peer certificates; remove it, or use http:// in the peer URLs`);
+  const remedy = `create it with: openssl rand -hex 32 > FILE, and give every member the same`;
+  let bytes: Uint8Array;
+  try {
+    bytes = readFile(path);
+  } catch (error) {
+    throw configError(
+      `${shown}: the file cannot be read (${(error as NodeJS.ErrnoException).code}); ${remedy}`,
+    );
+  }
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  const peerSecret = new TextDecoder(isUtf16 ? "utf-16le" : "utf-8").decode(bytes).trim();
+  if (peerSecret.length < secretLengthMin || peerSecret.length > secretLengthMax)
+    throw configError(
+      `${shown}: the secret must have ${secretLengthMin} to ${secretLengthMax} characters; ${remedy}`,
+    );
+  if (peerSecret.includes("\ufffd")) throw configError(`${shown}: the file must be text; ${remedy}`);
+  return { peerSecret };
+}

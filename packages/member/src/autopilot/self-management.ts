@@ -1,0 +1,91 @@
+/**
+ * Connects a running member to the nodes that look for a cluster and, if it found its own by name, to its autopilot.
+ */
+
+import { Role } from "@quorate/raft";
+import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
+import { stepDown } from "../cluster/step-down.ts";
+import { pause } from "../cluster/waiting.ts";
+import type { Discovery } from "../forming/discovery.ts";
+import { type Admitted, decodeQuestion, encodeMessage } from "../forming/messages.ts";
+import { describeMembership, Presence } from "../forming/presence.ts";
+import type { Forming } from "../forming/settings.ts";
+import { definiteError, MemberError } from "../member-error.ts";
+import type { Candidate } from "../replica/roster.ts";
+import { Autopilot } from "./autopilot.ts";
+
+/** What a member that found its cluster by name keeps using. */
+export type SelfForming = Forming & { readonly self: Candidate; readonly discovery: Discovery };
+
+/** How long a node waits for the leader to register it, or to find a standby for its vote. */
+const leaderTimeoutMs = 2500;
+const handoverAttempts = 4;
+
+export class SelfManagement implements Management {
+  isStopping = false;
+  private readonly deps: ManagementDeps;
+  /** Null for a static member. */
+  private readonly parts: { discovery: Discovery; autopilot: Autopilot; presence: Presence } | null = null;
+
+  constructor(deps: ManagementDeps, forming: SelfForming | null) {
+    this.deps = deps;
+    if (forming === null) return;
+    const { self, discovery, timing, expect } = forming;
+    this.parts = {
+      discovery,
+      autopilot: new Autopilot({ ...deps, timing, voters: expect === "all" ? 0 : expect }),
+      presence: new Presence({ engine: deps.engine, self, discovery, register: () => this.register(self) }),
+    };
+  }
+
+  poll(): void {
+    this.parts?.autopilot.poll();
+    this.parts?.presence.poll();
+  }
+
+  async serve(request: AutopilotRequest): Promise<unknown> {
+    if (this.parts === null) throw staticMember("the leader");
+    return this.parts.autopilot.serve(request);
+  }
+
+  async answerInquiry(bytes: Uint8Array): Promise<Uint8Array | null> {
+    const question = decodeQuestion(bytes);
+    if (question === null) return null;
+    if (question.ask === "status") {
+      this.parts?.discovery.mention(question.at.slice(0, 1));
+      return encodeMessage(describeMembership(this.deps.engine, question.id));
+    }
+    if (this.parts === null) throw staticMember("this member");
+    return encodeMessage(await this.register(question.candidate));
+  }
+
+  async handOverVote(): Promise<void> {
+    const { engine, admin } = this.deps;
+    const { id, node, replica, conditions } = engine;
+    const hasStandby = node.config.learners.some(
+      (other) => replica.roster.get(other)?.placement !== undefined,
+    );
+    if (this.parts === null || !hasStandby) return;
+    this.isStopping = true;
+    // Another member that is stopping may be passing the leadership on, even to this one.
+    for (let attempt = 0; attempt < handoverAttempts; attempt++) {
+      if (!engine.isRunning || conditions.hasLostQuorum || !node.config.voters.includes(id)) return;
+      try {
+        if (node.role === Role.leader) await stepDown(engine, { force: true });
+        await admin({ kind: "hand-over", id }, leaderTimeoutMs);
+        return;
+      } catch (error) {
+        if (!(error instanceof MemberError && error.definite)) return;
+        await pause(engine, 50);
+      }
+    }
+  }
+
+  private async register(candidate: Candidate): Promise<Admitted> {
+    return (await this.deps.admin({ kind: "register", candidate }, leaderTimeoutMs)) as Admitted;
+  }
+}
+
+function staticMember(who: string): MemberError {
+  return definiteError("refused", `${who} runs without an autopilot; start all members with --join`);
+}

@@ -1,0 +1,253 @@
+/**
+ * A node without data: it joins the cluster that any peer belongs to, or founds one with other newcomers, or waits. See "Forming a
+ * cluster" in the README.
+ */
+
+import type { NodeId, Random } from "@quorate/raft";
+import type { JoinRecord } from "@quorate/storage";
+import type { MemberClock } from "../clock.ts";
+import { randomIncarnation } from "../cluster/bootstrap.ts";
+import { definiteError } from "../member-error.ts";
+import type { Candidate } from "../replica/roster.ts";
+import { throwIfAborted } from "../start-signal.ts";
+import { advance, type Founding, noVote, type Vote } from "./agreement.ts";
+import type { Discovery, Failure, Poll } from "./discovery.ts";
+import {
+  type Admitted,
+  decodeAdmitted,
+  decodePromises,
+  encodeMessage,
+  type NewcomerStatus,
+  type Question,
+  votersMax,
+} from "./messages.ts";
+
+/** How a node became a member. */
+export type Entrance = Founding | Admitted;
+
+export type NewcomerDeps = {
+  readonly self: Candidate;
+  /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
+  readonly expect: number | "all";
+  readonly discovery: Discovery;
+  readonly record: JoinRecord;
+  readonly clock: MemberClock;
+  readonly random: Random;
+  readonly signal: AbortSignal | undefined;
+  /** Called when the reason for waiting has lasted for a moment, and again at intervals. */
+  readonly onWaiting: (reason: string) => void;
+};
+
+/** The pause between polls per address, while progress is possible and while it is not. */
+const busyPauseMs = 15;
+const idlePauseMs = 500;
+/** How long a quorum waits for silent addresses, which may belong to a cluster. */
+const patienceMs = 3000;
+/** After so long without progress, and up to twice that, any node starts a ballot. */
+const stallMs = 3000;
+const firstReportMs = 1000;
+const reportEveryMs = 2000;
+const repeatEveryMs = 30_000;
+
+export class Newcomer {
+  private readonly deps: NewcomerDeps;
+  /** Null until the ID is durable. */
+  private vote: Vote | null = null;
+  private expect = 0;
+  private hasSeenCluster = false;
+  /** Since when the responders have been a quorum; null while they are none. */
+  private quorumSinceMs: number | null = null;
+  private leadAtMs = 0;
+  private reported = { reason: "", atMs: 0 };
+
+  constructor(deps: NewcomerDeps) {
+    this.deps = deps;
+    if (deps.expect !== "all") this.expect = deps.expect;
+  }
+
+  /** The response to another node; null if this one cannot respond yet. */
+  answer(question: Question): NewcomerStatus | null {
+    const { vote, expect, hasSeenCluster } = this;
+    const { self, discovery } = this.deps;
+    if (vote === null || question.ask !== "status") return null;
+    discovery.mention(question.at.slice(0, 1));
+    return { stage: "newcomer", node: self, expect, vote, hasSeenCluster, contacts: discovery.contacts };
+  }
+
+  /**
+   * Resolves when this node is a founder or was admitted.
+   * @throws MemberError `aborted`, `timeout`, `removed`, `refused`; DiskError, StorageError
+   */
+  async run(): Promise<Entrance> {
+    const { discovery, record, clock, random, signal } = this.deps;
+    const unlock = await record.lock();
+    try {
+      await this.load();
+      this.reported = { reason: "", atMs: clock.now() + firstReportMs - reportEveryMs };
+      for (let reason = "no node has responded yet"; ; ) {
+        throwIfAborted(signal, reason);
+        const poll = await discovery.poll();
+        const outcome = (await this.join(poll)) ?? (await this.found(poll));
+        if (typeof outcome !== "string") return outcome;
+        reason = outcome;
+        this.report(reason);
+        const pauseMs = this.quorumSinceMs === null ? idlePauseMs : busyPauseMs * (poll.statuses.size + 1);
+        await new Promise<void>((resolve) => clock.setTimer(resolve, pauseMs / 2 + random.below(pauseMs)));
+      }
+    } finally {
+      await unlock();
+    }
+  }
+
+  private async load(): Promise<void> {
+    const { record, self } = this.deps;
+    const bytes = await record.read();
+    const stored = bytes === null ? null : decodePromises(bytes);
+    if (stored !== null && stored.id !== self.id)
+      throw definiteError("refused", "another process has just used this data directory; give each its own");
+    // Also if it is unchanged: the process that wrote it may have been killed before it was durable.
+    await this.save(stored?.vote ?? noVote);
+  }
+
+  private async save(vote: Vote): Promise<void> {
+    await this.deps.record.write(encodeMessage({ id: this.deps.self.id, vote }));
+    this.vote = vote;
+  }
+
+  /** Returns the entrance, the reason for waiting, or null if no member has responded. */
+  private async join({ statuses }: Poll): Promise<Entrance | string | null> {
+    const { self, discovery, record, random } = this.deps;
+    const members = [...statuses].flatMap(([address, status]) =>
+      status.stage === "member" ? [{ address, ...status }] : [],
+    );
+    if (members.length === 0) return null;
+    this.hasSeenCluster = true;
+    this.quorumSinceMs = null;
+    if (members.some(({ isRemoved }) => isRemoved)) {
+      await record.remove();
+      throw definiteError(
+        "removed",
+        "this node was removed before it had any data; start it again to join with a new ID",
+      );
+    }
+    const founding = members.find((member) => member.founding !== null)?.founding;
+    if (founding) return founding;
+    // The first one might be cut off from the leader.
+    const { address } = members[random.below(members.length)] as (typeof members)[number];
+    const response = await discovery.ask(address, { ask: "join", candidate: self }, decodeAdmitted);
+    return "isRefusal" in response
+      ? `the member at ${address} cannot add this node: ${response.text}`
+      : response;
+  }
+
+  /** Takes one step of the agreement. Returns the founding if this node is a founder, or else the reason for waiting. */
+  private async found(poll: Poll): Promise<Founding | string> {
+    const { self, clock, random, expect: wanted } = this.deps;
+    if (wanted === "all") this.expect = poll.named.length <= votersMax ? poll.named.length : votersMax;
+    const peers = new Map<NodeId, NewcomerStatus>();
+    for (const status of poll.statuses.values())
+      if (status.stage === "newcomer") peers.set(status.node.id, status);
+    const isQuorum = (ids: readonly NodeId[]): boolean =>
+      this.expect > 0 &&
+      this.foundersAmong(ids, peers).length >= this.expect &&
+      2 * poll.named.filter((id) => id !== null && ids.includes(id)).length > poll.named.length;
+    const nowMs = clock.now();
+    if (!isQuorum([self.id, ...peers.keys()])) this.quorumSinceMs = null;
+    else if (this.quorumSinceMs === null) {
+      this.quorumSinceMs = nowMs;
+      this.leadAtMs = nowMs + stallMs + random.below(stallMs);
+    }
+    const objection = this.objection(poll, peers);
+    const isPatient = poll.failures.length > 0 && nowMs - (this.quorumSinceMs ?? nowMs) < patienceMs;
+    const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
+    const own = this.vote ?? noVote;
+    const { vote, chosen } = advance({
+      self: self.id,
+      own,
+      others: new Map([...peers].map(([id, status]) => [id, status.vote])),
+      isQuorum,
+      wantsToLead:
+        this.quorumSinceMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
+      propose: (ids) =>
+        objection !== null || isPatient
+          ? null
+          : {
+              founders: this.foundersAmong(ids, peers).slice(0, this.expect),
+              incarnation: randomIncarnation(random),
+            },
+    });
+    if (vote !== own) {
+      await this.save(vote);
+      this.leadAtMs = clock.now() + stallMs + random.below(stallMs);
+    }
+    if (chosen === null) return objection ?? this.describeShortage(poll, peers);
+    if (chosen.founders.some(({ id }) => id === self.id)) return chosen;
+    const names = chosen.founders.map(({ name }) => name).join(", ");
+    return `${names} were chosen as founders and have not started the cluster yet. If their data is lost, empty this node's data directory too`;
+  }
+
+  /** The nodes that can be founders, by rising ID. No two have the same name or address. */
+  private foundersAmong(
+    ids: readonly NodeId[],
+    peers: ReadonlyMap<NodeId, NewcomerStatus>,
+  ): readonly Candidate[] {
+    const founders: Candidate[] = [];
+    for (const id of ids.toSorted((one, other) => one - other)) {
+      const { node, expect } = peers.get(id) ?? { node: this.deps.self, expect: this.expect };
+      if (expect === this.expect && !founders.some((other) => clashes(node, other))) founders.push(node);
+    }
+    return founders;
+  }
+
+  /** Why no new cluster may be proposed, however many nodes respond; null if one may. */
+  private objection({ failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string | null {
+    const refusal = failures.find(({ isRefusal }) => isRefusal);
+    if (refusal !== undefined)
+      return `${refusal.address} may belong to a cluster, and responds: ${refusal.text}`;
+    const witness = [...peers.values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
+    if (this.hasSeenCluster || witness !== undefined)
+      return `${this.hasSeenCluster ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${describeFailures(failures)}`;
+    const other = [...peers.values()].find(({ expect }) => expect !== 0 && expect !== this.expect);
+    if (other === undefined || this.expect === 0) return null;
+    return `${other.node.name} expects ${other.expect} founders and this node ${this.expect}; give all the same number`;
+  }
+
+  private describeShortage({ named, failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string {
+    const missing = describeFailures(failures);
+    if (this.expect === 0)
+      return `no member of a cluster responds, and this node bootstraps none without an expected number of founders${missing}`;
+    const nodes = [this.deps.self, ...[...peers.values()].map(({ node }) => node)];
+    const founders = this.foundersAmong([this.deps.self.id, ...peers.keys()], peers);
+    if (founders.length < this.expect) {
+      const double = nodes.find((node) => nodes.some((other) => other !== node && clashes(node, other)));
+      const clash =
+        double === undefined
+          ? ""
+          : `; several nodes have the name or address of ${double.name}, so give each its own`;
+      const names = founders.map(({ name }) => name).toSorted();
+      return `found ${founders.length} of ${this.expect} founders (${names.join(", ")})${clash}${missing}`;
+    }
+    if (this.quorumSinceMs !== null) return `the founders are agreeing on the member list${missing}`;
+    const responding = named.filter((id) => id !== null).length;
+    return `only ${responding} of the ${named.length} addresses to join respond, and a new cluster needs more than half${missing}`;
+  }
+
+  private report(reason: string): void {
+    const nowMs = this.deps.clock.now();
+    if (nowMs - this.reported.atMs < (reason === this.reported.reason ? repeatEveryMs : reportEveryMs))
+      return;
+    this.reported = { reason, atMs: nowMs };
+    this.deps.onWaiting(reason);
+  }
+}
+
+function clashes(one: Candidate, other: Candidate): boolean {
+  return one.name === other.name || one.addresses.some((address) => other.addresses.includes(address));
+}
+
+function describeFailures(failures: readonly Failure[]): string {
+  const shown = failures.slice(0, 8).map(({ address, text }) => `; ${address}: ${text}`);
+  return (
+    shown.join("") + (failures.length > shown.length ? `; and ${failures.length - shown.length} more` : "")
+  );
+}

@@ -1,0 +1,109 @@
+/**
+ * The settings of a member that finds its cluster by itself, and their checks.
+ */
+
+import { isAddress } from "@quorate/transport";
+import { definiteError } from "../member-error.ts";
+import type { Placement } from "../replica/roster.ts";
+import { addressesPolledMax, votersMax } from "./messages.ts";
+
+/** The times after which the autopilot acts, in milliseconds. */
+export type AutopilotTiming = {
+  /** How long a member must be reachable before it gets a vote or the leadership. Default 10 s. */
+  readonly stableMs: number;
+  /** How long a voter must be silent before a standby takes its vote. Default 30 s. */
+  readonly deadVoterMs: number;
+  /** How long a standby must be silent before it is removed. Default 24 h. */
+  readonly deadStandbyMs: number;
+};
+
+export const autopilotTimingDefault: AutopilotTiming = {
+  stableMs: 10_000,
+  deadVoterMs: 30_000,
+  deadStandbyMs: 24 * 3_600_000,
+};
+
+/** The settings of a member that finds its cluster by name. They apply if `join` has names. */
+export type FormingSettings = {
+  /**
+   * The number of founders of a new cluster, from 1 to 9, which is also its number of voters. `all` is one for each address that
+   * `join` stands for. Default 0: this node only joins.
+   */
+  readonly bootstrapExpect?: number | "all";
+  /** A failure domain, such as a rack or an availability zone. Voters are spread over zones. Default: none. */
+  readonly zone?: string;
+  /** The healthy member with the highest number becomes the leader. Default 0. */
+  readonly leaderPriority?: number;
+  /** The times after which the autopilot acts while this member is the leader. */
+  readonly autopilot?: Partial<AutopilotTiming>;
+};
+
+export type Forming = {
+  readonly names: readonly string[];
+  readonly expect: number | "all";
+  readonly placement: Placement;
+  readonly timing: AutopilotTiming;
+};
+
+/** With four addresses, these fit into one inquiry. */
+const textBytesMax = 100;
+export const advertisedMax = 4;
+
+/** The names in the setting `join`; null if it has none, and the member list is static. @internal */
+export function namesToJoin(
+  join: boolean | string | readonly string[] | undefined,
+): readonly string[] | null {
+  if (typeof join === "string") return join.split(",").map((name) => name.trim());
+  return typeof join === "object" && join !== null ? join : null;
+}
+
+/** Null for a static member. @throws MemberError `invalid` */
+export function readForming(
+  settings: FormingSettings & { readonly name: string; readonly join?: boolean | string | readonly string[] },
+): Forming | null {
+  const names = namesToJoin(settings.join);
+  const { name, bootstrapExpect: expect = 0, zone = "", leaderPriority = 0 } = settings;
+  if (names === null) {
+    require(expect === 0 &&
+      zone === "" &&
+      leaderPriority ===
+        0, "bootstrapExpect, zone and leaderPriority need join with the names of the other nodes");
+    return null;
+  }
+  require(names.length > 0 &&
+    names.length <= addressesPolledMax, `join must have 1 to ${addressesPolledMax} names`);
+  for (const one of names)
+    require(isNameToJoin(
+      one,
+    ), `cannot join ${JSON.stringify(one)}: write HOST, HOST:PORT, [IPv6]:PORT or the name of SRV records, such as _peers._tcp.example.com`);
+  require(expect === "all" ||
+    (Number.isInteger(expect) &&
+      expect >= 0 &&
+      expect <=
+        votersMax), `bootstrapExpect must be a whole number from 0 to ${votersMax}, not ${JSON.stringify(expect)}`);
+  require(Number.isSafeInteger(leaderPriority) &&
+    leaderPriority >=
+      0, `leaderPriority must be a whole number of at least 0, not ${JSON.stringify(leaderPriority)}`);
+  require(isShortText(name) && name !== "", `name must be a text of 1 to ${textBytesMax} bytes`);
+  require(isShortText(zone), `zone must be a text of at most ${textBytesMax} bytes`);
+  const given = Object.entries(settings.autopilot ?? {}).filter(([, ms]) => ms !== undefined);
+  for (const [option, ms] of given)
+    require(ms > 0, `autopilot.${option} must be a positive number, not ${ms}`);
+  const timing = { ...autopilotTimingDefault, ...Object.fromEntries(given) };
+  return { names, expect, placement: { zone, leaderPriority }, timing };
+}
+
+/** Whether a text is a host, with or without a port. @internal */
+export function isNameToJoin(name: unknown): boolean {
+  return typeof name === "string" && !/\s/.test(name) && (isAddress(name) || isAddress(`${name}:1`));
+}
+
+function isShortText(text: unknown): boolean {
+  return (
+    typeof text === "string" && new TextEncoder().encode(JSON.stringify(text)).length - 2 <= textBytesMax
+  );
+}
+
+function require(holds: boolean, message: string): void {
+  if (!holds) throw definiteError("invalid", message);
+}

@@ -1,0 +1,129 @@
+/**
+ * Explores every interleaving of the founders' agreement, for a bounded number of ballots.
+ *
+ * In each step a node reads, from each other address, any vote that was ever published there, or none. That covers lost, delayed,
+ * repeated and reordered responses. It covers crashes too: a vote is durable before it is published, and a step keeps nothing else.
+ */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { advance, type Founding, noVote, type Vote } from "../src/forming/agreement.ts";
+
+type Model = {
+  readonly nodes: number;
+  readonly quorum: number;
+  /** How many ballots each node may start. Nodes differ only in the order of their IDs. */
+  readonly ballots: readonly number[];
+  /** A node that may lose its disk once, and comes back with a new ID. */
+  readonly wiped?: number;
+};
+
+/** What was published at one address. The last entry is the node's current state. */
+type Published = { readonly id: number; readonly vote: Vote; readonly ballotsLeft: number };
+type Outcome = { readonly next: number; readonly chosen: number };
+
+function explore({ nodes, quorum, ballots, wiped }: Model): {
+  states: number;
+  chosen: number;
+  conflicts: number;
+} {
+  const published: Published[] = [];
+  const numbers = new Map<string, number>();
+  const intern = (one: Published): number => {
+    const key = JSON.stringify(one);
+    if (!numbers.has(key)) numbers.set(key, published.push(one) - 1);
+    return numbers.get(key) as number;
+  };
+  const at = (number: number): Published => published[number] as Published;
+
+  const steps = new Map<string, readonly Outcome[]>();
+  function step(own: number, read: readonly number[]): readonly Outcome[] {
+    const key = `${own} ${read.join()}`;
+    const known = steps.get(key);
+    if (known !== undefined) return known;
+    const { id, vote, ballotsLeft } = at(own);
+    const outcomes = (ballotsLeft > 0 ? [false, true] : [false]).map((wantsToLead) => {
+      const propose = (): Founding => ({ founders: [], incarnation: 10 * id + ballotsLeft + 1 });
+      const others = new Map(read.map((other) => [at(other).id, at(other).vote]));
+      const isQuorum = (ids: readonly number[]): boolean => ids.length >= quorum;
+      const result = advance({ self: id, own: vote, others, isQuorum, wantsToLead, propose });
+      const hasLed = result.vote.promised !== vote.promised && result.vote.promised.leader === id;
+      const next = intern({ id, vote: result.vote, ballotsLeft: ballotsLeft - Number(hasLed) });
+      return { next, chosen: result.chosen?.incarnation ?? 0 };
+    });
+    steps.set(key, outcomes);
+    return outcomes;
+  }
+
+  const choices = new Map<string, readonly Outcome[]>();
+  function outcomesOf(own: number, histories: readonly (readonly number[])[]): readonly Outcome[] {
+    const key = `${own} ${histories.join(" ")}`;
+    const known = choices.get(key);
+    if (known !== undefined) return known;
+    let reads: (readonly number[])[] = [[]];
+    for (const history of histories)
+      reads = reads.flatMap((read) => [read, ...history.map((one) => [...read, one])]);
+    const distinct = new Map<number, Outcome>();
+    for (const read of reads)
+      for (const one of step(own, read)) distinct.set(one.next * 1000 + one.chosen, one);
+    choices.set(key, [...distinct.values()]);
+    return [...distinct.values()];
+  }
+
+  const fresh = (id: number, ballotsLeft: number): number => intern({ id, vote: noVote, ballotsLeft });
+  const first = Array.from({ length: nodes }, (_, node) => [fresh(node + 1, ballots[node] ?? 0)]);
+  const pending: { histories: readonly (readonly number[])[]; chosen: number }[] = [
+    { histories: first, chosen: 0 },
+  ];
+  const seen = new Set<string>();
+  const values = new Set<number>();
+  let conflicts = 0;
+  const visit = (histories: readonly (readonly number[])[], chosen: number): void => {
+    const key = `${chosen} ${histories.join(" ")}`;
+    if (seen.has(key)) return;
+    seen.add(key);
+    pending.push({ histories, chosen });
+  };
+  for (let state = pending.pop(); state !== undefined && conflicts === 0; state = pending.pop()) {
+    const { histories } = state;
+    for (const [node, history] of histories.entries()) {
+      const own = history.at(-1) as number;
+      for (const { next, chosen } of outcomesOf(own, histories.toSpliced(node, 1))) {
+        if (chosen !== 0) values.add(chosen);
+        if (chosen !== 0 && state.chosen !== 0 && chosen !== state.chosen) conflicts++;
+        visit(next === own ? histories : histories.with(node, [...history, next]), state.chosen || chosen);
+      }
+      if (node === wiped && at(own).id <= nodes)
+        visit(histories.with(node, [...history, fresh(nodes + 1, at(own).ballotsLeft)]), state.chosen);
+    }
+  }
+  return { states: seen.size, chosen: values.size, conflicts };
+}
+
+const safe: Readonly<Record<string, Model>> = {
+  "two nodes, four ballots": { nodes: 2, quorum: 2, ballots: [2, 2] },
+  "three nodes that are all needed, three ballots": { nodes: 3, quorum: 3, ballots: [1, 1, 1] },
+  "three nodes that are all needed, and one loses its disk": {
+    nodes: 3,
+    quorum: 3,
+    ballots: [1, 1],
+    wiped: 0,
+  },
+  "two of three nodes, three ballots": { nodes: 3, quorum: 2, ballots: [2, 1] },
+  "three of four nodes, two ballots": { nodes: 4, quorum: 3, ballots: [1, 1] },
+  "three of four nodes, and one loses its disk": { nodes: 4, quorum: 3, ballots: [1, 1], wiped: 2 },
+};
+
+for (const [title, model] of Object.entries(safe)) {
+  test(`never two clusters: ${title}`, { timeout: 120_000 }, (context) => {
+    const { states, chosen, conflicts } = explore(model);
+    context.diagnostic(`${states} states`);
+    assert.equal(conflicts, 0);
+    assert.ok(chosen > 1, "different interleavings choose different founders");
+  });
+}
+
+test("the search finds two clusters where the assumptions do not hold", () => {
+  assert.ok(explore({ nodes: 4, quorum: 2, ballots: [1, 1] }).conflicts > 0);
+  assert.ok(explore({ nodes: 3, quorum: 2, ballots: [1, 1], wiped: 2 }).conflicts > 0);
+});

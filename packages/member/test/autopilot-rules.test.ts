@@ -1,0 +1,111 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { type ClusterView, decide, type Observed } from "../src/autopilot/decide.ts";
+import { autopilotTimingDefault } from "../src/forming/settings.ts";
+
+const conditions = {
+  stable: { healthyMs: 60_000, silentMs: null },
+  new: { healthyMs: 100, silentMs: null },
+  behind: { healthyMs: null, silentMs: null },
+  silent: { healthyMs: null, silentMs: 1000 },
+  dead: { healthyMs: null, silentMs: 60_000 },
+} as const;
+
+const members = fc.array(
+  fc.record({
+    isVoter: fc.boolean(),
+    condition: fc.constantFrom("stable", "stable", "stable", "new", "behind", "silent", "dead"),
+    placement: fc.option(fc.record({ zone: fc.constantFrom("", "x", "y", "z"), leaderPriority: fc.nat(2) }), {
+      freq: 8,
+    }),
+  }),
+  { minLength: 1, maxLength: 9 },
+);
+
+/** The first member is the leader. */
+const views = fc.tuple(members, fc.integer({ min: 1, max: 5 })).map(
+  ([drawn, wantedVoters]): ClusterView => ({
+    leader: 1,
+    wantedVoters,
+    timing: autopilotTimingDefault,
+    members: drawn.map(({ isVoter, condition, placement }, at) => ({
+      ...{ id: at + 1, label: `m${at + 1}`, isVoter: isVoter || at === 0, placement },
+      ...conditions[at === 0 ? "stable" : condition],
+    })),
+  }),
+);
+
+const votersOf = ({ members: all }: ClusterView): readonly Observed[] => all.filter(({ isVoter }) => isVoter);
+
+/** Applies decisions until there are none, and checks each. */
+function settle(start: ClusterView): ClusterView {
+  let view = start;
+  for (let steps = 0; steps < 50; steps++) {
+    const decision = decide(view);
+    if (decision === null) return view;
+    const { promote, demote, remove, transferTo = view.leader } = decision;
+    const named = (id: number | undefined) => view.members.find((member) => member.id === id);
+    assert.ok(![demote, remove].includes(view.leader), decision.reason);
+    for (const id of [promote, demote, remove]) assert.notEqual(named(id)?.placement, null, decision.reason);
+    if (promote !== undefined) assert.equal(named(promote)?.healthyMs, conditions.stable.healthyMs);
+    const next = {
+      ...view,
+      leader: transferTo,
+      members: view.members
+        .filter(({ id }) => id !== remove)
+        .map((member) => ({
+          ...member,
+          isVoter: member.id === promote || (member.isVoter && member.id !== demote),
+        })),
+    };
+    assert.ok(votersOf(next).length >= Math.min(votersOf(view).length, view.wantedVoters), decision.reason);
+    assert.ok(votersOf(next).length <= Math.max(votersOf(view).length, view.wantedVoters), decision.reason);
+    view = next;
+  }
+  return assert.fail("the decisions do not end");
+}
+
+test("decisions end, keep the number of voters, and leave no standby idle beside a dead voter", () => {
+  fc.assert(
+    fc.property(views, (start) => {
+      const view = settle(start);
+      const voters = votersOf(view);
+      const hasStandby = view.members.some(
+        ({ isVoter, placement, healthyMs }) =>
+          !isVoter && placement !== null && healthyMs === conditions.stable.healthyMs,
+      );
+      const hasDead = voters.some(
+        ({ placement, silentMs }) => placement !== null && silentMs === conditions.dead.silentMs,
+      );
+      assert.ok(!hasStandby || (!hasDead && voters.length >= view.wantedVoters));
+    }),
+    { numRuns: 3000 },
+  );
+});
+
+test("in a healthy cluster the voters cover as many zones as they can, and the highest priority among them leads", () => {
+  fc.assert(
+    fc.property(views, (start) => {
+      const healthy = start.members.map((member) => ({
+        ...member,
+        ...conditions.stable,
+        placement: {
+          zone: member.placement?.zone || "x",
+          leaderPriority: member.placement?.leaderPriority ?? 0,
+        },
+      }));
+      const view = settle({ ...start, members: healthy });
+      const voters = votersOf(view);
+      const zones = (some: readonly Observed[]): number =>
+        new Set(some.map(({ placement }) => placement?.zone)).size;
+      assert.equal(zones(voters), Math.min(voters.length, zones(healthy)));
+      const priorities = voters.map(({ placement }) => placement?.leaderPriority ?? 0);
+      assert.equal(
+        voters.find(({ id }) => id === view.leader)?.placement?.leaderPriority,
+        Math.max(...priorities),
+      );
+    }),
+    { numRuns: 3000 },
+  );
+});

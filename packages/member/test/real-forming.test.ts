@@ -1,0 +1,80 @@
+/** `startMember` with names to join, on real sockets and disks, and the limits of a start. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { TestAuthority } from "@quorate/transport/test-certificates";
+import type { Member } from "../src/index.ts";
+import { type StartSettings, startMember } from "../src/node.ts";
+import { freePorts } from "./free-ports.ts";
+import { Tally, text } from "./tally.ts";
+
+async function nodesFor(context: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-forming-"));
+  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const running: Member<number>[] = [];
+  context.after(async () => {
+    await Promise.all(running.map((member) => member.stop()));
+    rmSync(folder, { recursive: true });
+  });
+  const start = async (at: number, settings: Partial<StartSettings<number>>): Promise<Member<number>> => {
+    const member = await startMember<number>({
+      ...{ name: `n${at}`, dataDir: join(folder, `n${at}`), listen: addresses[at] ?? "" },
+      ...{ stateMachine: new Tally(), exitOnFailure: false, ...settings },
+    });
+    running.push(member);
+    return member;
+  };
+  return { folder, addresses, start };
+}
+
+test("three nodes that know one address found a cluster over mutual TLS", {
+  timeout: 60_000,
+}, async (context) => {
+  const { folder, addresses, start } = await nodesFor(context);
+  const authority = new TestAuthority("members");
+  // The name to join resolves to an address that the certificate does not have.
+  const { cert, key } = authority.issue({ commonName: "member", dnsNames: ["localhost"] });
+  const tls = { certFile: join(folder, "cert"), keyFile: join(folder, "key"), caFile: join(folder, "ca") };
+  writeFileSync(tls.certFile, cert);
+  writeFileSync(tls.keyFile, key);
+  writeFileSync(tls.caFile, authority.cert);
+  const named = addresses.map((address) => address.replace("127.0.0.1", "localhost"));
+  const members = await Promise.all(
+    named.map((own, at) => start(at, { join: named[0] ?? "", bootstrapExpect: 3, advertise: [own], tls })),
+  );
+  for (const member of members) assert.equal(await member.ready({ quorumWaitMs: 30_000 }), true);
+  assert.equal(await members[1]?.propose(text("one")), 1);
+  assert.deepEqual(members[2]?.status().autopilot, { voters: 3, isPaused: false });
+});
+
+test("a start that waits ends on its timeout or signal, says why, and keeps its ID", {
+  timeout: 60_000,
+}, async (context) => {
+  const { folder, addresses, start } = await nodesFor(context);
+  const [a = "", b = ""] = addresses;
+  const settings = { join: [a, b], bootstrapExpect: 2 };
+  await assert.rejects(start(0, { ...settings, startTimeoutMs: 1500 }), {
+    code: "timeout",
+    message: `the start took more than 1500 ms: found 1 of 2 founders (n0); ${b}: connect ECONNREFUSED ${b}`,
+  });
+  const recordPath = join(folder, "n0", "joining");
+  const record = readFileSync(recordPath);
+  const controller = new AbortController();
+  const onEvent = (): void => controller.abort();
+  await assert.rejects(start(0, { ...settings, signal: controller.signal, onEvent }), { code: "aborted" });
+  await assert.rejects(start(0, { peers: { n0: a, n1: b }, startTimeoutMs: 200 }), {
+    code: "timeout",
+    message: /waiting for n1$/,
+  });
+  writeFileSync(recordPath, record.with(20, 0));
+  await assert.rejects(start(0, settings), {
+    code: "corrupt",
+    message: /join record is damaged.*remove the file/s,
+  });
+  writeFileSync(recordPath, record);
+  const [first] = await Promise.all([start(0, settings), start(1, settings)]);
+  assert.ok(record.includes(`"id":${first.id},`));
+});

@@ -1,0 +1,242 @@
+/** Ways in which clusters that form and heal by themselves have failed elsewhere. `SEEDS=A-B` runs each with other seeds. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { failureTolerance } from "@quorate/member";
+import { deadStandbyMs, deadVoterMs, SelfFormingCluster } from "./self-forming-cluster.ts";
+
+const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
+
+function scenario(title: string, run: (cluster: SelfFormingCluster) => Promise<void>): void {
+  for (let seed = firstSeed; seed <= lastSeed; seed++)
+    test(`${title} (seed ${seed})`, { timeout: 120_000 }, () => new SelfFormingCluster(seed).run(run));
+}
+
+function toleranceOf({ leader }: SelfFormingCluster): number | null {
+  return leader === undefined ? null : failureTolerance(leader.health());
+}
+
+/** A voter that is not the leader. */
+function followerOf(cluster: SelfFormingCluster): string {
+  return cluster.voters.replace(cluster.leader?.name ?? "", "").charAt(0);
+}
+
+scenario("two empty nodes and a new one do not bootstrap beside a survivor", async (cluster) => {
+  await cluster.form("abc");
+  await cluster.stop("bc");
+  cluster.publish("adef");
+  cluster.start("def");
+  await cluster.sleep(8000);
+  assert.ok(cluster.logged(/d: .*the member at .* cannot add this node: no leader/));
+  await cluster.stop("a");
+  await cluster.sleep(8000);
+  assert.ok(cluster.logged(/d: .*this node has seen a cluster/));
+  assert.deepEqual(cluster.running, []);
+  assert.equal((await cluster.machines("d")[0]?.readFiles("srv/data/log"))?.has("identity"), false);
+  cluster.publish("abdef");
+  cluster.start("ab");
+  await cluster.until(() => cluster.running.length === 5);
+});
+
+scenario("two groups of empty nodes do not found two clusters", async (cluster) => {
+  cluster.publish("abcdef");
+  const heal = cluster.partition("abc");
+  cluster.start("abcdef");
+  await cluster.sleep(10_000);
+  assert.deepEqual(cluster.running, []);
+  assert.ok(cluster.logged(/only 3 of the 6 addresses to join respond/));
+  heal();
+  await cluster.until(() => cluster.running.length === 6 && /^...\+...$/.test(cluster.roles));
+});
+
+scenario("all members come back at new addresses", async (cluster) => {
+  await cluster.form("abcd");
+  await cluster.stop("abcd");
+  for (const machine of cluster.machines("abcd")) machine.flags.set("listen-peer-urls", machine.otherPeerUrl);
+  cluster.publish("abcd");
+  cluster.start("abcd");
+  await cluster.until(
+    () => cluster.leader?.members().every(({ addresses }) => addresses.join().endsWith(":2381")) === true,
+  );
+  assert.equal(cluster.roles, "abc+d");
+  assert.ok(cluster.logged(/autopilot: d has moved to 10\.0\.0\.4:2381/));
+});
+
+scenario("a member without its disk gets in again, as a new ID", async (cluster) => {
+  await cluster.form("abc");
+  for (const name of "abc") {
+    const former = cluster.running.find((member) => member.name === name)?.id ?? 0;
+    await cluster.wipe(name);
+    cluster.start(name);
+    await cluster.until(
+      () => cluster.leader?.isRemovedMember(former) === true && cluster.running.length === 3,
+    );
+    assert.equal(cluster.roles, "abc+");
+  }
+  assert.ok(cluster.logged(/autopilot: b came back without its data, so b takes the vote of the former ID/));
+});
+
+scenario("dead voters without standbys stay voters", async (cluster) => {
+  await cluster.form("abcde");
+  await cluster.leader?.setAutopilot({ voters: 5 });
+  await cluster.until(() => cluster.roles === "abcde+");
+  await cluster.stop("d");
+  await cluster.sleep(2 * deadVoterMs);
+  await cluster.stop("e");
+  await cluster.sleep(deadStandbyMs + deadVoterMs);
+  assert.deepEqual([cluster.roles, toleranceOf(cluster)], ["abcde+", 0]);
+});
+
+scenario("a standby that dies just after it took a vote costs no quorum", async (cluster) => {
+  await cluster.form("abcd");
+  const dead = followerOf(cluster);
+  await cluster.stop(dead);
+  await cluster.until(() => cluster.standbys === dead);
+  await cluster.stop("d");
+  await cluster.sleep(2000);
+  assert.ok(cluster.leader?.history().every(({ config }) => config.voters.length === 3));
+  await cluster.leader?.read(() => undefined);
+});
+
+scenario("a newcomer that is slow to catch up is neither promoted nor removed", async (cluster) => {
+  for (const { flags } of cluster.machines("abcd")) flags.set("autopilot-dead-standby-time", "3s");
+  await cluster.form("abc");
+  const { disk } = cluster.machines("d")[0]?.machine ?? assert.fail();
+  await cluster.stop(followerOf(cluster));
+  cluster.start("d");
+  await cluster.until(() => cluster.standbys === "d");
+  const id = cluster.leader?.members().find(({ name }) => name === "d")?.id ?? 0;
+  disk.begin({ what: { kind: "slow", byUs: 1_000_000 }, perMillion: 1_000_000 });
+  await cluster.sleep(2 * deadVoterMs);
+  assert.equal(cluster.standbys, "d");
+  disk.heal();
+  await cluster.until(() => cluster.leader?.status().config.voters.includes(id) === true);
+});
+
+scenario("a rolling reboot that is slower than the autopilot never loses the majority", async (cluster) => {
+  await cluster.form("abcd");
+  for (const name of "abcd") {
+    await cluster.stop(name);
+    await cluster.sleep(deadVoterMs + 2000);
+    assert.equal(cluster.voters.length, 3);
+    cluster.start(name);
+    await cluster.until(() => cluster.running.length === 4);
+  }
+  assert.ok(!cluster.logged(/quorum-lost/));
+});
+
+scenario(
+  "a replaced machine loses its vote and is cleaned up, and joins again if it returns",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("c");
+    await cluster.until(() => toleranceOf(cluster) === 0);
+    cluster.publish("abd");
+    cluster.start("d");
+    await cluster.until(() => cluster.roles === "abd+c" && toleranceOf(cluster) === 1);
+    await cluster.until(() => cluster.roles === "abd+", deadStandbyMs + 5000);
+    cluster.start("c");
+    await cluster.until(() => cluster.roles === "abd+c" && cluster.running.length === 4);
+    assert.ok(cluster.logged(/c: data-set-aside: srv\/data\/removed-/));
+  },
+);
+
+scenario("members that stop in order hand their votes over, and can come back", async (cluster) => {
+  await cluster.form("abcde");
+  await cluster.sleep(2000);
+  const leaving = `${cluster.leader?.name}${followerOf(cluster)}`;
+  await cluster.stop(leaving, "gracefully");
+  await cluster.until(() => cluster.standbys === leaving.split("").toSorted().join(""), deadVoterMs / 2);
+  cluster.start(leaving);
+  await cluster.until(() => cluster.running.length === 5);
+  await cluster.stop("abcde", "gracefully");
+  cluster.start("abcde");
+  await cluster.until(() => cluster.running.length === 5 && /^...\+..$/.test(cluster.roles));
+});
+
+scenario("joins, wipes and moves among partitions and kills lose no write", async (cluster) => {
+  const random = cluster.testbed.world.streams.stream("scenario");
+  await cluster.form("abcde");
+  for (let round = 0; round < 8; round++) {
+    const heal = cluster.partition(random.sample("abcde".split(""), random.between(0, 2)).join(""));
+    const victim = random.pick("abcde".split(""));
+    // One disk at a time: a majority of the data must survive.
+    const mayWipe = cluster.running.length === 5 && /^[a-e]{3}\+[a-e]{2}$/.test(cluster.roles);
+    await (mayWipe && random.chance(400_000) ? cluster.wipe(victim) : cluster.stop(victim));
+    for (const machine of cluster.machines(victim))
+      machine.flags.set("listen-peer-urls", random.pick([machine.peerUrl, machine.otherPeerUrl]));
+    cluster.publish("abcde");
+    await cluster.sleep(random.below(1.5 * deadVoterMs));
+    cluster.start(victim);
+    await cluster.sleep(random.below(2000));
+    heal();
+  }
+  await cluster.until(() => cluster.running.length === 5 && /^[a-e]{3}\+[a-e]{2}$/.test(cluster.roles));
+});
+
+scenario("founders that crash and are cut off while they agree still found one cluster", async (cluster) => {
+  const random = cluster.testbed.world.streams.stream("scenario");
+  cluster.publish("abcd");
+  cluster.start("abcd");
+  for (let round = 0; round < 12; round++) {
+    const victim = random.pick("abcd".split(""));
+    const heal = cluster.partition(random.pick(["", "", "a", "b", "cd"]));
+    await cluster.sleep(random.below(600));
+    await cluster.stop(victim, random.pick(["kill", "power-loss"]));
+    heal();
+    cluster.start(victim);
+  }
+  await cluster.until(() => cluster.running.length === 4 && /^...\+.$/.test(cluster.roles));
+});
+
+scenario("voters spread over zones, the highest priority leads, and a pause stops both", async (cluster) => {
+  for (const [at, { flags }] of cluster.machines("abcde").entries())
+    flags.set("zone", ["x", "x", "x", "y", "z"][at] ?? "").set("leader-priority", at === 4 ? "5" : "0");
+  await cluster.form("abc");
+  await cluster.leader?.setAutopilot({ isPaused: true }, { by: "the test" });
+  cluster.start("de");
+  await cluster.sleep(5000);
+  assert.equal(cluster.roles, "abc+de");
+  await cluster.running[0]?.setAutopilot({ isPaused: false });
+  await cluster.until(() => /^[abc]de\+/.test(cluster.roles) && cluster.leader?.name === "e");
+  const reasons = cluster.leader?.history().map(({ by }) => by) ?? [];
+  assert.ok(reasons.includes("autopilot: paused by the test"));
+  assert.ok(reasons.some((by) => by.startsWith("autopilot: zone x has 3 voters, so e takes the vote of")));
+});
+
+scenario("a second node with a running member's name waits, and says why", async (cluster) => {
+  await cluster.form("abc");
+  cluster.machines("d")[0]?.flags.set("name", "b");
+  cluster.start("d");
+  await cluster.until(() =>
+    cluster.logged(/d: .*the member at 10\.0\.0\.2:2380 is running under the name b/),
+  );
+  assert.equal(cluster.roles, "abc+");
+});
+
+scenario("a static cluster admits nobody, until its members are restarted with --join", async (cluster) => {
+  const founders = cluster.machines("abc");
+  const selfForming = founders.map(({ flags }) => new Map(flags));
+  for (const { flags, peerUrl } of founders) {
+    for (const flag of flags.keys()) if (/join|bootstrap|autopilot/.test(flag)) flags.delete(flag);
+    flags.set("initial-cluster", founders.map((one) => `${one.name}=${one.peerUrl}`).join());
+    flags.set("initial-advertise-peer-urls", peerUrl);
+  }
+  await cluster.form("abc");
+  cluster.publish("abcdef");
+  cluster.start("def");
+  await cluster.until(() => cluster.logged(/d: .*runs without an autopilot; start all members with --join/));
+  for (const [at, { flags, name }] of founders.entries()) {
+    await cluster.stop(name, "gracefully");
+    flags.clear();
+    for (const [flag, value] of selfForming[at] ?? []) flags.set(flag, value);
+    cluster.start(name);
+    await cluster.until(() => cluster.running.some((member) => member.name === name));
+  }
+  await cluster.until(
+    () =>
+      cluster.running.length === 6 && cluster.leader?.members().every(({ placement }) => placement) === true,
+  );
+  await cluster.stop("a");
+  await cluster.until(() => cluster.standbys.includes("a"));
+});

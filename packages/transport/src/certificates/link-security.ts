@@ -1,0 +1,32 @@
+/**
+ * How members authenticate each other and encrypt their links: with certificates, or with a shared secret. Both use TLS 1.3.
+ */
+
+import type {
+  ConnectionOptions,
+  TlsOptions as NodeTlsOptions,
+  SecureContextOptions,
+  TLSSocket,
+} from "node:tls";
+import type { CertificateRejection } from "./certificate-rejection.ts";
+
+export type LinkSecurity = {
+  /** The options of the listening socket. */
+  readonly acceptOptions: NodeTlsOptions;
+  /** The options for dialing a host. Null stands for any member, whatever host its certificate names. */
+  dialOptions(host: string | null): ConnectionOptions;
+  /** Sets the listener that is called when the credentials are replaced. */
+  onSwap(listener: (options: SecureContextOptions) => void): void;
+  /** Resolves when the credentials are current. Await it before a handshake. Never rejects. */
+  look(): Promise<void>;
+  /** Why a peer that has connected is rejected; null if it is accepted. */
+  refusalOfClient(socket: TLSSocket): CertificateRejection | null;
+  /** Why a peer that was dialed is rejected; null if it is accepted. */
+  refusalOfServer(socket: TLSSocket, host: string | null): string | null;
+  isNameAllowed(socket: TLSSocket | null): boolean;
+  /** The message for an error of a handshake. */
+  explain(error: Error): string;
+  /** Reads the credentials again, and returns whether they are in use. */
+  reload(): Promise<boolean>;
+  close(): void;
+};

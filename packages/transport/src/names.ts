@@ -1,0 +1,79 @@
+/**
+ * Names and addresses on a real machine: what a name to join stands for, and where peers reach this machine.
+ */
+
+import { createSocket } from "node:dgram";
+import { lookup, resolveSrv } from "node:dns/promises";
+import { isIPv6 } from "node:net";
+import { networkInterfaces } from "node:os";
+import { formatAddress, isAddress, parseAddress } from "./address.ts";
+import { TransportError } from "./transport-error.ts";
+
+/** A name stands for its A and AAAA records. Without a port, it stands for its SRV records if it has no others or begins with `_`. @internal */
+export async function resolveName(name: string, defaultPort: number): Promise<readonly string[]> {
+  const hasPort = isAddress(name);
+  const { host, port } = parseAddress(hasPort ? name : `${name}:${defaultPort}`);
+  const hosts = async (): Promise<readonly string[]> =>
+    (await lookup(host, { all: true })).map(({ address }) => formatAddress(address, port));
+  const services = async (): Promise<readonly string[]> =>
+    (await resolveSrv(host)).map((record) => formatAddress(record.name, record.port)).filter(isAddress);
+  try {
+    if (hasPort) return await hosts();
+    if (host.startsWith("_")) return await services();
+    return await hosts().catch((error: unknown) =>
+      services().catch(() => {
+        throw error;
+      }),
+    );
+  } catch (cause) {
+    throw new Error(`the name cannot be resolved (${(cause as NodeJS.ErrnoException).code})`, { cause });
+  }
+}
+
+/** Whether a host is this machine for itself only. @internal */
+export function isLoopback(host: string): boolean {
+  return /^(?:localhost|127(?:\.\d+){3}|::1)$/i.test(host);
+}
+
+/** Whether a host stands for all interfaces. @internal */
+export function isWildcard(host: string): boolean {
+  return host === "0.0.0.0" || host === "::";
+}
+
+/**
+ * The IP address at which peers reach a machine that listens on `wildcard`: the source of its route to the nodes to join, or else its
+ * only address. No packet is sent.
+ * @throws TransportError `config` if there is no such address
+ * @internal
+ */
+export async function findOwnHost(names: readonly string[], wildcard: string, port: number): Promise<string> {
+  const sources: string[] = [];
+  for (const name of names) {
+    for (const address of await resolveName(name, port).catch(() => [])) {
+      const to = parseAddress(address);
+      const source = isIPv6(to.host) && wildcard !== "::" ? null : await sourceOfRoute(to.host, to.port);
+      if (source !== null && !isLoopback(source)) return source;
+      if (source !== null) sources.push(source);
+    }
+  }
+  const own = Object.values(networkInterfaces())
+    .flatMap((addresses) => addresses ?? [])
+    .filter(({ internal, family }) => !internal && family === "IPv4")
+    .map(({ address }) => address);
+  const found = own.length === 1 ? own[0] : sources[0];
+  if (found !== undefined) return found;
+  throw new TransportError(
+    "config",
+    `there is no route to ${names.join(", ")} yet, and this machine has ${own.length === 0 ? "no address" : `several addresses (${own.join(", ")})`}; set the peer address to advertise`,
+    false,
+  );
+}
+
+function sourceOfRoute(host: string, port: number): Promise<string | null> {
+  const socket = createSocket(isIPv6(host) ? "udp6" : "udp4");
+  return new Promise<string | null>((resolve) => {
+    socket.on("error", () => resolve(null));
+    socket.on("connect", () => resolve(socket.address().address));
+    socket.connect(port, host);
+  }).finally(() => socket.close());
+}
