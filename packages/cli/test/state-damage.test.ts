@@ -2,11 +2,13 @@
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
 import { until } from "@quorate/member/test/until";
 import { ProcessCluster } from "./acceptance/process-cluster.ts";
+import { onlyMember, quorate, scratch } from "./serve-process.ts";
 
 test("a damaged value fails its reads and watches, is logged, and leaves other keys usable", async (context) => {
   const cluster = await ProcessCluster.start("quorate", { members: 1 });
@@ -35,4 +37,23 @@ test("a damaged value fails its reads and watches, is logged, and leaves other k
   assert.equal((await client.get("other"))?.text(), "intact");
   await client.put("account", "balance=0");
   assert.equal((await client.get("account"))?.text(), "balance=0");
+});
+
+test("the background scan finds damage that nobody has read, in the log and in the database", async (context) => {
+  const dir = scratch(context);
+  const { flags, client: url } = await onlyMember(dir);
+  const member = quorate(context, ["serve", ...flags, "--scrub-interval", "200ms"]);
+  await member.line(/"event":"scrub-finished".*"damaged":0/);
+  await using client = await connect({ endpoints: [url] });
+  await client.put("account", "balance=1000000".padEnd(3000));
+  for (const name of ["log/log-0000000000000001", "state/data.mdb"]) {
+    const path = join(dir, "a", name);
+    const offset = await until(() => readFileSync(path).indexOf("balance=1000000") + 1 || null);
+    await using file = await open(path, "r+");
+    await file.write("9", offset);
+  }
+  await member.line(/"event":"damage-found","reason":"corrupt-log".*log-0+1/);
+  await member.line(/"event":"damage-found","reason":"corrupt-state"/);
+  await until(async () => /^quorate_scrub_damaged\S* 2$/m.test(await (await fetch(`${url}/metrics`)).text()));
+  await client.put("other", "still served");
 });

@@ -123,6 +123,8 @@ export const logEvents = {
   "alarm-raised": ["warn", "A NOSPACE or CORRUPT alarm is active", "alarm"],
   "alarm-cleared": ["info", "An alarm was disarmed", "alarm"],
   compacted: ["info", "The key history was compacted", "revision"],
+  "scrub-finished": ["info", "A background scan of the data directory has ended", "bytes", "damaged"],
+  "damage-found": ["error", "That scan found damage; the member keeps running", "reason", "error"],
   "state-damaged": ["error", "A record in the database is damaged; reads of it fail", "error"],
   "state-migration": ["info", "The state of an earlier release is converted at startup", "step", "percent"],
   "snapshot-needed": ["info", "A follower is too far behind for the log", "peer"],

@@ -24,6 +24,7 @@ import { type FormingSettings, namesToJoin } from "./forming/settings.ts";
 import { memberIdOf } from "./identity.ts";
 import { Engine } from "./loop/engine.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
+import { Scrubber } from "./loop/scrubber.ts";
 import { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
 import type { LogPlace, MemberLog } from "./member-log.ts";
@@ -254,6 +255,8 @@ async function assemble<Result>(
       },
       (deps) => new SelfManagement(deps, forming),
     );
+    const scrubber = new Scrubber(engine);
+    engine.conditions.polled.push(scrubber);
     if (isIsolated) engine.conditions.isolate(true);
     if (replica.applied > 0) engine.links.follow();
     gate.open(server, log);
@@ -261,6 +264,7 @@ async function assemble<Result>(
     announce(engine, settings, id === derivedId);
     const close = async (): Promise<void> => {
       await closeLinks(seams);
+      await scrubber.stop();
       await opened.log.close();
     };
     return new Member({ name: settings.name, engine, server, listeners, close, failed });

@@ -61,6 +61,15 @@ export type MemberEvent =
   | { readonly kind: "data-set-aside"; readonly paths: readonly string[] }
   /** Emitted by the leader, when an action of the autopilot has taken effect. */
   | { readonly kind: "autopilot"; readonly reason: string }
+  /** The scrubber has found damage in the log, a snapshot or the machine's own disk. The member keeps running. */
+  | { readonly kind: "damage-found"; readonly message: string; readonly cause: unknown }
+  /** `damaged`: in how many of those three the round found damage. */
+  | {
+      readonly kind: "scrub-finished";
+      readonly bytes: number;
+      readonly damaged: number;
+      readonly durationMs: number;
+    }
   /** A repair made when the log was opened, such as a truncated torn tail or a damaged copy. */
   | { readonly kind: "recovered"; readonly message: string; readonly repair?: RecoveryWarning["kind"] }
   /** `cause`: the error that the member cannot continue after. */

@@ -20,7 +20,8 @@ export type MemberLog = Pick<
   | "install"
   | "read"
   | "close"
->;
+> &
+  Partial<Pick<LogStore, "scrub">>;
 
 /** The location of a member's log, which opens an existing log or creates a new one. */
 export type LogPlace = {

@@ -43,6 +43,8 @@ export type MemberLimits = {
   readonly flushBytes: number;
   /** The longest time for which applied entries wait for such a commit; 1000. The log has made them durable already. */
   readonly flushIntervalMs?: number;
+  /** Time between two background scans of everything on disk for damage; 0 disables them; 6 h. */
+  readonly scrubIntervalMs?: number;
   /** Uncommitted bytes that a durable state machine may hold in memory before applying pauses; 128 MiB. */
   readonly bufferedBytesMax: number;
   /** Default timeout of a call, excluding the time spent on commands that are applied in parts; 5 s. */
@@ -82,6 +84,7 @@ export const memberLimitsDefault: MemberLimits = Object.freeze({
   flushEntries: 10_000,
   flushBytes: 16 * 1024 * 1024,
   flushIntervalMs: 1000,
+  scrubIntervalMs: 6 * 3_600_000,
   bufferedBytesMax: 128 * 1024 * 1024,
   requestTimeoutMs: 5_000,
   quorumLossMs: 3_000,

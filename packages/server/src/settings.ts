@@ -78,6 +78,8 @@ export type ServerSettings = HandedSettings &
      * not renew them in full. Default 0: never.
      */
     readonly leaseCheckpointMs?: number;
+    /** Time between two background scans of the data directory for damage; 0 disables them. Default 6 h. */
+    readonly scrubIntervalMs?: number;
     readonly strictReconfigCheck: boolean;
     readonly learnersMax: number;
     readonly forceNewCluster: boolean;

@@ -37,6 +37,7 @@ const flagValues: Readonly<Record<string, readonly (string | number | boolean)[]
   "max-txn-ops": [300],
   "max-request-bytes": [256 * 1024],
   "corrupt-check-time": ["2s"],
+  "scrub-interval": ["1s"],
   "initial-corrupt-check": [true],
   metrics: ["extensive"],
 };

@@ -19,6 +19,7 @@ import { type Identity, logSeedOf } from "./identity.ts";
 import { segmentName } from "./layout.ts";
 import { LogIndex } from "./log/log-index.ts";
 import { LogWriter } from "./log/log-writer.ts";
+import { scrubSegments } from "./log/segment-scrub.ts";
 import { type OpenSegment, SegmentSet } from "./log/segment-set.ts";
 import type { StateFiles } from "./log/state-files.ts";
 import {
@@ -79,6 +80,7 @@ export type LogWrite = {
 type LogStoreDeps = {
   readonly disk: Disk;
   readonly directory: string;
+  readonly logSeed: number;
   readonly lock: DiskLock;
   readonly fuse: Fuse;
   readonly index: LogIndex;
@@ -269,6 +271,16 @@ export class LogStore {
   }
 
   /**
+   * Returns two scans that verify what is durable now: the segments, and the latest snapshot. Each yields the bytes of a step, and throws
+   * StorageError `corrupt` or DiskError at the first damage, which does not stop the log. End a scan with `return` to close its file.
+   */
+  scrub(): readonly AsyncGenerator<number, void>[] {
+    const { disk, directory, logSeed, segments, writer } = this.deps;
+    const log = { disk, directory, logSeed, segmentIds: segments.ids, lastSequence: writer.lastSequence };
+    return [scrubSegments(log), this.snapshots.scrub()];
+  }
+
+  /**
    * Lets a received snapshot, which is durable, take the place of the log: everything before and behind it is dropped.
    * @throws StorageError `misuse` if it was not received, or is older than the latest
    */
@@ -389,6 +401,7 @@ async function openDeps(
     segments: files.length,
   });
   return {
+    logSeed,
     disk,
     directory,
     lock,

@@ -158,6 +158,10 @@ export class DurableStore {
     this.store.advance(index, term);
   }
 
+  scrub(): Iterator<number, void> {
+    return this.store.scrub();
+  }
+
   setSidecar(name: string, bytes: Uint8Array): void {
     this.store.setSidecar(name, bytes);
   }

@@ -41,6 +41,7 @@ import { newest } from "./keys/version-reader.ts";
 import { type KvHash, kvHashJob, liveShaJob } from "./state/digest.ts";
 import { Sweeper } from "./state/generations.ts";
 import { closedMeta, encodeMeta, encodePortableMeta, metaKey } from "./state/meta.ts";
+import { scrubRecords } from "./state/scrub.ts";
 import { type Hasher, sha256 } from "./state/sha256.ts";
 import { SnapshotReader } from "./state/snapshot.ts";
 import { SnapshotFormat } from "./state/snapshot-parser.ts";
@@ -702,6 +703,17 @@ export class Store {
   sha256At(revision: number): Result<Uint8Array> {
     const job = this.startSha256(revision);
     return job.ok ? done(runJob(job.response)) : job;
+  }
+
+  /**
+   * Verifies the checksums of all stored records while the store keeps running, and yields the bytes of each short step.
+   * @throws StoreError `corrupt`
+   */
+  scrub(): Generator<number, void> {
+    return scrubRecords(() => {
+      this.assertUsable();
+      return { view: this.buffer, generation: this.state.generation };
+    });
   }
 
   /** Captures the state now, to be read chunk by chunk while the store keeps running. */

@@ -145,3 +145,18 @@ test("a scan that repeats one record in place of the next gives no wrong result 
     assert.throws(() => snapshotBytes(store, true), { code: "corrupt" }, `record ${at}`);
   }
 });
+
+test("a scrub finds a flipped bit in any record, and passes an intact store while it changes", () => {
+  for (const [at, { key, value }] of records.entries()) {
+    const backend = new MemoryBackend();
+    backend.commitNow(changesOf(records));
+    const store = new Store({ backend, tuning });
+    backend.commitNow(changesOf([{ key, value: flipped(value, at % 32) }]));
+    assert.throws(() => [...store.scrub()], { code: "corrupt" }, key.join());
+  }
+  const driver = new Driver({ tuning });
+  for (let number = 0; number < 1500; number++) driver.put(`key/${number}`, "a value that is stored apart");
+  let steps = 0;
+  for (const bytes of driver.store.scrub()) driver.put(`key/${steps++}`, String(bytes));
+  assert.ok(steps > 3);
+});

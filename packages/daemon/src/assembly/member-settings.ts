@@ -72,6 +72,7 @@ export async function memberSettings(
     },
     limits: {
       commandBytesMax,
+      ...(settings.scrubIntervalMs === undefined ? {} : { scrubIntervalMs: settings.scrubIntervalMs }),
       snapshotEntries: settings.snapshotEntries,
       catchUpEntries: settings.catchUpEntries,
       requestTimeoutMs: requestTimeoutMs(settings),

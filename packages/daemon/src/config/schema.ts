@@ -587,6 +587,14 @@ export const schema = [
       help: "interval between lease checkpoints; leases with a shorter TTL are not checkpointed",
     },
     {
+      name: "scrub-interval",
+      kind: "duration",
+      default: "6h",
+      support: "quorate",
+      option: "scrubIntervalMs",
+      help: "interval at which the member verifies the checksums of its log, snapshot and database in the background; 0s disables that",
+    },
+    {
       name: "corrupt-check-time",
       kind: "duration",
       default: "0s",

@@ -147,6 +147,16 @@ const memberLines: Table<EventOf<"member">> = {
     { paths },
   ],
   autopilot: ({ reason }) => ["autopilot-acted", `autopilot: ${reason}`, { decision: reason }],
+  "damage-found": ({ message, cause }) => [
+    "damage-found",
+    `a background scan found damage: ${message}`,
+    { reason: failureReasonOf(cause), error: message },
+  ],
+  "scrub-finished": ({ bytes, damaged, durationMs }) => [
+    "scrub-finished",
+    damaged === 0 ? "verified the data on disk" : "finished verifying the data on disk, which is damaged",
+    { bytes, damaged, durationMs: round(durationMs) },
+  ],
   recovered: ({ message, repair = "unknown" }) => [
     "log-repaired",
     `the log was repaired: ${message}`,

@@ -119,6 +119,11 @@ const meanings: Meanings = {
   "snapshot-needed": (field) => as("sends-snapshot", { peer: field("peer") }),
   "snapshot-transfer-failed": (field) => causeOrSymptom(field("error"), field("peer")),
   "snapshot-restored": () => as("progress"),
+  "damage-found": (field) => {
+    const reason = field("reason");
+    const isCorrupt = reason === "corrupt-log" || reason === "corrupt-snapshot" || reason === "corrupt-state";
+    return problem(isCorrupt ? reason : "io-error", field("error"));
+  },
   "state-damaged": (field) => problem("corrupt-state", field("error")),
   "snapshot-failed": (field) => causeOrSymptom(field("error")),
   "backup-failed": (field) => as("backup-failed", { detail: field("error") }),

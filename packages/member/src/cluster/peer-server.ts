@@ -133,10 +133,7 @@ export class PeerServer {
       wallNow,
       admin: this.admin.bind(this),
     });
-    engine.conditions.onPoll = () => {
-      promoter.poll();
-      this.management.poll();
-    };
+    engine.conditions.polled.push(promoter, this.management);
   }
 
   /** The transport's handlers, except those for snapshots. */

@@ -32,8 +32,8 @@ export type RequestSource = {
 
 /** One member's view of its own state and its environment. */
 export class Conditions {
-  /** Called after each poll. */
-  onPoll: () => void = () => undefined;
+  /** Parts of the member that are polled too. */
+  readonly polled: { poll(nowMs: number): void }[] = [];
   readonly addressBook: AddressBook;
   private readonly loop: LoopContext;
   private readonly requests: RequestSource;
@@ -198,7 +198,7 @@ export class Conditions {
     if (nowMs >= this.peersDueAtMs) this.adaptWindow(this.checkPeers(nowMs));
     this.announceActive();
     this.addressBook.poll(this.isQuorumLost);
-    this.onPoll();
+    for (const part of this.polled) part.poll(nowMs);
   }
 
   private checkQuorum(nowMs: number): void {

@@ -141,6 +141,8 @@ export type DurableState = {
   sidecar(name: string): Uint8Array | null;
   /** Starts a commit unless one is in flight (see `isCommitFull`) or nothing has changed. Never waits. */
   flush(): void;
+  /** Verifies what is stored, in short steps between which entries are applied. Yields the bytes of each step, and throws at damage. */
+  scrub?(): Iterator<number, void>;
 };
 
 /** The callbacks around a commit. */

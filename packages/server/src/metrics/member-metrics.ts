@@ -93,6 +93,8 @@ export class MemberMetrics {
     walBytes: 0,
     walEntries: 0,
   };
+  private readonly wallNow: () => number;
+  private lastScrub = { atMs: 0, damaged: 0 };
   private isRestoring = false;
   private electionSince: number | null = null;
   private storeMember: StoreMember | null = null;
@@ -104,6 +106,7 @@ export class MemberMetrics {
     clientCertificates: () => readonly CertificateEnd[],
   ) {
     this.clock = clock;
+    this.wallNow = wallNow;
     this.clientCertificates = clientCertificates;
     this.metricSet = metricSet;
     this.peers = new PeerMetrics(this.metricSet, clock);
@@ -144,6 +147,9 @@ export class MemberMetrics {
     switch (event.kind) {
       case "state-flushed":
         this.commit.observe(event.durationMs / 1000);
+        break;
+      case "scrub-finished":
+        this.lastScrub = { atMs: this.wallNow(), damaged: event.damaged };
         break;
       case "leader-changed":
         this.noteLeader(event.lead);
@@ -402,6 +408,16 @@ export class MemberMetrics {
       "quorate_failure_tolerance",
       "How many more voters may fail without loss of the quorum.",
       () => (this.storeMember === null ? null : failureTolerance(this.storeMember.member.health())),
+    );
+    metricSet.gauge(
+      "quorate_scrub_last_timestamp_seconds",
+      "When the last scan for damage ended; 0 before the first.",
+      () => this.lastScrub.atMs / 1000,
+    );
+    metricSet.gauge(
+      "quorate_scrub_damaged",
+      "In how many of the log, the snapshot and the database the last scan found damage.",
+      () => this.lastScrub.damaged,
     );
     gauge("quorate_disk_stalled", "Whether the disk has stalled.", (status) => Number(status.isDiskStalled));
     gauge("quorate_isolated", "Whether an operator isolated this member.", ({ isIsolated }) =>

@@ -11,7 +11,7 @@ export const runInvariants = {
   X1: "a healed cluster serves on every member",
   X2: "workloads finish on a healed cluster",
   X3: "members agree on the stored keys",
-  X4: "a server exits only for a known cause",
+  X4: "a server exits, or reports damage, only for a known cause",
 };
 
 /** Limits, in milliseconds, for operators to finish, for the cluster to serve, and for the final checks. */

@@ -318,6 +318,12 @@ class SimulatedMachine implements ServerMachine {
         onEvent: (sourced) => {
           if (!gate.isAlive) return;
           if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${sourced.event.kind}`);
+          // No fault of these runs damages durable data, but some make reads fail.
+          if (
+            sourced.event.kind === "damage-found" &&
+            (sourced.event.cause as { code?: unknown }).code === "corrupt"
+          )
+            testbed.recorder.violation("X4", `${name} reports damage: ${sourced.event.message}`);
           listener?.event(sourced);
         },
         onStoreEvent: (event) => {

@@ -118,6 +118,11 @@ export class LogWriter {
     this.written = options.written;
   }
 
+  /** The sequence number of the last durable batch. */
+  get lastSequence(): number {
+    return this.sequence;
+  }
+
   /** When the write in flight was begun, by the caller's clock; null if there is none. */
   get busySince(): number | null {
     return this.startedAt;

@@ -57,6 +57,11 @@ export class SegmentSet {
     return this.segments.at(-1) as OpenSegment;
   }
 
+  /** Oldest first. */
+  get ids(): readonly number[] {
+    return this.segments.map(({ id }) => id);
+  }
+
   get count(): number {
     return this.segments.length;
   }

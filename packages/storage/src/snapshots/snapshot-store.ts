@@ -252,6 +252,33 @@ export class SnapshotStore {
     }
   }
 
+  /**
+   * Reads the latest snapshot again, and yields the bytes of each read. An error does not stop the log.
+   * @throws StorageError `corrupt`; DiskError
+   * @internal
+   */
+  async *scrub(): AsyncGenerator<number, void> {
+    const { current } = this;
+    if (current === null) return;
+    const path = this.path(snapshotName(current.index, current.term));
+    const reader = await SnapshotFileReader.open(this.options.disk, path, this.logSeed).catch(
+      (error: unknown) => {
+        // A newer snapshot may have replaced it meanwhile.
+        if (this.current === current) throw error;
+      },
+    );
+    if (reader === undefined) return;
+    try {
+      for (let offset = 0; offset < reader.trailer.totalBytes; ) {
+        const { length } = await reader.read(offset, chunkBytesMax);
+        offset += length;
+        yield length;
+      }
+    } finally {
+      await reader.close();
+    }
+  }
+
   /** The snapshot as a message carries it: the reference is its file's name, for people; it is found by index and term. */
   reference(metadata: SnapshotMetadata): Snapshot {
     return { metadata, data: new TextEncoder().encode(snapshotName(metadata.index, metadata.term)) };

@@ -1,0 +1,29 @@
+/**
+ * Verifies the checksums of all stored records, a few at a time. It pins nothing, so a slow scan keeps no space from being reused.
+ */
+
+import { successorOf } from "@quorate/bytes";
+import type { BackendView } from "../backend/backend.ts";
+import { checkedCursor } from "../backend/checked-records.ts";
+
+const stepBytes = 256 * 1024;
+const stepRecords = 500;
+
+/** Yields the bytes of each step. `current` is asked each time, because a snapshot may replace the state. Throws `corrupt`. */
+export function* scrubRecords(
+  current: () => { readonly view: BackendView; readonly generation: number },
+): Generator<number, void> {
+  for (let from: Uint8Array | null = Uint8Array.of(0); from !== null; ) {
+    const { view, generation } = current();
+    from[0] = generation;
+    const cursor = checkedCursor(view.cursor(from, Uint8Array.of(generation + 1), false));
+    let bytes = 0;
+    from = null;
+    for (let records = 1; from === null && cursor.next(); records++) {
+      bytes += cursor.key.length + cursor.value.length;
+      if (bytes >= stepBytes || records === stepRecords) from = successorOf(cursor.key);
+    }
+    cursor.close();
+    yield bytes;
+  }
+}
