@@ -168,7 +168,7 @@ test("a cluster forms, grows and heals without a command, and loses no write", {
 test("the autopilot obeys its commands, a wrong secret stays out, and a removed member joins again", {
   timeout: 300_000,
 }, async (context) => {
-  const { dir, clientUrls, processes, start } = await machinesFor(context);
+  const { dir, clientUrls, processes, start, kill } = await machinesFor(context);
   const shell = new Shell(clientUrls.slice(0, 3).join());
   await Promise.all("abc".split("").map((name) => start(name).line(ready)));
   await start("d").line(ready);
@@ -201,7 +201,13 @@ test("the autopilot obeys its commands, a wrong secret stays out, and a removed 
     [`removed-${id}.state`, "state"],
   );
   for (const { stdout: lines, stderr } of processes.values())
-    assert.doesNotMatch([...lines, ...stderr].join(), /nodes share/);
+    assert.doesNotMatch([...lines, ...stderr].join(), /nodes share|Correct the peer addresses/);
+
+  for (const name of ["b", "c"]) await kill(name);
+  for (const name of ["b", "c"]) rmSync(join(dir, name), { recursive: true });
+  await Promise.all(["b", "c"].map((name) => start(name).line(/its cluster has no quorum/)));
+  await shell.eventually("doctor --cluster", /b and c are running, but not taking part[^]*lost majority/, 2);
+  assert.match(await shell.ok("autopilot status"), /^The autopilot is waiting for a leader/);
 });
 
 test("a start that strangers could join, or with flags that contradict each other, is refused", async (context) => {
@@ -230,7 +236,7 @@ test("a start that strangers could join, or with flags that contradict each othe
       ...env,
       QUORATE_ADVERTISE_CLIENT_URLS: env.QUORATE_LISTEN_CLIENT_URLS,
     });
-    assert.notEqual(code, 0);
+    assert.equal(code, 2, flags);
     assert.match(stderr.join("\n"), reason);
   }
 });

@@ -4,7 +4,7 @@
 
 import type { ConsulSettings } from "@quorate/consul";
 import type { ServerSettings } from "@quorate/server";
-import { DaemonError, environmentError } from "./daemon-error.ts";
+import { configError, DaemonError, environmentError } from "./daemon-error.ts";
 
 type CodedError = Error & { readonly code?: unknown; readonly address?: string; readonly port?: number };
 
@@ -16,6 +16,8 @@ export function startFailure(
 ): Error {
   if (error instanceof DaemonError) return error;
   if (!(error instanceof Error)) return new Error(String(error));
+  if (settings.join !== undefined && (error as CodedError).code === "invalid")
+    return configError(error.message);
   return listenFailure(error, settings, consul) ?? knownFailure(error, settings) ?? error;
 }
 

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { hostname } from "node:os";
 import { test } from "node:test";
 import { refusal, settings } from "./given.ts";
 
@@ -47,6 +48,7 @@ test("without flags a member is etcd's default member, with Quorate's timing", (
     hostWhitelist: ["*"],
     metrics: "basic",
     pprof: false,
+    scrubIntervalMs: 21_600_000,
     slowRequestMs: 300,
     clientTls: null,
     peerTls: null,
@@ -440,5 +442,23 @@ test("what somebody would rely on and is not there is refused with the reason", 
   assert.equal(
     refusal({ env: { ETCD_UNSAFE_NO_FSYNC: "1" } }),
     "ETCD_UNSAFE_NO_FSYNC=1: Quorate always syncs a write to disk before acknowledging it; for tests, put --data-dir on a RAM disk",
+  );
+});
+
+test("--join lets every machine use the same flags", () => {
+  const { join, bootstrapExpect, name, dataDir, advertisePeerUrls, advertiseClientUrls } = server(
+    "--join a,b:1 --bootstrap-expect 3 --listen-peer-urls http://0.0.0.0:1 --listen-client-urls http://0.0.0.0:2",
+  );
+  assert.deepEqual([join, bootstrapExpect, name, dataDir], [["a", "b:1"], 3, hostname(), "default.etcd"]);
+  assert.deepEqual([advertisePeerUrls, advertiseClientUrls], [["http://0.0.0.0:1"], ["http://0.0.0.0:2"]]);
+  assert.equal(server("--join a --bootstrap-expect 1 --initial-cluster-state existing").bootstrapExpect, 0);
+});
+
+test("--discovery-srv joins etcd's records, and expects all of them", () => {
+  const { join, bootstrapExpect } = server("--discovery-srv example.com");
+  assert.deepEqual([join, bootstrapExpect], [["_etcd-server._tcp.example.com"], "all"]);
+  assert.deepEqual(
+    server(`--discovery-srv example.com --discovery-srv-name x ${peerHttps} ${peerTls}`).join,
+    ["_etcd-server-ssl-x._tcp.example.com"],
   );
 });

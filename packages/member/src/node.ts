@@ -22,17 +22,20 @@ import {
 import {
   Inquirer,
   type InquirerOptions,
+  isAddress,
   nodeRandom,
   parseAddress,
   type TcpLimits,
   TcpTransport,
   type TlsOptions,
+  type TransportEvent,
   tcpLimitsDefault,
 } from "@quorate/transport";
 import { assembleMember, type MemberSeams, type MemberSettings, peerSpecs } from "./assemble.ts";
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
+import type { Discovery } from "./forming/discovery.ts";
 import { newcomerId, openDiscovery, ownAddresses, wasRemoved } from "./forming/node-forming.ts";
 import { readForming } from "./forming/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
@@ -70,6 +73,7 @@ export {
   type Sockets,
   subjectOf,
 } from "@quorate/transport";
+export { isNewcomerAt } from "./forming/node-forming.ts";
 export { type Host, makeNodeHost, nodeSettingNames };
 
 /** Certificates of a member, for mutual TLS; files are read again when they change. See the transport's `TlsOptions`. */
@@ -181,6 +185,7 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     forming === null ? staticAddresses(settings, memberId) : await ownAddresses(host, settings, forming);
   const security = { tls: settings.tls ?? null, secret: settings.secret ?? null };
   const linkErrors = new LinkErrors();
+  let discovery: Discovery | null = null;
   const transport = await TcpTransport.listen({
     clusterId,
     self: memberId,
@@ -199,9 +204,14 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
       ...settings.linkLimits,
     },
     onEvent: (event) => {
+      linkErrors.note(event);
+      if (forming !== null && isMisdirected(event)) {
+        // A member that dials this address for its former owner shows that there is a cluster.
+        if (event.kind === "peer-refused") discovery?.mention((event.advertised ?? []).filter(isAddress));
+        return;
+      }
       settings.onEvent?.({ source: "transport", event });
       settings.tracer?.note({ source: "transport", event });
-      linkErrors.note(event);
     },
   });
   const logPlace = LogStore.place(disk, settings.dataDir, {
@@ -230,8 +240,16 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
       throw error;
     },
   );
+  discovery = finding.discovery;
   const self = { id: memberId, name: settings.name, addresses: advertised, placement: forming.placement };
   return { ...seams, forming: { ...forming, ...finding, self, record: joinRecord(disk, settings.dataDir) } };
+}
+
+/** Whether a dial has reached another member than it meant. Where addresses change hands, that is no mistake of the operator's. */
+function isMisdirected(event: TransportEvent): boolean {
+  if (event.kind === "dial-failed")
+    return event.cause === "refused" && /^this is member \d+, not/.test(event.text);
+  return (event.kind === "peer-refused" || event.kind === "refused-by-peer") && event.cause === "wrongTarget";
 }
 
 /** Every node polls every other one while a cluster forms. */

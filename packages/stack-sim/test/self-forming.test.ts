@@ -27,7 +27,7 @@ scenario("two empty nodes and a new one do not bootstrap beside a survivor", asy
   cluster.publish("adef");
   cluster.start("def");
   await cluster.sleep(8000);
-  assert.ok(cluster.logged(/d: .*the member at .* cannot add this node: no leader/));
+  assert.ok(cluster.logged(/d: .*the member at .* cannot add this node: its cluster has no quorum/));
   await cluster.stop("a");
   await cluster.sleep(8000);
   assert.ok(cluster.logged(/d: .*this node has seen a cluster/));
@@ -240,3 +240,43 @@ scenario("a static cluster admits nobody, until its members are restarted with -
   await cluster.stop("a");
   await cluster.until(() => cluster.standbys.includes("a"));
 });
+
+scenario("the only address to join loses its disk, and joins the members that dial it", async (cluster) => {
+  for (const { flags } of cluster.machines("abc")) flags.set("join", "10.0.0.1").set("bootstrap-expect", "1");
+  cluster.start("abc");
+  await cluster.until(() => cluster.running.length === 3);
+  await cluster.leader?.setAutopilot({ voters: 3 });
+  await cluster.until(() => cluster.roles === "abc+");
+  await cluster.wipe("a");
+  await cluster.sleep(2 * deadVoterMs);
+  cluster.start("a");
+  await cluster.until(
+    () => cluster.running.length === 3 && cluster.running.every((one) => one.members().length === 3),
+  );
+  assert.ok(cluster.logged(/a came back without its data/));
+});
+
+scenario("the only voter hands its vote over when it stops", async (cluster) => {
+  for (const { flags } of cluster.machines("ab")) flags.set("bootstrap-expect", "1");
+  cluster.publish("ab");
+  cluster.start("ab");
+  await cluster.until(() => cluster.running.length === 2);
+  await cluster.sleep(2000);
+  const { voters, standbys } = cluster;
+  await cluster.stop(voters, "gracefully");
+  await cluster.until(() => cluster.roles === `${standbys}+${voters}`, 1000);
+});
+
+scenario(
+  "a survivor is forced to be a new cluster beside empty nodes, which then join it",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.wipe("bc");
+    cluster.start("bc");
+    await cluster.until(() => cluster.logged(/b: .*restart a survivor once with --force-new-cluster/));
+    await cluster.stop("a", "gracefully");
+    cluster.machines("a")[0]?.flags.set("force-new-cluster", "true");
+    cluster.start("a");
+    await cluster.until(() => cluster.running.length === 3 && cluster.roles === "abc+");
+  },
+);

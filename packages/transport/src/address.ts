@@ -34,3 +34,13 @@ export function isAddress(address: string): boolean {
 export function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
+
+/** Whether a host is this machine for itself only. @internal */
+export function isLoopback(host: string): boolean {
+  return /^(?:localhost|127(?:\.\d+){3}|::1)$/i.test(host);
+}
+
+/** Whether a host stands for all interfaces. @internal */
+export function isWildcard(host: string): boolean {
+  return host === "0.0.0.0" || host === "::";
+}

@@ -74,6 +74,8 @@ export type TransportEvent =
       readonly kind: "peer-refused";
       readonly peer: NodeId;
       readonly address: string;
+      /** The addresses that the peer advertised, if its hello had any. */
+      readonly advertised?: readonly string[];
       readonly cause: RefusalCauseName;
       readonly text: string;
       readonly remedy: string;

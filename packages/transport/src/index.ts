@@ -3,7 +3,7 @@
  */
 
 export { ByteWriter } from "@quorate/bytes";
-export { formatAddress, type HostPort, isAddress, parseAddress } from "./address.ts";
+export { formatAddress, type HostPort, isAddress, isLoopback, isWildcard, parseAddress } from "./address.ts";
 export { isForHost } from "./certificates/certificate-fields.ts";
 export type { SelfSigned } from "./certificates/certificate-maker.ts";
 export {
@@ -43,7 +43,7 @@ export {
   type MemoryNetworkOptions,
 } from "./memory/memory-network.ts";
 export { MemoryTransport, type MemoryTransportOptions } from "./memory/memory-transport.ts";
-export { findOwnHost, isLoopback, isWildcard, resolveName } from "./names.ts";
+export { findOwnHost, resolveName } from "./names.ts";
 export { makeNodeClock, type NodeClock, nodeRandom, nodeWallClock } from "./node-seams.ts";
 export { RateLimit } from "./snapshots/rate-limit.ts";
 export { nodeSockets, type Sockets } from "./sockets.ts";

@@ -6,7 +6,7 @@ import { createSocket } from "node:dgram";
 import { lookup, resolveSrv } from "node:dns/promises";
 import { isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
-import { formatAddress, isAddress, parseAddress } from "./address.ts";
+import { formatAddress, isAddress, isLoopback, parseAddress } from "./address.ts";
 import { TransportError } from "./transport-error.ts";
 
 /** A name stands for its A and AAAA records. Without a port, it stands for its SRV records if it has no others or begins with `_`. @internal */
@@ -30,16 +30,6 @@ export async function resolveName(name: string, defaultPort: number): Promise<re
   }
 }
 
-/** Whether a host is this machine for itself only. @internal */
-export function isLoopback(host: string): boolean {
-  return /^(?:localhost|127(?:\.\d+){3}|::1)$/i.test(host);
-}
-
-/** Whether a host stands for all interfaces. @internal */
-export function isWildcard(host: string): boolean {
-  return host === "0.0.0.0" || host === "::";
-}
-
 /**
  * The IP address at which peers reach a machine that listens on `wildcard`: the source of its route to the nodes to join, or else its
  * only address. No packet is sent.
@@ -48,13 +38,19 @@ export function isWildcard(host: string): boolean {
  */
 export async function findOwnHost(names: readonly string[], wildcard: string, port: number): Promise<string> {
   const sources: string[] = [];
+  const hosts: string[] = [];
   for (const name of names) {
     for (const address of await resolveName(name, port).catch(() => [])) {
       const to = parseAddress(address);
+      hosts.push(to.host);
       const source = isIPv6(to.host) && wildcard !== "::" ? null : await sourceOfRoute(to.host, to.port);
       if (source !== null && !isLoopback(source)) return source;
       if (source !== null) sources.push(source);
     }
+  }
+  if (wildcard !== "::" && hosts.length > 0 && hosts.every((host) => isIPv6(host))) {
+    const text = `${names.join(", ")} has only IPv6 addresses, and ${wildcard} is for IPv4; listen on [::] instead`;
+    throw new TransportError("config", text, false);
   }
   const own = Object.values(networkInterfaces())
     .flatMap((addresses) => addresses ?? [])

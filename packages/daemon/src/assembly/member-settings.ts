@@ -45,16 +45,14 @@ export async function memberSettings(
   onWaiting: WaitListener,
   signal?: AbortSignal,
 ): Promise<StartStoreSettings> {
-  const { walDir, peerTls, leaseReads, autoCompaction, corruptCheckMs, initialCorruptCheck } = settings;
-  const tls = peerTls === null ? {} : { tls: peerFiles(peerTls) };
+  const { walDir, leaseReads, autoCompaction, corruptCheckMs, initialCorruptCheck } = settings;
   // What a request holds is a little longer when it is encrypted.
   const sealedBytes = settings.encryption === undefined ? 0 : sealedBytesMax;
   const commandBytesMax = settings.requestBytesMax + sealedBytes;
   const unitBytes = 2 * commandBytesMax + envelopeBytes;
   return {
     ...(await identity(host, settings, onWaiting, signal)),
-    ...tls,
-    ...secretOf(settings),
+    ...peerAccess(settings),
     ...formingOf(settings),
     signal,
     name: settings.name,
@@ -112,7 +110,7 @@ async function identity(
   onWaiting: WaitListener,
   signal: AbortSignal | undefined,
 ): Promise<Pick<StartStoreSettings, "id" | "clusterId" | "peers" | "join" | "origin">> {
-  const { initialCluster, clusterToken, peerTls } = settings;
+  const { initialCluster, clusterToken } = settings;
   const restored = await readRestoredOn(host.disk, settings.dataDir);
   if (restored !== null) return restored;
   const peers = initialCluster.map(({ name, peerUrls }) => ({ name, addresses: peerUrls.map(peerAddress) }));
@@ -136,14 +134,20 @@ async function identity(
     timeoutMs: lookUpMs,
     onWaiting,
     signal,
-    ...secretOf(settings),
-    ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),
+    ...peerAccess(settings),
   });
   return { id, clusterId, peers: members, join: true };
 }
 
-function secretOf({ peerSecret }: ServerSettings): Pick<StartStoreSettings, "secret"> {
-  return peerSecret === undefined ? {} : { secret: peerSecret };
+/** How this member authenticates to its peers. */
+export function peerAccess({
+  peerTls,
+  peerSecret,
+}: ServerSettings): Pick<StartStoreSettings, "tls" | "secret"> {
+  return {
+    ...(peerTls === null ? {} : { tls: peerFiles(peerTls) }),
+    ...(peerSecret === undefined ? {} : { secret: peerSecret }),
+  };
 }
 
 function formingOf(settings: ServerSettings): FormingSettings & Pick<StartStoreSettings, "join"> {
@@ -171,6 +175,11 @@ export async function withOwnHost(settings: ServerSettings): Promise<ServerSetti
     return settings;
   const [, peerHost = "", port] = /^\[?(.*?)\]?:(\d+)$/.exec(peerAddress(advertisePeerUrls[0] ?? "")) ?? [];
   const host = isWildcard(peerHost) ? await findOwnHost(names, peerHost, Number(port)) : peerHost;
+  const v4Url = advertiseClientUrls.find((url) => url.includes("//0.0.0.0:"));
+  if (host.includes(":") && v4Url !== undefined)
+    throw new Error(
+      `this member's address is ${host}, but ${v4Url} is for IPv4; listen on [::], or advertise other client URLs`,
+    );
   const replaced = (urls: readonly string[]): readonly string[] =>
     urls.map((url) => url.replace(wildcard, host.includes(":") ? `[${host}]` : host));
   return {

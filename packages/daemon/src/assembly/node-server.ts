@@ -26,7 +26,7 @@ import {
   startStoreMemberOn,
 } from "@quorate/store-member/node";
 import { assembleServer, type MemberWiring, type StartedMember } from "./assemble-server.ts";
-import { memberSettings, withOwnHost } from "./member-settings.ts";
+import { memberSettings, peerAccess, withOwnHost } from "./member-settings.ts";
 import { serverSettingNames } from "./setting-names.ts";
 
 /**
@@ -95,30 +95,31 @@ export async function startMemberOn(
 }
 
 /** Creates a one-member cluster from the member's data, if `forceNewCluster` is set. @throws MemberError `refused`, StorageError */
-async function applyForceNewCluster(
-  host: StoreHost,
-  {
+async function applyForceNewCluster(host: StoreHost, settings: ServerSettings, log: Logger): Promise<void> {
+  const {
     forceNewCluster: isWanted,
     forceNewClusterBumpRevision: bumpRevision = 0,
     dataDir,
     walDir,
-  }: ServerSettings,
-  log: Logger,
-): Promise<void> {
+  } = settings;
   if (!isWanted) {
     await allowNewClusterOn(host, dataDir);
     return;
   }
-  const made = await forceNewClusterOn(host, {
-    dataDir,
-    bumpRevision,
-    ...(walDir === null ? {} : { walDir }),
-  });
+  const made = await forceNewClusterOn(
+    host,
+    {
+      dataDir,
+      bumpRevision,
+      ...(walDir === null ? {} : { walDir }),
+    },
+    peerAccess(settings),
+  );
   log(
     "new-cluster-forced",
     made === null
       ? "no new cluster was created: the data directory is empty, or an earlier start created it. Remove --force-new-cluster; the flag takes effect again only after a start without it"
-      : `a new cluster was created from the data of ${made.self.name}, which is its only member, with all entries up to ${made.index - 1}. Add the others with quorate member add and empty data directories, and remove --force-new-cluster`,
+      : `a new cluster was created from the data of ${made.self.name}, which is its only member, with all entries up to ${made.index - 1}. ${settings.join === undefined ? "Add the others with quorate member add and empty data directories" : "The others join by themselves"}, and remove --force-new-cluster`,
   );
   if (made === null) return;
   log(

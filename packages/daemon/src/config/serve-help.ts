@@ -57,6 +57,11 @@ export const helpNotes = `Timing:
   has etcd's default, and timeouts are random between the election timeout and
   twice that. In both cases the range grows while links or disks are slow.
 
+Joining:
+  With --join, --name defaults to the host name, and the advertised URLs to
+  those that the member listens on, with this machine's address for a wildcard.
+  With --peer-secret-file too, peers are served on http://0.0.0.0:2380.
+
 Syntax:
   --flag VALUE, --flag=VALUE or -flag VALUE. A switch: --flag or --flag=false.
   TIME is a Go duration: 300ms, 5s, 1h30m. Flags that were experimental in etcd

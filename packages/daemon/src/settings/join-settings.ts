@@ -75,11 +75,10 @@ export function readJoining(values: FlagValues, listenPeerUrls: readonly string[
       `${values.shown(flag)}: "${wrong}" must be HOST, HOST:PORT or [IPv6]:PORT, without a scheme`,
     );
   // As in etcd, the records name the members of a new cluster.
-  const expectsAll =
-    domain !== "" && !values.has("bootstrap-expect") && values.choice("initial-cluster-state") === "new";
+  const expect = domain !== "" && !values.has("bootstrap-expect") ? "all" : values.number("bootstrap-expect");
   return {
     join,
-    bootstrapExpect: expectsAll ? "all" : values.number("bootstrap-expect"),
+    bootstrapExpect: values.choice("initial-cluster-state") === "existing" ? 0 : expect,
     zone: values.text("zone"),
     leaderPriority: values.number("leader-priority"),
     autopilot: {

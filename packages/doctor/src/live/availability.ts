@@ -72,6 +72,26 @@ export function noQuorum(cluster: Cluster): readonly Draft[] {
         ],
       },
     ];
+  const waiting = responding.filter(
+    (member) =>
+      !member.isLearner &&
+      (isStarting(member) || (member.status === null && member.accessError === undefined)),
+  );
+  if (waiting.length > spare)
+    return [
+      {
+        ...critical,
+        confidence: "medium",
+        title: `writes have stopped: ${subjectOf(waiting, "is", "are")} running, but not taking part`,
+        members: waiting,
+        cause: "a member that is still starting, or that has lost its data and waits to join, does not vote",
+        remedy: [
+          readLogsStep(waiting),
+          "if most voters have lost their data, follow the runbook for a lost majority (quorate rescue)",
+          health,
+        ],
+      },
+    ];
   const forMs = Math.min(...voters.map(({ leaderlessMs }) => leaderlessMs ?? Number.POSITIVE_INFINITY));
   if (forMs < thresholds.electionMs)
     return [

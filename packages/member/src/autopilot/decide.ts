@@ -48,19 +48,31 @@ export function decide(view: ClusterView): Decision | null {
   );
 }
 
-/** Lets a standby take the vote of a member that is about to stop; null if none can. */
+/**
+ * The next step that takes the vote from a member that is about to stop; null if there is none. The only voter first needs a second
+ * one, to which it can pass the leadership.
+ */
 export function decideHandover(view: ClusterView, leaving: NodeId): Decision | null {
   const rules = new Rules(view);
-  const voter = rules.movable.find(({ id }) => id === leaving);
-  return voter === undefined ? null : rules.swap(voter, rules.stable, `${voter.label} is stopping`);
+  const voters = view.members.filter(({ isVoter }) => isVoter);
+  const voter = voters.find(({ id }) => id === leaving);
+  if (voter === undefined) return null;
+  const cause = `${voter.label} is stopping`;
+  const swap = rules.swap(voter, rules.stable, cause);
+  if (leaving === view.leader)
+    return voters.length === 1 && swap !== null ? { promote: swap.promote, reason: swap.reason } : null;
+  const isSurplus =
+    voters.length > view.wantedVoters && voters.every((one) => one === voter || one.healthyMs !== null);
+  return isSurplus ? { demote: leaving, reason: `${cause}, so it becomes a standby` } : swap;
 }
 
 class Rules {
-  /** The voters that may lose their vote, and the standbys that may get one. */
-  readonly movable: readonly Observed[];
+  /** The standbys that may get a vote. */
   readonly stable: readonly Observed[];
   private readonly view: ClusterView;
   private readonly voters: readonly Observed[];
+  /** The voters that may lose theirs. */
+  private readonly movable: readonly Observed[];
   private readonly standbys: readonly Observed[];
 
   constructor(view: ClusterView) {

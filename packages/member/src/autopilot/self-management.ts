@@ -39,6 +39,7 @@ export class SelfManagement implements Management {
   }
 
   poll(): void {
+    if (this.isStopping) return;
     this.parts?.autopilot.poll();
     this.parts?.presence.poll();
   }
@@ -56,6 +57,11 @@ export class SelfManagement implements Management {
       return encodeMessage(describeMembership(this.deps.engine, question.id));
     }
     if (this.parts === null) throw staticMember("this member");
+    if (this.deps.engine.conditions.hasLostQuorum) {
+      const remedy =
+        "start its voters or, if most of them have lost their data, restart a survivor once with --force-new-cluster";
+      throw definiteError("no-quorum", `its cluster has no quorum; ${remedy}`);
+    }
     return encodeMessage(await this.register(question.candidate));
   }
 
@@ -71,6 +77,8 @@ export class SelfManagement implements Management {
     for (let attempt = 0; attempt < handoverAttempts; attempt++) {
       if (!engine.isRunning || conditions.hasLostQuorum || !node.config.voters.includes(id)) return;
       try {
+        if (node.config.voters.length === 1) await admin({ kind: "hand-over", id }, leaderTimeoutMs);
+        if (node.config.voters.length === 1) return;
         if (node.role === Role.leader) await stepDown(engine, { force: true });
         await admin({ kind: "hand-over", id }, leaderTimeoutMs);
         return;

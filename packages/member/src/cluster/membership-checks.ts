@@ -100,10 +100,12 @@ export class MembershipChecks {
     );
   }
 
-  /** Null if another permanent learner is within the limit. */
+  /** Null if another permanent learner is within the limit. Standbys do not count. */
   learnerBound(learnersMax: number): MemberError | null {
     const { roster } = this.engine.replica;
-    const learners = this.engine.node.config.learners.filter((id) => roster.get(id)?.awaitsVote !== true);
+    const learners = this.engine.node.config.learners.filter(
+      (id) => roster.get(id)?.awaitsVote !== true && roster.get(id)?.placement === undefined,
+    );
     if (learners.length < learnersMax) return null;
     return definiteError(
       "too-many-learners",

@@ -5,6 +5,7 @@
 
 import type { NodeId, Random } from "@quorate/raft";
 import type { JoinRecord } from "@quorate/storage";
+import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { randomIncarnation } from "../cluster/bootstrap.ts";
 import { definiteError } from "../member-error.ts";
@@ -41,7 +42,10 @@ export type NewcomerDeps = {
 /** The pause between polls per address, while progress is possible and while it is not. */
 const busyPauseMs = 15;
 const idlePauseMs = 500;
-/** How long a quorum waits for silent addresses, which may belong to a cluster. */
+/**
+ * How long a quorum waits for silent addresses, which may belong to a cluster, and how long a node waits after its start: members
+ * that its names omit dial its address at least every two seconds if it was one of them.
+ */
 const patienceMs = 3000;
 /** After so long without progress, and up to twice that, any node starts a ballot. */
 const stallMs = 3000;
@@ -57,6 +61,7 @@ export class Newcomer {
   private hasSeenCluster = false;
   /** Since when the responders have been a quorum; null while they are none. */
   private quorumSinceMs: number | null = null;
+  private startedAtMs = 0;
   private leadAtMs = 0;
   private reported = { reason: "", atMs: 0 };
 
@@ -83,6 +88,7 @@ export class Newcomer {
     const unlock = await record.lock();
     try {
       await this.load();
+      this.startedAtMs = clock.now();
       this.reported = { reason: "", atMs: clock.now() + firstReportMs - reportEveryMs };
       for (let reason = "no node has responded yet"; ; ) {
         throwIfAborted(signal, reason);
@@ -158,7 +164,8 @@ export class Newcomer {
       this.leadAtMs = nowMs + stallMs + random.below(stallMs);
     }
     const objection = this.objection(poll, peers);
-    const isPatient = poll.failures.length > 0 && nowMs - (this.quorumSinceMs ?? nowMs) < patienceMs;
+    const isPatient =
+      nowMs - (poll.failures.length > 0 ? (this.quorumSinceMs ?? nowMs) : this.startedAtMs) < patienceMs;
     const isFirst = [...peers].every(([id, { expect }]) => expect === 0 || self.id < id);
     const own = this.vote ?? noVote;
     const { vote, chosen } = advance({
@@ -202,6 +209,10 @@ export class Newcomer {
   /** Why no new cluster may be proposed, however many nodes respond; null if one may. */
   private objection({ failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string | null {
     const refusal = failures.find(({ isRefusal }) => isRefusal);
+    // The refusal reads "cluster OWN is not OTHER".
+    const otherCluster = /^cluster \w+ is not (\w+)$/.exec(refusal?.text ?? "")?.[1];
+    if (otherCluster !== undefined)
+      return `${refusal?.address} has another cluster token; to join its cluster, use the same token or --initial-cluster-id ${otherCluster}`;
     if (refusal !== undefined)
       return `${refusal.address} may belong to a cluster, and responds: ${refusal.text}`;
     const witness = [...peers.values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
@@ -213,7 +224,11 @@ export class Newcomer {
   }
 
   private describeShortage({ named, failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string {
-    const missing = describeFailures(failures);
+    const isLocal = (address: string): boolean =>
+      !isAddress(address) || isLoopback(parseAddress(address).host);
+    const isHidden =
+      this.deps.self.addresses.every(isLocal) && !failures.every(({ address }) => isLocal(address));
+    const missing = `${isHidden ? "; other machines cannot reach this node, which listens on a loopback address without --peer-secret-file" : ""}${describeFailures(failures)}`;
     if (this.expect === 0)
       return `no member of a cluster responds, and this node bootstraps none without an expected number of founders${missing}`;
     const nodes = [this.deps.self, ...[...peers.values()].map(({ node }) => node)];
@@ -227,7 +242,8 @@ export class Newcomer {
       const names = founders.map(({ name }) => name).toSorted();
       return `found ${founders.length} of ${this.expect} founders (${names.join(", ")})${clash}${missing}`;
     }
-    if (this.quorumSinceMs !== null) return `the founders are agreeing on the member list${missing}`;
+    if (this.quorumSinceMs !== null)
+      return `the founders are waiting a moment for an existing cluster, and agreeing on the member list${missing}`;
     const responding = named.filter((id) => id !== null).length;
     return `only ${responding} of the ${named.length} addresses to join respond, and a new cluster needs more than half${missing}`;
   }

@@ -17,7 +17,7 @@ import {
 import type { Host } from "../host.ts";
 import { definiteError } from "../member-error.ts";
 import { Discovery } from "./discovery.ts";
-import { decodePromises } from "./messages.ts";
+import { decodePromises, decodeStatus, encodeMessage } from "./messages.ts";
 import { advertisedMax, type Forming } from "./settings.ts";
 
 /** The settings that say where a node is and how it authenticates. */
@@ -96,4 +96,24 @@ export async function wasRemoved(
     .then(() => resolve(false))
     .finally(close);
   return promise.finally(cancel);
+}
+
+/** Whether the process at an address says that it has no data, and so is no member. @throws TransportError `config` @internal */
+export async function isNewcomerAt(
+  { sockets, clock, wallNow }: Host,
+  { tls, secret }: PeerAccess,
+  { clusterId, memberId }: Identity,
+  address: string,
+): Promise<boolean> {
+  const inquirer = await Inquirer.open({
+    clusterId,
+    sockets,
+    clock,
+    wallNow,
+    tls: tls ?? null,
+    secret: secret ?? null,
+  });
+  const response = await inquirer.ask(address, encodeMessage({ ask: "status", id: memberId, at: [] }));
+  inquirer.close();
+  return response.ok && decodeStatus(response.bytes).stage === "newcomer";
 }

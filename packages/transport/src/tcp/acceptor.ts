@@ -277,6 +277,7 @@ class PendingConnection {
       kind: "peer-refused",
       peer: hello.from,
       address: this.address,
+      advertised: hello.addresses,
       cause,
       text: detail,
       remedy,

@@ -91,8 +91,12 @@ function rowsOf({ members }: AutopilotView): string[][] {
   ]);
 }
 
-function summaryOf({ isPaused, wantedVoters, voters, failureTolerance }: AutopilotView): string {
-  const state = isPaused ? "paused" : "running";
+function summaryOf({ isPaused, wantedVoters, voters, failureTolerance, members }: AutopilotView): string {
+  const state = isPaused
+    ? "paused"
+    : members.some(({ role }) => role === "leader")
+      ? "running"
+      : "waiting for a leader";
   return `The autopilot is ${state}: ${voters} of ${wantedVoters} wanted voters, failure tolerance ${failureTolerance}`;
 }
 

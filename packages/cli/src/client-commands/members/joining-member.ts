@@ -54,7 +54,7 @@ export function startHint(joining: JoiningMember): string {
     `--initial-advertise-peer-urls ${shellWord(urls.join(","))}`,
   ];
   const notes = [
-    "Add the flags that the other members have for client TLS, authentication, encryption and timing.",
+    "Add the flags that the other members have for client TLS, authentication, encryption, timing and a peer secret.",
   ];
   if (urls.some((url) => url.startsWith("https:"))) {
     flags.push('--peer-cert-file "$PEER_CERT" --peer-key-file "$PEER_KEY" --peer-trusted-ca-file "$PEER_CA"');
