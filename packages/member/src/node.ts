@@ -52,7 +52,6 @@ import { resolveTiming, tickMs } from "./timing.ts";
 export { checkNodeVersion, NodeDisk, renameFile, replaceFile, syncDirectory } from "@quorate/storage";
 /** Node's clock and random source, and certificate handling, for servers that apply the same rules to clients. */
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */
-/* oxlint-enable typescript/no-deprecated */
 export {
   type CertificateEnd,
   type CertificateRefusal,
@@ -73,6 +72,7 @@ export {
   type Sockets,
   subjectOf,
 } from "@quorate/transport";
+/* oxlint-enable typescript/no-deprecated */
 export { isNewcomerAt } from "./forming/node-forming.ts";
 export { type Host, makeNodeHost, nodeSettingNames };
 
