@@ -421,12 +421,17 @@ export class Member<Result> {
     return this.stopping;
   }
 
+  /** The first step of {@link stop}, for an owner that has more to shut down in between. Never rejects. @internal */
+  handOverVote(): Promise<void> {
+    return this.deps.server.management.handOverVote();
+  }
+
   private async stopOnce(): Promise<void> {
+    await this.handOverVote();
     if (this.isLeader && this.engine.isRunning && this.engine.conditions.bestSuccessor() !== none) {
       // Best effort: without it, the other members notice after an election timeout.
       await this.stepDown({ force: true }).catch(() => undefined);
     }
-    await this.deps.server.management.handOverVote();
     await this.engine.stop();
     await this.deps.close();
   }

@@ -144,7 +144,7 @@ test("a roster of the first format is read", () => {
   copy.decode(roster.encode());
   assert.deepEqual([copy.list(), copy.history(), copy.removed()], [roster.list(), roster.history(), [7]]);
   assert.throws(
-    () => copy.decode(text(JSON.stringify({ ...old, format: 3 }))),
-    /format 3, but this member supports only 1 and 2/,
+    () => copy.decode(text(JSON.stringify({ ...old, format: 4 }))),
+    /format 4, but this member supports only 1 to 3/,
   );
 });

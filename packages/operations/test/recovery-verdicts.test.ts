@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareMetrics } from "../src/recovery/load-metrics.ts";
-import { judge } from "../src/recovery/state-comparison.ts";
+import { confirmed, judge } from "../src/recovery/state-comparison.ts";
 
 test("a member that differs from a majority is wrong; without a majority there is no verdict", () => {
   const verdicts = (...sums: readonly string[]): readonly string[] =>
@@ -48,4 +48,21 @@ test("a metric regresses if it is worse both by percentage and by an absolute mi
     false,
   );
   assert.deepEqual(worse({ writesPerSecond: 5000, p99Ms: 1, cpuMsPerThousand: 1 }), []);
+});
+
+test("checksums differ for good only between members that have re-encrypted equally far", () => {
+  const sums = (...counts: readonly (number | null)[]): readonly string[] => {
+    const readings = counts.map((reencryptions, at) => ({
+      id: "",
+      name: "",
+      endpoint: "",
+      problem: "",
+      sha256: `sum ${at}`,
+      reencryptions,
+    }));
+    return confirmed(readings, readings).map(({ sha256 }) => sha256);
+  };
+  assert.deepEqual(sums(3, 3), ["sum 0", "sum 1"]);
+  assert.deepEqual(sums(3, 2), ["", ""]);
+  assert.deepEqual(sums(null, null), ["", ""]);
 });

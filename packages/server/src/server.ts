@@ -100,6 +100,7 @@ export class Server {
     health.refusal = "the server is stopping";
     // Leadership moves first, so that the next leader can serve the disconnected clients immediately.
     const { member } = this.storeMember;
+    await member.handOverVote();
     if (member.isLeader) await member.stepDown({ force: true }).catch(() => undefined);
     await rpc.stop(stopGraceMs, etcdError("serverStopped"));
     await teardown.run();

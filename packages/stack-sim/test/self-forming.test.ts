@@ -280,3 +280,12 @@ scenario(
     await cluster.until(() => cluster.running.length === 3 && cluster.roles === "abc+");
   },
 );
+
+scenario("a standby notices that the quorum is lost, like a voter", async (cluster) => {
+  await cluster.form("abcd");
+  const followers = cluster.voters.replace(cluster.leader?.name ?? "", "");
+  await cluster.stop(followers);
+  await cluster.until(() => cluster.running.every((member) => member.health().hasLostQuorum), 10_000);
+  cluster.start(followers);
+  await cluster.until(() => cluster.running.length === 4);
+});

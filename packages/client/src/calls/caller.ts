@@ -168,6 +168,7 @@ export class Caller {
   /** Makes sure that there is a connection, and a token. Throws ClientError. */
   async connect(options: CallOptions): Promise<void> {
     const plan = this.plan({ path: "" }, {}, options);
+    let earlier: ClientError | null = null;
     for (let failures = 1; ; failures += 1) {
       try {
         await this.connected(plan);
@@ -175,6 +176,9 @@ export class Caller {
         return;
       } catch (cause) {
         const error = toClientError(cause);
+        // An attempt that the deadline has cut short says less than the one before it.
+        if (earlier?.code === error.code && this.leftMs(plan) <= 0) throw earlier;
+        earlier = error;
         if (!mayTryAgain(error, plan)) throw error;
         await this.waitUntilFirst(error, this.balancer.endpoints.length * failures, new Set(), plan);
       }

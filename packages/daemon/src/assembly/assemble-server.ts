@@ -234,6 +234,7 @@ async function assemble(
         settings.peerTls !== null,
         (revision) => storeMember.sha256(revision),
         new ConnectionDrain(storeMember, rpc, clock),
+        () => storeMember.store.encryption?.resealings ?? 0,
       ),
     );
     storeMember.member.subscribe(({ source, event }) => {

@@ -158,12 +158,6 @@ export const schema = [
         help: "file with a random secret of at least 16 characters that all members share; it authenticates and encrypts peer traffic in place of certificates",
       },
       {
-        name: "zone",
-        kind: "text",
-        feeds: "zone",
-        help: "failure domain of this member, such as a rack; voters are spread over zones",
-      },
-      {
         name: "leader-priority",
         kind: "whole",
         default: "0",
@@ -523,7 +517,8 @@ export const schema = [
       name: "zone",
       kind: "text",
       support: "quorate",
-      help: "zone of this member; its DNS responses prefer instances in the same zone",
+      feeds: "zone",
+      help: "zone of this member, such as a rack; its DNS responses prefer instances in the same zone, and with --join voters are spread over zones",
     },
   ]),
   ...section("Maintenance", [

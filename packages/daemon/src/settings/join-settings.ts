@@ -16,7 +16,6 @@ type Joining = Pick<ServerSettings, "join" | "bootstrapExpect" | "zone" | "leade
 
 const dependentFlags = [
   "bootstrap-expect",
-  "zone",
   "leader-priority",
   "autopilot-stable-time",
   "autopilot-dead-voter-time",

@@ -2,7 +2,7 @@
  * Connects a running member to the nodes that look for a cluster and, if it found its own by name, to its autopilot.
  */
 
-import { Role } from "@quorate/raft";
+import { none, Role } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
 import { stepDown } from "../cluster/step-down.ts";
 import { pause } from "../cluster/waiting.ts";
@@ -19,11 +19,13 @@ export type SelfForming = Forming & { readonly self: Candidate; readonly discove
 
 /** How long a node waits for the leader to register it, or to find a standby for its vote. */
 const leaderTimeoutMs = 2500;
-const handoverAttempts = 4;
+/** Enough to sit out an election with the default timing. */
+const handoverAttempts = 10;
 
 export class SelfManagement implements Management {
   isStopping = false;
   private readonly deps: ManagementDeps;
+  private heard = { messages: 0, atMs: 0 };
   /** Null for a static member. */
   private readonly parts: { discovery: Discovery; autopilot: Autopilot; presence: Presence } | null = null;
 
@@ -38,10 +40,20 @@ export class SelfManagement implements Management {
     };
   }
 
-  poll(): void {
+  poll(nowMs: number): void {
     if (this.isStopping) return;
     this.parts?.autopilot.poll();
     this.parts?.presence.poll();
+    if (this.parts !== null) this.watchLeader(nowMs);
+  }
+
+  /** A learner never campaigns, so it would believe in a lost leader for ever, and let its clients wait. Only leaders send it messages. */
+  private watchLeader(nowMs: number): void {
+    const { id, node, conditions, receivedMessages } = this.deps.engine;
+    if (receivedMessages !== this.heard.messages || node.lead === none)
+      this.heard = { messages: receivedMessages, atMs: nowMs };
+    else if (nowMs - this.heard.atMs > 2 * conditions.electionMs.high && node.config.learners.includes(id))
+      node.forgetLeader();
   }
 
   async serve(request: AutopilotRequest): Promise<unknown> {
@@ -71,8 +83,9 @@ export class SelfManagement implements Management {
     const hasStandby = node.config.learners.some(
       (other) => replica.roster.get(other)?.placement !== undefined,
     );
-    if (this.parts === null || !hasStandby) return;
+    if (this.parts === null || this.isStopping) return;
     this.isStopping = true;
+    if (!hasStandby) return;
     // Another member that is stopping may be passing the leadership on, even to this one.
     for (let attempt = 0; attempt < handoverAttempts; attempt++) {
       if (!engine.isRunning || conditions.hasLostQuorum || !node.config.voters.includes(id)) return;
@@ -81,7 +94,7 @@ export class SelfManagement implements Management {
         if (node.config.voters.length === 1) return;
         if (node.role === Role.leader) await stepDown(engine, { force: true });
         await admin({ kind: "hand-over", id }, leaderTimeoutMs);
-        return;
+        if (node.lead !== id) return;
       } catch (error) {
         if (!(error instanceof MemberError && error.definite)) return;
         await pause(engine, 50);

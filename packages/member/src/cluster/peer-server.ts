@@ -58,7 +58,7 @@ export type Management = {
   /** Whether this member must not be given a vote or the leadership any more. */
   readonly isStopping: boolean;
   /** Called ten times per second. */
-  poll(): void;
+  poll(nowMs: number): void;
   /** Serves a request on the leader. @throws MemberError */
   serve(request: AutopilotRequest): Promise<unknown>;
   /** Null for an inquiry of another kind. @throws FormatError, MemberError */

@@ -61,6 +61,8 @@ export class Engine implements LoopContext {
   readonly linkErrors: LinkErrors;
   readonly advertised: readonly string[] | null;
   readonly followsMoves: boolean;
+  /** The number of Raft messages so far. */
+  receivedMessages = 0;
   readonly replica: Replica<unknown>;
   readonly limits: MemberLimits;
   readonly timing: TickTiming;
@@ -280,6 +282,7 @@ export class Engine implements LoopContext {
       this.refuse(message);
       return;
     }
+    this.receivedMessages++;
     // With fewer slots than peers, the fastest response to every heartbeat would be the one that is dropped.
     const { length } = this.inbox;
     if (length >= this.limits.inboxMax && length >= this.transport.peers().length) {

@@ -57,6 +57,9 @@ type MemberRevision = {
 };
 type Checksum = Pick<ComparedMember, "id" | "name" | "endpoint" | "sha256" | "problem">;
 
+/** `reencryptions` is null if values were re-encrypted during the hashing. */
+type Reading = Checksum & { readonly reencryptions?: number | null };
+
 /**
  * Compares the data of all members. Members that are not among the endpoints are reached at the client URLs that they publish.
  * A difference or an unreachable member is part of the result, not an error.
@@ -90,9 +93,9 @@ async function compareStates(access: ClusterAccess, signal: AbortSignal): Promis
   const responding = [...known.values()];
   const current = responding.filter(({ isCurrent }) => isCurrent);
   const revision = Math.min(...(current.length > 0 ? current : responding).map((member) => member.revision));
-  const collect = (): Promise<readonly Checksum[]> =>
+  const collect = (): Promise<readonly Reading[]> =>
     Promise.all(
-      members.map(async ({ id, name, clientURLs }): Promise<Checksum> => {
+      members.map(async ({ id, name, clientURLs }): Promise<Reading> => {
         const member = { id: id.toString(16), name, endpoint: known.get(id)?.endpoint ?? "", sha256: "" };
         if (member.endpoint !== "")
           return { ...member, ...(await digestOf(access, member.endpoint, revision, signal)) };
@@ -106,7 +109,9 @@ async function compareStates(access: ClusterAccess, signal: AbortSignal): Promis
   const isDifferent = new Set(initial.map(({ sha256 }) => sha256).filter((sum) => sum !== "")).size > 1;
   const checksums = isDifferent ? confirmed(initial, await collect()) : initial;
   signal.throwIfAborted();
-  const judged = judge(checksums).toSorted((one, other) => (one.name < other.name ? -1 : 1));
+  const judged = judge(
+    checksums.map(({ id, name, endpoint, sha256, problem }) => ({ id, name, endpoint, sha256, problem })),
+  ).toSorted((one, other) => (one.name < other.name ? -1 : 1));
   return { revision, members: judged, isConsistent: judged.every(({ verdict }) => verdict === "same") };
 }
 
@@ -124,11 +129,18 @@ function readRevisions(access: ClusterAccess, endpoints: readonly string[], sign
   );
 }
 
-/** Re-encryption changes a checksum without changing the revision, so a difference counts only if no checksum changes. */
-function confirmed(first: readonly Checksum[], second: readonly Checksum[]): readonly Checksum[] {
+/**
+ * Re-encryption changes a checksum without changing the revision, so a difference counts only if no checksum changes, and no
+ * member lags behind in the re-encryption. Earlier releases do not report how far they are.
+ */
+export function confirmed(first: readonly Reading[], second: readonly Reading[]): readonly Reading[] {
+  const counts = new Set(
+    second.filter(({ sha256 }) => sha256 !== "").map(({ reencryptions }) => reencryptions),
+  );
+  counts.delete(undefined);
   const sums = second.map(({ sha256 }) => sha256).filter((sum) => sum !== "");
   const isStable = second.every(({ sha256 }, at) => sha256 === "" || sha256 === first[at]?.sha256);
-  if (isStable || new Set(sums).size <= 1) return second;
+  if ((isStable && counts.size <= 1 && !counts.has(null)) || new Set(sums).size <= 1) return second;
   const problem = "checksums change while values are re-encrypted: try again when that is done";
   return second.map((member) => ({ ...member, sha256: "", problem: member.problem || problem }));
 }
@@ -153,7 +165,7 @@ async function digestOf(
   endpoint: string,
   revision: number,
   signal: AbortSignal,
-): Promise<{ readonly sha256: string; readonly problem: string }> {
+): Promise<Pick<Reading, "sha256" | "problem" | "reencryptions">> {
   try {
     const page = await bodyOf(access, {
       endpoint,
@@ -161,8 +173,8 @@ async function digestOf(
       timeoutMs: digestMs,
       signal,
     });
-    const { sha256 } = JSON.parse(Buffer.from(page).toString()) as { readonly sha256: string };
-    return { sha256, problem: "" };
+    const { sha256, reencryptions } = JSON.parse(Buffer.from(page).toString()) as Reading;
+    return { sha256, problem: "", ...(reencryptions === undefined ? {} : { reencryptions }) };
   } catch (error) {
     const isOld = messageOf(error).includes("returned HTTP 404");
     return {

@@ -123,15 +123,30 @@ const isolateRemedy = "bring the others back first, or force it: writes then fai
 /** Hashes all keys that exist at a revision. */
 export type DigestReader = (revision: number) => Promise<Result<Uint8Array>>;
 
+/** The hash of a state. Two can be compared only if their `reencryptions` are equal; null means that values were re-encrypted meanwhile. */
+export type StateDigest = {
+  readonly revision: number;
+  readonly sha256: string;
+  readonly reencryptions: number | null;
+};
+
 /** Serves one member's operators. */
 export class OperatorService {
   private readonly member: Member<unknown>;
   private readonly isTls: boolean;
   private readonly readDigest: DigestReader;
   private readonly drain: ConnectionDrain;
+  private readonly reencryptions: () => number;
 
   /** `isTls` selects the scheme of peer URLs. For `readDigest`, see {@link digest}. */
-  constructor(member: Member<unknown>, isTls: boolean, readDigest: DigestReader, drain: ConnectionDrain) {
+  constructor(
+    member: Member<unknown>,
+    isTls: boolean,
+    readDigest: DigestReader,
+    drain: ConnectionDrain,
+    reencryptions: () => number = () => 0,
+  ) {
+    this.reencryptions = reencryptions;
     this.member = member;
     this.isTls = isTls;
     this.readDigest = readDigest;
@@ -142,9 +157,12 @@ export class OperatorService {
    * Returns the SHA-256 of the keys at a revision, in hex. It must be equal on all members.
    * @throws OperatorError
    */
-  async digest(revision: number): Promise<{ readonly revision: number; readonly sha256: string }> {
+  async digest(revision: number): Promise<StateDigest> {
+    const before = this.reencryptions();
     const digest = await this.withRemedy("", () => this.readDigest(revision));
-    if (digest.ok) return { revision, sha256: Buffer.from(digest.response).toString("hex") };
+    const after = this.reencryptions();
+    const reencryptions = after === before ? after : null;
+    if (digest.ok) return { revision, sha256: Buffer.from(digest.response).toString("hex"), reencryptions };
     const why =
       digest.code === "compacted"
         ? "the revision has been compacted"

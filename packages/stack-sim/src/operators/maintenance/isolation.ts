@@ -28,7 +28,8 @@ export async function isolateAndReinstate(session: OperatorSession, late: LateEf
   await session.untilVoting(machine);
   const id = member.id.toString(16);
   const force = random.chance(250_000);
-  const isNeeded = members.filter(({ isLearner, name }) => !isLearner && name !== "").length === 1;
+  // A voter that has not started yet may do so at any moment.
+  const isNeeded = members.filter(({ isLearner }) => !isLearner).length === 1;
   const anyMember = () => session.access(random.pick(machines));
   const plan = await session.attempt(`plan to isolate ${machine.name}`, planIsolation(anyMember(), id));
   if (isNeeded && plan.kind === "ok" && plan.value.reasons.length === 0)
