@@ -73,7 +73,11 @@ scenario("a member without its disk gets in again, as a new ID", async (cluster)
     );
     assert.equal(cluster.roles, "abc+");
   }
-  assert.ok(cluster.logged(/autopilot: b came back without its data, so b takes the vote of the former ID/));
+  const reasons = cluster.leader?.history().map(({ by }) => by) ?? [];
+  assert.match(
+    reasons.join("\n"),
+    /^autopilot: b came back without its data, so b takes the vote of the former ID/m,
+  );
 });
 
 scenario("dead voters without standbys stay voters", async (cluster) => {
@@ -156,6 +160,8 @@ scenario("members that stop in order hand their votes over, and can come back", 
 
 scenario("joins, wipes and moves among partitions and kills lose no write", async (cluster) => {
   const random = cluster.testbed.world.streams.stream("scenario");
+  // A member that is removed needs a supervisor to restart it.
+  for (const { flags } of cluster.machines("abcde")) flags.delete("autopilot-dead-standby-time");
   await cluster.form("abcde");
   for (let round = 0; round < 8; round++) {
     const heal = cluster.partition(random.sample("abcde".split(""), random.between(0, 2)).join(""));

@@ -93,7 +93,10 @@ export class Conditions {
     this.isRemovalTold = true;
     const { id, replica } = this.loop;
     const name = describeMember(replica.roster.get(id) ?? { id, name: "" });
-    const message = `this member, ${name}, was removed from the cluster (${how}); to rejoin from this machine, remove the data directory and add it as a new member`;
+    const remedy = this.loop.followsMoves
+      ? "start it again"
+      : "remove the data directory and add it as a new member";
+    const message = `this member, ${name}, was removed from the cluster (${how}); to rejoin from this machine, ${remedy}`;
     this.loop.emit({ kind: "membership", step: "removed", message });
   }
 
