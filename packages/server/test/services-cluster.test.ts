@@ -172,6 +172,16 @@ describe("member promote", () => {
     );
     assert.equal(await server.failure(memberPromote, { id: 12n }), "5 etcdserver: member not found");
   });
+
+  it("rejects a member that was added as a voter and has not caught up", async () => {
+    const kit = await ServerKit.started({ names: ["a", "b", "c"] });
+    const { member } = await kit.leader.call(memberAdd, { peerURLs: ["http://d:2380"] });
+    for (const name of ["a", "b", "c"])
+      assert.equal(
+        await kit.server(name).failure(memberPromote, { id: member?.id as bigint }),
+        "9 etcdserver: can only promote a learner member",
+      );
+  });
 });
 
 describe("member remove and update", () => {

@@ -62,6 +62,10 @@ export function registerCluster(router: Router, core: ServerCore): void {
   router.unary(methods.memberPromote, async (request, context) => {
     const id = numberOf(request.id);
     const { member } = core.storeMember;
+    const find = (): MemberInfo | undefined => member.members().find((one) => one.id === id);
+    if (find() === undefined) await core.storeMember.confirm(core.callOptions(context));
+    // To etcd's clients, a member that was added as a voter is one already.
+    if (find()?.awaitsVote === true) throw etcdError("memberNotLearner");
     await member.promoteMember(id, changeOptions(core, context));
     const isVoter = (): boolean => member.status().config.voters.includes(id);
     return { header: core.header(0), members: await membersAfter(core, context, isVoter) };
