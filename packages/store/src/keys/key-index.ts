@@ -254,6 +254,11 @@ export class KeyIndex {
     return this.tables.indexBlocks.read(this.view, id, this.directory.get(place, Column.stamp));
   }
 
+  /** The stored block of a row reflects all versions before this sequence number. */
+  mergedBeforeAt(place: Place): number {
+    return this.directory.get(place, Column.mergedBefore);
+  }
+
   /** The entries of a range that wait for a row's block, in key order. */
   waitingAt(place: Place, range: KeyRange): readonly DeltaEntry[] {
     const head = this.directory.get(place, Column.head);

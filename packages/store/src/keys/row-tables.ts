@@ -92,7 +92,8 @@ function countKey(generation: number): Uint8Array {
   return plainKey(generation, Table.meta, Uint8Array.of(3));
 }
 
-function readCount(view: BackendView, generation: number): number {
+/** The stored number of rows. Throws `corrupt`. */
+export function readCount(view: BackendView, generation: number): number {
   return new ByteReader(contentsOf(countKey(generation), view.get(countKey(generation)))).varint();
 }
 

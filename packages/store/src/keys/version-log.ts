@@ -32,6 +32,14 @@ const shape: DirectoryShape = {
   summed: Column.bytes,
 };
 
+/** A stored block, with the sequence number and the revision of its first version. */
+export type ListedBlock = {
+  readonly id: number;
+  readonly size: number;
+  readonly sequence: number;
+  readonly revision: number;
+};
+
 /** The place of the unfinished block, which has no row. */
 const tailPlace: Place = -2;
 /** A longer value is not split, because the unused end of its last page matters less than another copy. */
@@ -67,6 +75,20 @@ export class VersionLog {
   /** Bytes of the stored blocks and their values. */
   get storedBytes(): number {
     return this.directory.sum(this.directory.first, Number.POSITIVE_INFINITY);
+  }
+
+  /** The stored blocks, in order. */
+  listBlocks(): ListedBlock[] {
+    const { directory } = this;
+    const blocks: ListedBlock[] = [];
+    for (let place = directory.first; place !== nowhere; place = directory.next(place))
+      blocks.push({
+        id: directory.get(place, Column.id),
+        size: directory.get(place, Column.size),
+        sequence: directory.get(place, Column.sequence),
+        revision: directory.get(place, Column.revision),
+      });
+    return blocks;
   }
 
   /** Appends the version with the sequence number {@link nextSequence}. */
@@ -273,7 +295,7 @@ export class VersionLog {
 }
 
 /** The first slot with at least this sequence number. */
-function slotOf(block: Block, sequence: number): number {
+export function slotOf(block: Block, sequence: number): number {
   if (block.count === 0) return 0;
   // Sequence numbers are consecutive until compaction removes some.
   let high = Math.max(0, Math.min(block.count, sequence - sequenceAt(block, 0)));

@@ -24,6 +24,31 @@ import { levelOf, noSkips, type VersionHead } from "./version-record.ts";
 const headerId = 1;
 const writer = new ByteWriter({ capacityBytes: 8192 });
 
+export type VersionsHeader = {
+  readonly nextSequence: number;
+  readonly mergedBefore: number;
+  readonly compactedBefore: number;
+  readonly nextIds: readonly number[];
+  readonly logPages: number;
+  readonly indexPages: number;
+  readonly tail: Block;
+};
+
+/** Throws `corrupt`. */
+export function readHeader(tables: BlockTables, view: BackendView): VersionsHeader {
+  const reader = new ByteReader(tables.header.read(view, headerId));
+  const numbers = {
+    nextSequence: reader.varint(),
+    mergedBefore: reader.varint(),
+    compactedBefore: reader.varint(),
+    nextIds: numberedTables(tables).map(() => reader.varint()),
+    logPages: reader.varint(),
+    indexPages: reader.varint(),
+  };
+  const tail = reader.rest();
+  return { ...numbers, tail: new Block().open(tail, tail.length + checksumBytes).clone() };
+}
+
 export class Versions {
   readonly log: VersionLog;
   readonly index: KeyIndex;
@@ -54,17 +79,16 @@ export class Versions {
   /** As {@link open}, in portions. */
   static *openInSteps(buffer: WriteBuffer, generation: number, tuning: StorageTuning): Steps<Versions> {
     const tables = blockTables(buffer, generation, tuning);
-    const header = new ByteReader(tables.header.read(buffer, headerId));
+    const header = readHeader(tables, buffer);
     const log = new VersionLog(tables, buffer, tuning);
-    log.nextSequence = header.varint();
-    const index = new KeyIndex(tables, buffer, tuning, header.varint());
+    log.nextSequence = header.nextSequence;
+    log.tail = header.tail;
+    const index = new KeyIndex(tables, buffer, tuning, header.mergedBefore);
     const versions = new Versions(tables, log, index);
-    versions.compactedBefore = header.varint();
-    for (const table of numberedTables(tables)) table.nextId = header.varint();
-    log.directory.load(header.varint());
-    index.load(header.varint());
-    const tail = header.rest();
-    log.tail = new Block().open(tail, tail.length + checksumBytes).clone();
+    versions.compactedBefore = header.compactedBefore;
+    for (const [at, table] of numberedTables(tables).entries()) table.nextId = header.nextIds[at] as number;
+    log.directory.load(header.logPages);
+    index.load(header.indexPages);
     const firstReplayed = index.mergedBefore;
     for (let sequence = firstReplayed; sequence < log.nextSequence; sequence++) {
       const record = log.read(sequence);
