@@ -86,17 +86,8 @@ export async function runDaemon(given: Given, host: DaemonHost): Promise<DaemonO
   const manager = await openServiceManager(host.environment, log);
   events.onStatus = (text) => manager.status(text);
   tracing = await startTracing(settings, log);
-  const outcome = await runServer({
-    host,
-    settings,
-    log,
-    recent,
-    audit,
-    events,
-    stopRequested,
-    manager,
-    tracing,
-  });
+  const deps = { host, settings, log, recent, audit, events, stopRequested, manager, tracing };
+  const outcome = await runServers(deps);
   await Promise.all([log.drain(), audit?.drain()]);
   return outcome;
 }
@@ -140,9 +131,40 @@ type RunDeps = {
   readonly tracing: OpenTracing | null;
 };
 
-/** Starts, runs and stops the server. A stop during the start needs no graceful shutdown: no request has been acknowledged yet. */
-async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
-  const { host, settings, log, recent, audit, events, stopRequested, manager, tracing } = deps;
+/** Runs a server, and a new one whenever it has failed because of damage: the start repairs that. */
+async function runServers(deps: RunDeps): Promise<DaemonOutcome> {
+  const { host, settings, log, tracing } = deps;
+  const endClockCheck = settings.timeServer === null ? null : watchClock(settings.timeServer, log);
+  let reload = (): void => undefined;
+  host.onReload(() => reload());
+  let isLoaded = false;
+  const run: RunHooks = {
+    onReload: (listener) => (reload = listener),
+    onLoaded() {
+      if (!isLoaded) host.onLoaded?.();
+      isLoaded = true;
+    },
+  };
+  let outcome = await runServer(deps, run, host.earlyPorts);
+  while (outcome === "repair") outcome = await runServer(deps, run);
+  if (outcome !== "ended") return outcome;
+  endClockCheck?.();
+  await Promise.race([tracing?.close(), new Promise((end) => setTimeout(end, lastTracesMs))]);
+  log.write("stopped", "stopped");
+  return { kind: "stopped" };
+}
+
+/** The host's hooks, which take one listener for the whole process. */
+type RunHooks = Required<Pick<DaemonHost, "onReload" | "onLoaded">>;
+
+/** Starts, runs and stops one server. A stop during the start needs no graceful shutdown: no request has been acknowledged yet. */
+async function runServer(
+  deps: RunDeps,
+  hooks: RunHooks,
+  earlyPorts?: EarlyPorts,
+): Promise<DaemonOutcome | "ended" | "repair"> {
+  const { settings, log, recent, audit, events, stopRequested, manager, tracing } = deps;
+  let needsRepair = false;
   const removal = new RemovalWatch();
   const leaving = Promise.race([
     stopRequested,
@@ -154,7 +176,6 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
       return null;
     }),
   ]);
-  const endClockCheck = settings.timeServer === null ? null : watchClock(settings.timeServer, log);
   const starting = startNodeServer(
     settings.server,
     {
@@ -162,7 +183,9 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
       log: log.forServer,
       recentLog: () => recent.lines(),
       onEvent: (event) => {
-        if (event.source === "raft" && event.event.kind === "started") host.onLoaded?.();
+        if (event.source === "raft" && event.event.kind === "started") hooks.onLoaded();
+        if (event.event.kind === "repair-needed") needsRepair = true;
+        else if (event.event.kind === "repair-started") needsRepair = false;
         events.take(event);
         removal.take(event);
       },
@@ -171,11 +194,11 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
       exitOnFailure: false,
     },
     settings.consul,
-    host.earlyPorts,
+    earlyPorts,
   );
   let isReady = false;
   // A member may need a new key to become ready, so a reload waits only for the start. A failed start is reported below.
-  host.onReload(() => {
+  hooks.onReload(() => {
     const notified = isReady ? manager : null;
     notified?.reloading();
     void starting
@@ -192,7 +215,8 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
   try {
     server = await Promise.race([starting, leaving]);
   } catch (error) {
-    return reportFailedStart(deps, error, events.failureCause);
+    clearInterval(extension);
+    return needsRepair ? "repair" : reportFailedStart(deps, error, events.failureCause);
   }
   if (server === null) return { kind: "stopped" };
   const { storeMember } = server;
@@ -222,14 +246,17 @@ async function runServer(deps: RunDeps): Promise<DaemonOutcome> {
     end = await ending;
   }
   over.abort();
+  if (end instanceof Error && needsRepair) {
+    // It releases its files and ports even if its database takes no last commit.
+    await server.stop().catch(() => undefined);
+    events.forgetServer();
+    return "repair";
+  }
   events.stopReminding();
   manager.stopping();
   if (end instanceof Error) return reportFailedMember(deps, end);
   await server.stop();
-  endClockCheck?.();
-  await Promise.race([tracing?.close(), new Promise((end) => setTimeout(end, lastTracesMs))]);
-  log.write("stopped", "stopped");
-  return { kind: "stopped" };
+  return "ended";
 }
 
 /** How long a shutdown waits for the last traces to be exported. */

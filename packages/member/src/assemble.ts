@@ -3,7 +3,7 @@
  */
 
 import type { NodeId, Random } from "@quorate/raft";
-import type { IsolationMark, JoinRecord } from "@quorate/storage";
+import type { IsolationMark, RecordFile } from "@quorate/storage";
 import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
 import { type SelfForming, SelfManagement } from "./autopilot/self-management.ts";
 import type { MemberClock } from "./clock.ts";
@@ -30,6 +30,8 @@ import { definiteError } from "./member-error.ts";
 import type { LogPlace, MemberLog } from "./member-log.ts";
 import { completeLimits, type MemberLimits } from "./options.ts";
 import { requestKind } from "./peer-requests.ts";
+import { DamageWatch, type RepairSeams } from "./repair/damage-watch.ts";
+import { answerRepairRequest } from "./repair/repair-source.ts";
 import { type ClusterOrigin, checkOrigin, type FirstMember, makeFirstState } from "./replica/first-state.ts";
 import { Replica } from "./replica/replica.ts";
 import { describeMember } from "./replica/roster.ts";
@@ -119,7 +121,9 @@ export type MemberSeams = {
    */
   readonly inquire?: (address: string, question: Uint8Array) => Promise<Inquired>;
   /** Required if `join` has names. @internal */
-  readonly forming?: SelfForming & { readonly record: JoinRecord; readonly close: () => void };
+  readonly forming?: SelfForming & { readonly record: RecordFile; readonly close: () => void };
+  /** Absent if the member does not repair itself. @internal */
+  readonly repairs?: RepairSeams | undefined;
 };
 
 /**
@@ -221,7 +225,7 @@ async function assemble<Result>(
       await makeFirstState(replica, log, opened.founders, opened.incarnation ?? unnumbered, origin);
     // Before the member takes part: a record that outlived the log would give its ID to an empty disk.
     await forming?.record.remove();
-    const engine = new Engine({
+    const engine: Engine = new Engine({
       id,
       clock: seams.clock,
       random: seams.random,
@@ -240,10 +244,11 @@ async function assemble<Result>(
       events: emit,
       messageEvents: settings.messageEvents ?? true,
       onFailure: (error) => {
-        reportFailure(error);
+        damage.noteFailure(error, () => reportFailure(error));
         void closeLinks(seams);
       },
     });
+    const damage = new DamageWatch(engine, seams.repairs ?? null);
     tracer?.attach(id, (peer, type, bytes) => seams.transport.note(peer, type, bytes));
     const server = new PeerServer(
       engine,
@@ -254,8 +259,9 @@ async function assemble<Result>(
         inquire: seams.inquire ?? inquireNobody,
       },
       (deps) => new SelfManagement(deps, forming),
+      (request) => answerRepairRequest(engine, request),
     );
-    const scrubber = new Scrubber(engine);
+    const scrubber = new Scrubber(engine, (cause) => damage.stopFor(cause));
     engine.conditions.polled.push(scrubber);
     if (isIsolated) engine.conditions.isolate(true);
     if (replica.applied > 0) engine.links.follow();
@@ -265,9 +271,10 @@ async function assemble<Result>(
     const close = async (): Promise<void> => {
       await closeLinks(seams);
       await scrubber.stop();
+      await damage.idle();
       await opened.log.close();
     };
-    return new Member({ name: settings.name, engine, server, listeners, close, failed });
+    return new Member({ name: settings.name, engine, server, damage, listeners, close, failed });
   } catch (error) {
     await closeLinks(seams);
     await log?.close();

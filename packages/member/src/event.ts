@@ -61,8 +61,24 @@ export type MemberEvent =
   | { readonly kind: "data-set-aside"; readonly paths: readonly string[] }
   /** Emitted by the leader, when an action of the autopilot has taken effect. */
   | { readonly kind: "autopilot"; readonly reason: string }
-  /** The scrubber has found damage in the log, a snapshot or the machine's own disk. The member keeps running. */
+  /** The log, a snapshot or the machine's own disk is damaged. The member keeps running, unless `repair-needed` follows. */
   | { readonly kind: "damage-found"; readonly message: string; readonly cause: unknown }
+  /** The member has failed because of damage, which its next start repairs. */
+  | { readonly kind: "repair-needed"; readonly message: string }
+  /** `number` counts this member's repairs from 1; `message` describes the damage. */
+  | { readonly kind: "repair-started"; readonly number: number; readonly message: string }
+  /** What a repair lacks. It waits until a peer can supply that. */
+  | { readonly kind: "repair-waiting"; readonly reason: string }
+  | {
+      readonly kind: "repaired";
+      readonly number: number;
+      /** The state is the member's `own`, is restored from its `own-snapshot` or a `peer`'s, or was `mended` from damaged copies. */
+      readonly from: "own" | "own-snapshot" | "peer" | "mended";
+      readonly fetchedEntries: number;
+      /** The new paths of the damaged files. */
+      readonly kept: readonly string[];
+      readonly durationMs: number;
+    }
   /** `damaged`: in how many of those three the round found damage. */
   | {
       readonly kind: "scrub-finished";

@@ -65,6 +65,12 @@ export {
 export { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "./member-error.ts";
 export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
+export {
+  type MendingHelp,
+  placeOfState,
+  type RepairableState,
+  type StateMender,
+} from "./repair/repairable-state.ts";
 export { checkStateMachine, type StateMachineReport } from "./replica/check-state-machine.ts";
 export type { ClusterOrigin } from "./replica/first-state.ts";
 export type { AutopilotState, ConfigVersion, MemberInfo, NewMember, Placement } from "./replica/roster.ts";

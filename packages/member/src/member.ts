@@ -23,6 +23,8 @@ import type { SourcedEvent } from "./event.ts";
 import type { Consistency, Engine } from "./loop/engine.ts";
 import { definiteError, indeterminateError } from "./member-error.ts";
 import type { MemberLimits } from "./options.ts";
+import { type Damage, DamageError } from "./repair/damage.ts";
+import type { DamageWatch } from "./repair/damage-watch.ts";
 import type { AutopilotState, ConfigVersion, MemberInfo, NewMember } from "./replica/roster.ts";
 import type { TickTiming } from "./timing.ts";
 
@@ -77,6 +79,7 @@ export type MemberDeps = {
   readonly name: string;
   readonly engine: Engine;
   readonly server: PeerServer;
+  readonly damage: DamageWatch;
   readonly listeners: Set<(event: SourcedEvent) => void>;
   /** Closes the links and the log after the engine has stopped. */
   readonly close: () => Promise<void>;
@@ -419,6 +422,16 @@ export class Member<Result> {
   stop(): Promise<void> {
     this.stopping ??= this.stopOnce();
     return this.stopping;
+  }
+
+  /** How often this member has repaired its data, over its whole life. */
+  get repairCount(): number {
+    return this.deps.damage.repairCount;
+  }
+
+  /** Fails the member if its next start would repair this damage, and returns whether it does. @internal */
+  stopForRepair(damage: Damage): boolean {
+    return this.deps.damage.stopFor(new DamageError(damage));
   }
 
   /** The first step of {@link stop}, for an owner that has more to shut down in between. Never rejects. @internal */

@@ -44,8 +44,12 @@ import { LinkErrors } from "./loop/link-errors.ts";
 import type { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
 import { memberLimitsDefault } from "./options.ts";
+import type { RepairSeams } from "./repair/damage-watch.ts";
+import { startRepaired } from "./repair/node-repair.ts";
+import { placeOfState, type RepairableState } from "./repair/repairable-state.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
 import { nodeSettingNames } from "./setting-names.ts";
+import { withStartSignal } from "./start-signal.ts";
 import { resolveTiming, tickMs } from "./timing.ts";
 
 /** The check of Node's version, and durable operations on files that are kept beside a member's log. */
@@ -111,6 +115,11 @@ export type StartSettings<Result> = MemberSettings<Result> & {
    * error. Default true, because a broken process that keeps responding is worse than a dead one.
    */
   readonly exitOnFailure?: boolean;
+  /**
+   * Whether a member that finds damage on its disk fails, and repairs itself from its peers at its next start. Default true. Otherwise
+   * it runs for as long as it does not need the damaged data, and then has to be replaced.
+   */
+  readonly autoRepair?: boolean;
 };
 
 /**
@@ -127,13 +136,44 @@ export async function startMember<Result>(settings: StartSettings<Result>): Prom
   });
   const host = makeNodeHost();
   await makeWayForNewMember(host, settings);
-  const member = await assembleMember<Result>(settings, await openNodeSeamsOn(host, settings));
+  const { durable = null } = settings.stateMachine;
+  const state = durable && { isDamage: () => false, place: async () => placeOfState(durable) };
+  const member = await startWithRepairs(host, settings, state, async (limited, repairs) =>
+    assembleMember<Result>(limited, { ...(await openNodeSeamsOn(host, settings)), repairs }),
+  );
   if (settings.exitOnFailure ?? true) exitWith(member);
   return member;
 }
 
 /** The settings of {@link openNodeSeams}: everything but the state machine. */
 export type NodeSettings = Omit<StartSettings<unknown>, "stateMachine">;
+
+/**
+ * Runs `start` after any repair that the member needs; `startTimeoutMs` covers both. `settings.dataDir` is the log's directory.
+ * @internal
+ */
+export function startWithRepairs<Settings extends NodeSettings, Started>(
+  host: Host,
+  settings: Settings,
+  machine: RepairableState | null,
+  start: (settings: Settings, repairs?: RepairSeams) => Promise<Started>,
+): Promise<Started> {
+  if (settings.autoRepair === false) return start(settings);
+  return withStartSignal(host.clock, settings, (signal) => {
+    const limited = { ...settings, signal, startTimeoutMs: undefined };
+    const readOwnIdentity = async (): Promise<Identity | null> => {
+      const stored = await readMemberIdentityOn(host.disk, settings.dataDir);
+      const token = settings.token ?? "quorate";
+      const clusterId = settings.clusterId ?? clusterIdOf(token);
+      const memberId =
+        readForming(settings) === null ? await ownId(host.disk, settings, token) : stored?.memberId;
+      return stored === null || memberId === undefined ? null : { clusterId, memberId };
+    };
+    const openSeams = (): Promise<MemberSeams> => openNodeSeamsOn(host, settings);
+    const context = { host, settings: limited, machine, readIdentity: readOwnIdentity, openSeams };
+    return startRepaired(context, (repairs) => start(limited, repairs));
+  });
+}
 
 /**
  * Sets the data of a self-forming member aside if its cluster has removed it, so that the start joins as a new member.

@@ -18,6 +18,8 @@ export const requestKind = {
   admin: 4,
   /** For the layer above; see `Member.request`. */
   application: 5,
+  /** From a member with damaged data; see `repair/messages.ts`. */
+  repair: 6,
 } as const;
 
 /** Where proposals were put: consecutive entries of one term. */

@@ -45,4 +45,5 @@ export const nodeSettingNames = {
   linkLimits: true,
   segmentBytes: true,
   exitOnFailure: true,
+  autoRepair: true,
 } as const;

@@ -80,6 +80,8 @@ export type ServerSettings = HandedSettings &
     readonly leaseCheckpointMs?: number;
     /** Time between two background scans of the data directory for damage; 0 disables them. Default 6 h. */
     readonly scrubIntervalMs?: number;
+    /** Whether a server that finds damage on its disk fails, and repairs itself from its peers at its next start. Default true. */
+    readonly autoRepair?: boolean;
     readonly strictReconfigCheck: boolean;
     readonly learnersMax: number;
     readonly forceNewCluster: boolean;

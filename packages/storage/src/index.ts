@@ -11,6 +11,7 @@ export {
   type DiskFile,
   type DiskLock,
   type HostDisk,
+  isUnreadable,
   joinPath,
   lockName,
   type OpenMode,
@@ -24,11 +25,15 @@ export { type ReplaceFileOptions, replaceFile } from "./disk/replace-file.ts";
 export type { RecoveryWarning, StorageEvent, StorageEventSink } from "./event.ts";
 export type { Identity, IdentityFile } from "./identity.ts";
 export { type IsolationMark, isolationMark } from "./isolation-mark.ts";
-export { type JoinRecord, joinRecord } from "./join-record.ts";
+export type { LogStart } from "./log/batch-format.ts";
 export { LogStore, type LogStoreOptions, type LogWrite } from "./log-store.ts";
+export { joinRecord, type RecordFile, repairRecord } from "./record-file.ts";
 export { readIdentity } from "./recovery/initialization.ts";
 export { type InspectedState, type Inspection, inspect } from "./recovery/inspect.ts";
 export type { SegmentSurvey } from "./recovery/recovery.ts";
+export { DamagedLog } from "./repair/damaged-log.ts";
+export { keepDamaged } from "./repair/kept-files.ts";
+export type { LogFragment } from "./repair/salvage.ts";
 export { isSetAside, type OtherData, setAside } from "./set-aside.ts";
 export {
   type SnapshotDraft,

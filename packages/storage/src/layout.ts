@@ -41,6 +41,7 @@ export const Magic = {
   snapshot: magic("QSNP"),
   trailer: magic("QEND"),
   joinRecord: magic("QJOI"),
+  repairRecord: magic("QREP"),
 } as const;
 
 function magic(letters: string): number {
@@ -81,15 +82,23 @@ export const stateNames = ["state-a", "state-b"] as const;
 export const spareName = "log-spare";
 export const isolatedName = "isolated";
 export const joinRecordName = "joining";
+export const repairRecordName = "repairs";
 
 /** What the names of a removed member's files begin with. */
 export function setAsidePrefix(id: number): string {
   return `removed-${id.toString(16)}.`;
 }
 
+/** What the names of the files that repair `number` has replaced begin with. */
+export function damagedPrefix(number: number): string {
+  return `damaged-${number}.`;
+}
+
 /** The names that belong to a log. A directory that has only others is empty. */
 export function namesOfLog(names: readonly string[]): readonly string[] {
-  return names.filter((name) => !name.startsWith(joinRecordName) && !/^removed-[0-9a-f]+\./.test(name));
+  return names.filter(
+    (name) => !name.startsWith(joinRecordName) && !/^(?:removed|damaged)-[0-9a-f]+\./.test(name),
+  );
 }
 
 const digits = 16;

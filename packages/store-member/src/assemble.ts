@@ -42,7 +42,7 @@ export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> 
   readonly rangePageRows?: number;
   /** Default off. */
   readonly autoCompaction?: AutoCompaction;
-  /** How often the leader compares all members' data; 0: never, the default. */
+  /** How often the leader compares all members' data; 0: never. Default 1 h for `startStoreMember`, otherwise 0. */
   readonly corruptCheckMs?: number;
   /** Whether the leader also compares after each compaction. Default false. */
   readonly compactHashCheck?: boolean;

@@ -2,8 +2,8 @@
  * The corruption check: verifies that all members hold the same data, which replication only assumes.
  *
  * The leader compares a hash of all members' keys and history at the same revision and compacted revision, periodically
- * and optionally after each compaction. A member whose hash differs from a majority's gets a CORRUPT alarm. If no
- * majority agrees, the alarm names member 0, meaning no particular member.
+ * and optionally after each compaction. A member whose hash differs from a majority's repairs itself, or gets a
+ * CORRUPT alarm if it cannot. If no majority agrees, the alarm names member 0, meaning no particular member.
  *
  * The running digest of everything applied is free, so it is compared at every compaction. It also covers leases and
  * alarms, and may differ between program versions, so a difference only triggers a comparison of the hashes.
@@ -132,6 +132,30 @@ export class CorruptionCheck {
     await this.compareAndAlarm(revision);
   }
 
+  /** Stops this member for a repair, because its hash differs from the majority's. False if it does not repair itself. */
+  repairDivergence(revision: number): boolean {
+    const message = `its data at revision ${revision} differs from that of the majority`;
+    return this.deps.member.stopForRepair({ state: "diverged", message });
+  }
+
+  /** Whether a member will repair its divergence. One that stops before it has responded is compared again in the next round. */
+  private async repairs(id: NodeId, revision: number): Promise<boolean> {
+    const { member } = this.deps;
+    if (id === none) return false;
+    if (id === member.id) return this.repairDivergence(revision);
+    try {
+      const [isRepairing] = await member.request(
+        id,
+        encodeStoreRequest({ kind: "diverged", revision }),
+        confirmTimeoutMs,
+      );
+      return isRepairing === 1;
+    } catch (error) {
+      if (!(error instanceof MemberError)) throw error;
+      return error.code !== "refused";
+    }
+  }
+
   /** Resolves with the members that responded. */
   private async compareAndAlarm(revision: number): Promise<readonly NodeId[]> {
     const { member, hashKv, raise } = this.deps;
@@ -143,7 +167,7 @@ export class CorruptionCheck {
       const own = comparableHash(answer.response);
       const hashes = await this.gather(own, hashTimeoutMs);
       const blamed = blame(hashes, member.id, member.members().length);
-      for (const id of blamed) await raise(id);
+      for (const id of blamed) if (!(await this.repairs(id, own.hashRevision))) await raise(id);
       return [...hashes.keys()];
     } finally {
       this.isBusy = false;

@@ -10,12 +10,14 @@ import {
   nodeSettingNames,
   openNodeSeamsOn,
   readMemberIdentityOn,
+  startWithRepairs,
 } from "@quorate/member/node";
 import { warnOfUnknownOptions } from "@quorate/options";
 import { joinPath, nodeSha256 } from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
 import { checkWhole } from "./new-directory.ts";
+import { repairableState } from "./repairable-state.ts";
 import { readRestoredOn, restoredPath } from "./snapshots/restored-member.ts";
 import type { StoreMember } from "./store-member.ts";
 
@@ -62,6 +64,9 @@ export {
 } from "./snapshots/snapshot-file.ts";
 
 export type { ProgressSettings } from "./snapshots/state-file.ts";
+
+/** A comparison reads every member's whole state, in the background. */
+const corruptCheckMs = 3_600_000;
 
 /** Settings of {@link startStoreMember}. */
 export type StartStoreSettings = StoreMemberSettings &
@@ -112,19 +117,27 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
     { ...settings, dataDir: walDir },
     { directory: dataDir, names: ["state", "registry"] },
   );
-  await disk.createDirectory(stateDir);
-  const seams = await openNodeSeamsOn(host, { ...settings, dataDir: walDir });
-  let backend: OpenBackend;
-  try {
-    backend = await openState(host, dataDir, stateDir);
-  } catch (error) {
-    await closeLinks(seams);
-    throw error;
-  }
-  const opened: StoreMemberSeams = { ...seams, backend, closeBackend: () => backend.close() };
-  const storeMember = await assembleStoreMember(
-    { sha256: nodeSha256, ...settings },
-    host.observeSeams?.(opened) ?? opened,
+  const state = repairableState(host, dataDir, settings);
+  const storeMember = await startWithRepairs(
+    host,
+    { ...settings, dataDir: walDir },
+    state,
+    async (limited, repairs) => {
+      await disk.createDirectory(stateDir);
+      const seams = await openNodeSeamsOn(host, limited);
+      let backend: OpenBackend;
+      try {
+        backend = await openState(host, dataDir, stateDir);
+      } catch (error) {
+        await closeLinks(seams);
+        throw error;
+      }
+      const opened: StoreMemberSeams = { ...seams, repairs, backend, closeBackend: () => backend.close() };
+      return assembleStoreMember(
+        { sha256: nodeSha256, corruptCheckMs, ...limited },
+        host.observeSeams?.(opened) ?? opened,
+      );
+    },
   );
   // From here on the log says it. Where the file cannot be removed it does no harm.
   if (restored !== null) await disk.removeTree(restoredPath(dataDir)).catch(() => undefined);

@@ -54,6 +54,8 @@ export async function answerStoreRequest(
       const hash = await deps.hashKv(request.revision);
       return encodeKvHash(hash.ok ? comparableHash(hash.response) : null);
     }
+    case "diverged":
+      return Uint8Array.of(Number(deps.check.repairDivergence(request.revision)));
     case "encryption":
       return encodeEncryptionAnswer(deps.encryption(request.key));
     case "neighbour":

@@ -34,6 +34,8 @@ export type StoreRequest =
   | { readonly kind: "hash"; readonly revision: number }
   /** To any member: the running digest at the time when this revision was compacted. */
   | { readonly kind: "compact-digest"; readonly revision: number }
+  /** From the leader: your hash at this revision differs from the majority's. The response is 1 if the member will repair itself. */
+  | { readonly kind: "diverged"; readonly revision: number }
   /** To any member: whether it has this encryption key, and its view of the agreed encryption state. */
   | { readonly kind: "encryption"; readonly key: EncryptionKeyName }
   /** To what stands beside the store in another member. */
@@ -51,6 +53,7 @@ const kinds = {
   dashboard: 6,
   encryption: 7,
   operator: 8,
+  diverged: 9,
 } as const;
 
 /** Lease IDs per request: enough to share a round, and few enough not to delay an iteration. */
@@ -92,6 +95,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
   }
   if (kind === kinds["lease-time"]) return { kind: "lease-time", id: readId(reader) };
   if (kind === kinds.hash) return { kind: "hash", revision: reader.varint() };
+  if (kind === kinds.diverged) return { kind: "diverged", revision: reader.varint() };
   if (kind === kinds.neighbour) return { kind: "neighbour", bytes: reader.rest() };
   if (kind === kinds.dashboard) return { kind: "dashboard", bytes: reader.rest() };
   if (kind === kinds.operator) return { kind: "operator", bytes: reader.rest() };

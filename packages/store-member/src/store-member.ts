@@ -510,6 +510,7 @@ export class StoreMember {
     this.lessor.noteEvent(event);
     this.auth.note(event);
     this.encryption.note(event);
+    if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);
     if (event.kind === "compacted" || event.kind === "restored")
       this.measured("clean-up", () => this.maintenance.compact()).catch(() => undefined);

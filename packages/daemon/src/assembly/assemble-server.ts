@@ -181,7 +181,7 @@ async function assemble(
     );
     const { storeMember, clusterId } = await seams.startMember(
       { ...settings, advertiseClientUrls },
-      memberWiring(settings, options, http, keyring),
+      memberWiring(settings, options, { http, health, keyring }),
     );
     teardown.add(() => storeMember.stop());
     keyring?.attach(storeMember);
@@ -270,12 +270,12 @@ async function loadPlayground() {
 function memberWiring(
   settings: ServerSettings,
   { log, onEvent, onStoreEvent, tracing, signal }: ServerOptions,
-  http: ServerHttp,
-  keyring: Keyring | null,
+  { http, health, keyring }: { http: ServerHttp; health: MemberHealth; keyring: Keyring | null },
 ): MemberWiring {
   return {
     ...(tracing === undefined ? {} : { tracer: tracing.member }),
     onEvent: (event) => {
+      health.note(event);
       http.member.note(event);
       http.dashboard.note(event);
       onEvent?.(event);

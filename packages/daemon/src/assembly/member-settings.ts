@@ -81,6 +81,7 @@ export async function memberSettings(
     // For the store 0 is none.
     quotaBytes: Math.max(0, effectiveQuotaBytes(settings)),
     compactHashCheck: true,
+    autoRepair: settings.autoRepair ?? true,
     leaseCheckpointMs: settings.leaseCheckpointMs ?? 0,
   };
 }

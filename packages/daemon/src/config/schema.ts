@@ -590,9 +590,17 @@ export const schema = [
       help: "interval at which the member verifies the checksums of its log, snapshot and database in the background; 0s disables that",
     },
     {
+      name: "auto-repair",
+      kind: "switch",
+      default: "true",
+      support: "quorate",
+      option: "autoRepair",
+      help: "stop serving when the data on disk is damaged or differs from the majority's, and repair it from the other members",
+    },
+    {
       name: "corrupt-check-time",
       kind: "duration",
-      default: "0s",
+      default: "1h",
       wasExperimental: true,
       option: "corruptCheckMs",
       help: "interval at which members compare hashes of their data; 0 disables the check",

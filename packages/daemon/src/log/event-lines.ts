@@ -47,6 +47,13 @@ const voteRefusals = [
   "log shorter",
 ];
 
+const stateSources = {
+  own: "its own state",
+  "own-snapshot": "its own snapshot",
+  peer: "the snapshot of a peer",
+  mended: "a state that was mended from the members' damaged copies",
+} as const;
+
 const memberLines: Table<EventOf<"member">> = {
   // A member that lost its leader next logs an election or the loss of quorum.
   "leader-changed": ({ lead }, nameOf) =>
@@ -151,6 +158,26 @@ const memberLines: Table<EventOf<"member">> = {
     "damage-found",
     `a background scan found damage: ${message}`,
     { reason: failureReasonOf(cause), error: message },
+  ],
+  "repair-needed": ({ message }) => [
+    "repair-needed",
+    `this member stops serving, to repair its data: ${message}`,
+    { error: message },
+  ],
+  "repair-started": ({ number, message }) => [
+    "repair-started",
+    `repairing this member's data: ${message}`,
+    { number, error: message },
+  ],
+  "repair-waiting": ({ reason }) => [
+    "repair-waiting",
+    `the repair is waiting: ${reason}. Start the other members; if no good copy exists, restore a backup, or start with --auto-repair=false to serve what is intact`,
+    { error: reason },
+  ],
+  repaired: ({ number, from, fetchedEntries, kept, durationMs }) => [
+    "repaired",
+    `repaired this member's data with ${stateSources[from]}; check its disk`,
+    { number, from, fetchedEntries, kept, durationMs: round(durationMs) },
   ],
   "scrub-finished": ({ bytes, damaged, durationMs }) => [
     "scrub-finished",

@@ -22,14 +22,14 @@ const statusKinds: ReadonlySet<string> = new Set([
   "quorum-regained",
   "disk-stalled",
   "disk-recovered",
+  "repair-started",
+  "repair-waiting",
 ]);
 
 /** Writes the events of one member to its log. Events before {@link open} are dropped; none is emitted that early. */
 export class EventLog {
   position: LogPosition = { term: 0, index: 0 };
-  /** Resolves when a leader is known for the first time. */
-  readonly leaderKnown: Promise<void>;
-  private noteLeader: () => void = () => undefined;
+  private firstLeader = Promise.withResolvers<void>();
   /** Whether the member is blocked waiting for its peers. */
   isWaiting = false;
   /** Receives the member's status as text whenever it changes. */
@@ -62,9 +62,20 @@ export class EventLog {
     this.members = () => members;
     this.limit = new LineLimit(now);
     this.ongoing = new OngoingProblems(now);
-    this.leaderKnown = new Promise((resolve) => {
-      this.noteLeader = resolve;
-    });
+  }
+
+  /** Resolves when the server knows a leader for the first time. */
+  get leaderKnown(): Promise<void> {
+    return this.firstLeader.promise;
+  }
+
+  /** The server has stopped, and another one follows in this process. */
+  forgetServer(): void {
+    this.firstLeader = Promise.withResolvers();
+    this.hasLeader = false;
+    this.alarms = null;
+    this.failureCause = undefined;
+    this.ongoing.clear();
   }
 
   open(log: Log): void {
@@ -231,9 +242,9 @@ export class EventLog {
       this.position = { ...this.position, term: event.term };
       this.isWaiting = event.lead === 0;
       this.hasLeader = event.lead !== 0;
-      if (event.lead !== 0) this.noteLeader();
+      if (event.lead !== 0) this.firstLeader.resolve();
     }
-    if (source === "member" && (event.kind === "bootstrap-waiting" || event.kind === "join-waiting"))
+    if (source === "member" && ["bootstrap-waiting", "join-waiting", "repair-waiting"].includes(event.kind))
       this.isWaiting = true;
     if (source === "member" && event.kind === "failed") this.failureCause ??= event.cause;
     if (source === "transport" && event.kind === "dial-failed") this.linkErrors.set(event.peer, event.text);

@@ -64,6 +64,10 @@ export class OngoingProblems {
     return events.map((event) => ({ source: "store", event }));
   }
 
+  clear(): void {
+    this.problems.clear();
+  }
+
   /** The problems to repeat now, one line each. They are repeated together, so that repeats do not cause repeats. */
   takeDue(lineCount: number): readonly { readonly logged: LoggedEvent; readonly ongoingMs: number }[] {
     const nowMs = this.now();
@@ -104,6 +108,9 @@ function changeOf({ event }: KnownEvent): readonly [key: string, isActive: boole
       return event.cause === "refused" ? null : [`link ${event.peer}`, true];
     case "refused-by-peer":
       return [`link ${event.peer}`, true];
+    case "repair-waiting":
+    case "repaired":
+      return ["repair", event.kind === "repair-waiting"];
     case "isolated":
       return ["isolated", event.on];
     default:

@@ -42,6 +42,23 @@ export const quorateProblems: Problems = {
     cause: "a power failure interrupted a write, or its disk changed data",
     remedy: () => ["smartctl -a DEVICE   # on its machine", "quorate endpoint hashkv --cluster"],
   },
+  "repair-waiting": {
+    rule: "damaged-data",
+    severity: "critical",
+    title: "cannot finish repairing its data",
+    cause: "the members that have a good copy are down, or every copy is damaged at the same place",
+    remedy: () => [
+      "start the other members; the repair continues by itself",
+      "only if no good copy exists: restore a backup, or start with --auto-repair=false to serve what is intact",
+    ],
+  },
+  "repaired-from-peers": {
+    rule: "damaged-data",
+    severity: "warning",
+    title: "repaired its damaged data",
+    cause: "its disk changed or lost data. The damaged files are kept as damaged-N.* in its data directory",
+    remedy: () => ["dmesg -T | tail -n 50; smartctl -a DEVICE   # on its machine"],
+  },
   "registry-journal-damaged": {
     rule: "damaged-data",
     severity: "warning",

@@ -125,6 +125,10 @@ const meanings: Meanings = {
     return problem(isCorrupt ? reason : "io-error", field("error"));
   },
   "state-damaged": (field) => problem("corrupt-state", field("error")),
+  "repair-needed": () => routine(),
+  "repair-started": () => routine(),
+  "repair-waiting": (field) => problem("repair-waiting", field("error")),
+  repaired: (field) => as("damaged", { detail: field("from") }, "repaired-from-peers"),
   "snapshot-failed": (field) => causeOrSymptom(field("error")),
   "backup-failed": (field) => as("backup-failed", { detail: field("error") }),
   // --- certificates and encryption

@@ -106,6 +106,7 @@ export class PeerServer {
   private readonly changer: MembershipChanger;
   private readonly wallNow: () => number;
   private readonly loggedAtStart: number;
+  private readonly answerRepair: (bytes: Uint8Array) => Promise<Uint8Array>;
 
   constructor(
     engine: Engine,
@@ -113,7 +114,9 @@ export class PeerServer {
     isStrict: boolean,
     seams: IsolationSeams,
     manage: (deps: ManagementDeps) => Management,
+    answerRepair: (bytes: Uint8Array) => Promise<Uint8Array>,
   ) {
+    this.answerRepair = answerRepair;
     this.engine = engine;
     this.loggedAtStart = engine.status().lastIndex;
     this.wallNow = wallNow;
@@ -176,6 +179,8 @@ export class PeerServer {
         );
       case requestKind.application:
         return this.application.answer(peer, bytes);
+      case requestKind.repair:
+        return this.answerRepair(bytes);
       default:
         throw new TransportError(
           "refused",

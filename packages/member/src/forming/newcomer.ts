@@ -4,7 +4,7 @@
  */
 
 import type { NodeId, Random } from "@quorate/raft";
-import type { JoinRecord } from "@quorate/storage";
+import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { randomIncarnation } from "../cluster/bootstrap.ts";
@@ -31,7 +31,7 @@ export type NewcomerDeps = {
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
   readonly discovery: Discovery;
-  readonly record: JoinRecord;
+  readonly record: RecordFile;
   readonly clock: MemberClock;
   readonly random: Random;
   readonly signal: AbortSignal | undefined;

@@ -12,6 +12,7 @@ import {
   none,
   type Outcome,
   RawNode,
+  type Snapshot,
   type Status,
 } from "@quorate/raft";
 import type { Transport } from "@quorate/transport";
@@ -92,6 +93,8 @@ export class Engine implements LoopContext {
   private isScheduled = false;
   private state: "idle" | "running" | "stopping" | "ended" = "idle";
   private endError: MemberError | null = null;
+  /** Set once the core has failed to read an entry, because its error does not reach `fail` with a cause. */
+  damagedEntry: number | null = null;
 
   constructor(deps: EngineDeps) {
     this.deps = deps;
@@ -118,6 +121,7 @@ export class Engine implements LoopContext {
       healthOf: (peer) => this.conditions.health(peer),
       stateQuiet: () => this.flusher.quiet(),
       onRestored: (index) => this.afterRestore(index),
+      onDamagedEntry: (index) => (this.damagedEntry = index),
     });
     this.node = new RawNode(coreConfig(deps, this.snapshotter.storage));
     this.leadership = new LeadershipWatch(this.node.term);
@@ -267,6 +271,16 @@ export class Engine implements LoopContext {
     const error = await this.snapshotter.take();
     if (error !== null)
       throw indeterminateError("failed", `the snapshot failed: ${error.message}`, { cause: error });
+  }
+
+  /** See {@link Snapshotter.offer}. */
+  offerSnapshot(atLeast: number): Snapshot | null {
+    return this.snapshotter.offer(atLeast);
+  }
+
+  /** A peer is still reading the offered snapshot. */
+  keepSnapshot(): void {
+    this.snapshotter.fullToSend();
   }
 
   status(): Status {

@@ -15,13 +15,15 @@ const firstRoundAfterMs = 10 * 60_000;
 
 export class Scrubber {
   private readonly loop: LoopContext;
+  private readonly onDamage: (cause: unknown) => void;
   private readonly intervalMs: number;
   private dueAtMs: number;
   private round: Round | null = null;
   private step: Promise<void> | null = null;
 
-  constructor(loop: LoopContext) {
+  constructor(loop: LoopContext, onDamage: (cause: unknown) => void) {
     this.loop = loop;
+    this.onDamage = onDamage;
     this.intervalMs = loop.limits.scrubIntervalMs || Number.POSITIVE_INFINITY;
     const firstMs = Number.isFinite(this.intervalMs)
       ? Math.min(this.intervalMs, firstRoundAfterMs)
@@ -70,6 +72,7 @@ export class Scrubber {
         message: cause instanceof Error ? cause.message : String(cause),
         cause,
       });
+      this.onDamage(cause);
     }
     if (round.scans.length > 0 || !loop.isRunning) return;
     const { bytes, damaged, startedAtMs } = round;

@@ -35,6 +35,8 @@ export type SnapshotterDeps = {
   stateQuiet(): Promise<void>;
   /** The leader's snapshot at `index` took the place of log and state. */
   onRestored(index: number): void;
+  /** The entry at `index`, or one soon after it, fails its checksum. */
+  onDamagedEntry(index: number): void;
 };
 
 /** The snapshots of one member. */
@@ -80,7 +82,11 @@ export class Snapshotter {
     const { storage } = this.loop.log;
     return {
       initialState: () => this.initialState(),
-      entries: (lo, hi, maxBytes) => storage.entries(lo, hi, maxBytes),
+      entries: (lo, hi, maxBytes) => {
+        const entries = storage.entries(lo, hi, maxBytes);
+        if (entries === "corrupt") this.around.onDamagedEntry(lo);
+        return entries;
+      },
       term: (index) => storage.term(index),
       firstIndex: () => storage.firstIndex(),
       lastIndex: () => storage.lastIndex(),
@@ -104,8 +110,17 @@ export class Snapshotter {
     return this.hasOwnDisk && replica.applied > 0 ? { ...stored, confState: replica.config } : stored;
   }
 
-  /** The full snapshot, if the log still continues from it. */
-  private fullToSend(): Snapshot | null {
+  /** A full snapshot of at least this index, for a peer's repair. Null while it is being taken. */
+  offer(atLeast: number): Snapshot | null {
+    const latest = this.hasOwnDisk ? this.fullToSend() : this.loop.log.storage.snapshot();
+    if (latest !== null && typeof latest !== "string" && latest.metadata.index >= atLeast) return latest;
+    this.isWanted = true;
+    this.loop.wake();
+    return null;
+  }
+
+  /** The full snapshot, if the log still continues from it. Each call prolongs its life. */
+  fullToSend(): Snapshot | null {
     const { full } = this;
     if (full === null || full.metadata.index + 1 < this.loop.log.storage.firstIndex()) return null;
     this.fullUntilMs = this.loop.clock.now() + fullKeptMs;

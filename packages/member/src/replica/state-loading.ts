@@ -58,9 +58,13 @@ function checkAgainstLog(durable: DurableState, log: MemberLog): void {
 }
 
 function stateLost({ appliedIndex }: DurableState, { metadata }: Snapshot): Error {
+  const what = `the state on disk ends at entry ${appliedIndex}, but it had been durable up to entry ${metadata.index}, and the log was compacted up to there: the state's file was lost, or replaced by an older one`;
   return definiteError(
     "refused",
-    `the state on disk ends at entry ${appliedIndex}, but it had been durable up to entry ${metadata.index}, and the log was compacted up to there: the state's file was lost, or replaced by an older one; put it back, or replace this member with a new one with an empty directory`,
+    `${what}; put it back, or replace this member with a new one with an empty directory`,
+    {
+      cause: Object.assign(new Error(what), { code: "state-lost" }),
+    },
   );
 }
 

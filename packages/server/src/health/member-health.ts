@@ -2,11 +2,12 @@
  * Supplies the member's state to the health checks once the member has started.
  */
 
-import type { MemberStatus } from "@quorate/member";
+import type { MemberStatus, SourcedEvent } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 import { toRpcError } from "../protocol/error-table.ts";
 import type { HealthSource } from "./health-checks.ts";
 
+const starting = "the server is starting";
 const alarmNames = ["NONE", "NOSPACE", "CORRUPT"];
 
 /** The health of one member. */
@@ -14,13 +15,19 @@ export class MemberHealth implements HealthSource {
   private storeMember: StoreMember | null = null;
   private timeoutMs = 0;
   /** Why no calls are served, or null while they are. */
-  refusal: string | null = "the server is starting";
+  refusal: string | null = starting;
 
   /** Attaches the started member. `timeoutMs` limits the linearizable read. */
   attach(storeMember: StoreMember, timeoutMs: number): void {
     this.storeMember = storeMember;
     this.timeoutMs = timeoutMs;
     this.refusal = null;
+  }
+
+  /** Follows a repair, which is part of the start. */
+  note({ event }: SourcedEvent): void {
+    if (event.kind === "repair-started") this.refusal = "the member is repairing its data";
+    else if (event.kind === "repaired") this.refusal = starting;
   }
 
   get isIsolated(): boolean {
@@ -63,7 +70,7 @@ export class MemberHealth implements HealthSource {
   }
 
   private needMember(): StoreMember {
-    if (this.storeMember === null) throw new Error("the server is starting");
+    if (this.storeMember === null) throw new Error(this.refusal ?? starting);
     return this.storeMember;
   }
 }

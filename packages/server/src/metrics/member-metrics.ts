@@ -419,6 +419,11 @@ export class MemberMetrics {
       "In how many of the log, the snapshot and the database the last scan found damage.",
       () => this.lastScrub.damaged,
     );
+    metricSet.counter(
+      "quorate_repairs_total",
+      "How often this member has repaired its data, over all its restarts.",
+      () => this.storeMember?.member.repairCount ?? null,
+    );
     gauge("quorate_disk_stalled", "Whether the disk has stalled.", (status) => Number(status.isDiskStalled));
     gauge("quorate_isolated", "Whether an operator isolated this member.", ({ isIsolated }) =>
       Number(isIsolated),

@@ -114,3 +114,10 @@ export const lockName = "lock";
 export function joinPath(directory: string, name: string): string {
   return `${directory}/${name}`;
 }
+
+/** Whether the device could not return stored bytes, as with a bad sector. Unlike a failed write, that leaves nothing unknown. */
+export function isUnreadable(error: unknown): error is DiskError {
+  if (!(error instanceof DiskError) || !(error.cause instanceof Error)) return false;
+  const { code, syscall } = error.cause as { readonly code?: unknown; readonly syscall?: unknown };
+  return syscall === "read" && (code === "EIO" || code === "EBADMSG");
+}

@@ -277,14 +277,42 @@ export function visitRecords(
   visitor: RecordVisitor,
 ): void {
   let at = position + batchHeaderBytes;
-  for (let count = 0; count < header.records; count++) {
-    const term = getNumber(view, at + 12);
-    const index = getNumber(view, at + 20);
-    const end = at + recordHeaderBytes + view.getUint32(at + 4, true);
-    if (bytes[at + 8] === RecordKind.reset) visitor.reset({ index, term });
-    else
-      visitor.entry(bytes[at + 9] as EntryType, term, index, bytes.subarray(at + recordHeaderBytes, end), at);
-    at = end;
+  for (let count = 0; count < header.records; count++) at = visitRecord(view, bytes, at, visitor);
+}
+
+/** Returns the record's end. */
+function visitRecord(view: DataView, bytes: Uint8Array, at: number, visitor: RecordVisitor): number {
+  const term = getNumber(view, at + 12);
+  const index = getNumber(view, at + 20);
+  const end = at + recordHeaderBytes + view.getUint32(at + 4, true);
+  if (bytes[at + 8] === RecordKind.reset) visitor.reset({ index, term });
+  else
+    visitor.entry(bytes[at + 9] as EntryType, term, index, bytes.subarray(at + recordHeaderBytes, end), at);
+  return end;
+}
+
+/** Goes through the valid records of a damaged batch. `onGap` is called in the place of each stretch that has none. */
+export function visitIntactRecords(
+  view: DataView,
+  bytes: Uint8Array,
+  position: number,
+  header: BatchHeader,
+  visitor: RecordVisitor,
+  onGap: () => void,
+): void {
+  const end = position + batchHeaderBytes + header.bodyBytes;
+  const limit = Math.min(end, bytes.length);
+  for (let at = position + batchHeaderBytes; at < end; ) {
+    const recordEnd = recordEndOf(view, at, limit);
+    // The kind and the reserved bytes rule out nearly every position before a checksum is computed.
+    const isLikely =
+      recordEnd !== null && (view.getUint32(at + 8, true) & 0xffff_fcfc) === 0 && bytes[at + 8] !== 0;
+    if (isLikely && isRecordValid(view, bytes, at, recordEnd, header.crc)) {
+      at = visitRecord(view, bytes, at, visitor);
+    } else {
+      onGap();
+      at++;
+    }
   }
 }
 

@@ -23,7 +23,7 @@ import {
 import type { LogIndex } from "./log-index.ts";
 import { segmentHeaderBytes } from "./segment-header.ts";
 import type { SegmentSet } from "./segment-set.ts";
-import type { StateFiles } from "./state-files.ts";
+import type { LogEnd, StateFiles } from "./state-files.ts";
 
 /** One append, as the writer takes it. */
 export type WriterPart = BatchPart & {
@@ -293,7 +293,9 @@ export class LogWriter {
     const frame = { sequence, segmentId, segmentSeed: segments.seed, offset: this.offset, hardState };
     const isVote = hardState.term !== this.durable.term || hardState.vote !== this.durable.vote;
     const { seed, log } = this.begin(file, bytes, frame, parts);
-    const state = isVote ? states.write({ hardState, sequence, durable: this.sequence }) : null;
+    const state = isVote
+      ? states.write({ hardState, sequence, durable: this.sequence, end: this.end })
+      : null;
     const [writtenAt] = await Promise.all([log, state]);
     const base = this.offset;
     this.offset += bytes;
@@ -387,12 +389,16 @@ export class LogWriter {
     this.offset = segmentHeaderBytes;
   }
 
+  private get end(): LogEnd {
+    return { segmentId: this.options.segments.current.id, offset: this.offset, last: this.written };
+  }
+
   private mark(): Promise<void> {
     const { states, fuse, emit } = this.options;
-    const { sequence, accepted, isVoteSingle } = this;
+    const { sequence, accepted, isVoteSingle, end } = this;
     this.isVoteSingle = false;
     const marking = fuse
-      .guard(() => states.write({ hardState: accepted, sequence, durable: sequence }), fatal)
+      .guard(() => states.write({ hardState: accepted, sequence, durable: sequence, end }), fatal)
       .then(() => {
         this.marked = Math.max(this.marked, sequence);
         emit({ kind: "marked", sequence });

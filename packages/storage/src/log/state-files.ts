@@ -3,13 +3,16 @@
  *
  * ```
  *   0 magic, version   8 crc of the rest   16 generation (8)   24 term (8)   32 vote (8)   40 commit (8)
- *  48 sequence of the batch that the hard state belongs to (8)     56 durable mark (8)     zeros
+ *  48 sequence of the batch that the hard state belongs to (8)     56 durable mark (8)
+ *  64 where the marked batch ends: segment (8), offset (8), last index (8), last term (8)      zeros
  * ```
+ *
+ * Only a repair reads the end. Earlier releases ignore it, and write zeros there.
  */
 
 import { emptyHardState, type HardState, none } from "@quorate/raft";
 import { crc32, seedWith } from "../checksum.ts";
-import { type Disk, DiskError, type DiskFile, joinPath } from "../disk/disk.ts";
+import { type Disk, DiskError, type DiskFile, isUnreadable, joinPath } from "../disk/disk.ts";
 import {
   checkFileHeader,
   fileHeaderBytes,
@@ -22,6 +25,10 @@ import {
   viewOf,
 } from "../layout.ts";
 import { corrupt, StorageError } from "../storage-error.ts";
+import type { LogStart } from "./batch-format.ts";
+
+/** The position after a batch, and the last entry of the log at that moment. */
+export type LogEnd = { readonly segmentId: number; readonly offset: number; readonly last: LogStart };
 
 /** The contents of a state file. */
 export type StateRecord = {
@@ -30,6 +37,8 @@ export type StateRecord = {
   readonly sequence: number;
   /** Every batch up to this one is durable. */
   readonly durable: number;
+  /** Where batch `durable` ends, so that the last entry's identity outlives damage to it. */
+  readonly end?: LogEnd | undefined;
 };
 
 /** One of the two as found: its generation, or what is wrong with it. */
@@ -54,6 +63,9 @@ function encodeState(
   setNumber(view, 40, commit);
   setNumber(view, 48, record.sequence);
   setNumber(view, 56, record.durable);
+  const { segmentId = 0, offset = 0, last = { index: 0, term: 0 } } = record.end ?? {};
+  for (const [position, value] of [segmentId, offset, last.index, last.term].entries())
+    setNumber(view, 64 + 8 * position, value);
   view.setUint32(fileHeaderBytes, checksum(bytes, slot, logSeed), true);
 }
 
@@ -68,11 +80,12 @@ function decodeState(path: string, bytes: Uint8Array, slot: number, logSeed: num
   }
   const number = (position: number): number => getNumber(view, 16 + 8 * position);
   const hardState = { term: number(1), vote: number(2), commit: number(3) };
+  const end = { segmentId: number(6), offset: number(7), last: { index: number(8), term: number(9) } };
   return {
     ok: true,
     path,
     generation: number(0),
-    record: { hardState, sequence: number(4), durable: number(5) },
+    record: { hardState, sequence: number(4), durable: number(5), ...(end.segmentId === 0 ? {} : { end }) },
   };
 }
 
@@ -97,6 +110,12 @@ export async function readStates(
     } catch (error) {
       if (error instanceof DiskError && error.code === "not-found") {
         found.push({ ok: false, path, error: corrupt(path, null, "the state file is missing") });
+      } else if (isUnreadable(error)) {
+        found.push({
+          ok: false,
+          path,
+          error: corrupt(path, null, `the state file is unreadable (${error.what})`),
+        });
       } else if (error instanceof StorageError && error.code === "corrupt") {
         found.push({ ok: false, path, error });
       } else {

@@ -37,8 +37,9 @@ export async function repairStates(
   logSeed: number,
 ): Promise<StateFiles> {
   const states = await StateFiles.open(disk, directory, found.states, logSeed);
-  const { hardState, sequence } = found;
-  const record = { hardState, sequence, durable: sequence };
+  const { hardState, sequence, segments, endOffset: offset, written: last } = found;
+  const end = { segmentId: segments.at(-1)?.header.id ?? 0, offset, last };
+  const record = { hardState, sequence, durable: sequence, end };
   await states.write(record);
   await states.write(record);
   return states;

@@ -1,6 +1,5 @@
 /**
- * The join record: a small file in the log's directory of a node that has no log yet. It holds what the node has promised while a
- * cluster forms.
+ * Small files in the log's directory that are replaced as a whole.
  *
  * ```
  *   0 magic, version   8 crc of the rest   12 contents
@@ -9,7 +8,15 @@
 
 import { crc32 } from "./checksum.ts";
 import { type Disk, joinPath } from "./disk/disk.ts";
-import { checkFileHeader, fileHeaderBytes, joinRecordName, Magic, putFileHeader, viewOf } from "./layout.ts";
+import {
+  checkFileHeader,
+  fileHeaderBytes,
+  joinRecordName,
+  Magic,
+  putFileHeader,
+  repairRecordName,
+  viewOf,
+} from "./layout.ts";
 import { readSmallFile } from "./log/state-files.ts";
 import { isMissing } from "./recovery/initialization.ts";
 import { removeIfThere } from "./snapshots/snapshot-file.ts";
@@ -18,8 +25,8 @@ import { StorageError } from "./storage-error.ts";
 const contentsOffset = fileHeaderBytes + 4;
 const recordBytesMax = 64 * 1024;
 
-/** The join record of one directory. Every method may throw DiskError. @internal */
-export type JoinRecord = {
+/** One such file. Every method may throw DiskError. @internal */
+export type RecordFile = {
   /** Null if there is none. @throws StorageError `corrupt`, `version` */
   read(): Promise<Uint8Array | null>;
   /** Creates the directory, and locks it until the returned function is called. */
@@ -30,9 +37,37 @@ export type JoinRecord = {
   remove(): Promise<void>;
 };
 
-/** The join record in a member's log directory. @internal */
-export function joinRecord(disk: Disk, directory: string): JoinRecord {
-  const path = joinPath(directory, joinRecordName);
+/** What a node without a log has promised while a cluster forms. @internal */
+export function joinRecord(disk: Disk, directory: string): RecordFile {
+  const remedy = "This node has no data yet: remove the file, and it starts with a new ID";
+  return recordFile(disk, directory, {
+    name: joinRecordName,
+    magic: Magic.joinRecord,
+    what: "join record",
+    remedy,
+  });
+}
+
+/** The damage that a member has found, and its earlier repairs. @internal */
+export function repairRecord(disk: Disk, directory: string): RecordFile {
+  const remedy = "Remove the file";
+  return recordFile(disk, directory, {
+    name: repairRecordName,
+    magic: Magic.repairRecord,
+    what: "repair record",
+    remedy,
+  });
+}
+
+type RecordKind = {
+  readonly name: string;
+  readonly magic: number;
+  readonly what: string;
+  readonly remedy: string;
+};
+
+function recordFile(disk: Disk, directory: string, { name, magic, what, remedy }: RecordKind): RecordFile {
+  const path = joinPath(directory, name);
   const draftPath = `${path}-draft`;
   return {
     async read() {
@@ -44,11 +79,10 @@ export function joinRecord(disk: Disk, directory: string): JoinRecord {
         throw error;
       }
       const view = viewOf(bytes);
-      checkFileHeader(path, view, Magic.joinRecord, "a join record");
+      checkFileHeader(path, view, magic, `a ${what}`);
       if (bytes.length >= contentsOffset && view.getUint32(fileHeaderBytes, true) === checksum(bytes))
         return bytes.subarray(contentsOffset);
-      const remedy = "This node has no data yet: remove the file, and it starts with a new ID";
-      throw new StorageError("corrupt", { file: path, what: "the join record is damaged", remedy });
+      throw new StorageError("corrupt", { file: path, what: `the ${what} is damaged`, remedy });
     },
     async lock() {
       await disk.createDirectory(directory);
@@ -58,7 +92,7 @@ export function joinRecord(disk: Disk, directory: string): JoinRecord {
     async write(contents) {
       const bytes = new Uint8Array(contentsOffset + contents.length);
       const view = viewOf(bytes);
-      putFileHeader(view, Magic.joinRecord);
+      putFileHeader(view, magic);
       bytes.set(contents, contentsOffset);
       view.setUint32(fileHeaderBytes, checksum(bytes), true);
       await removeIfThere(disk, draftPath);

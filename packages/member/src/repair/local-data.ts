@@ -1,0 +1,68 @@
+/**
+ * Takes stock of what a damaged member still has besides its entries: snapshots, its state, and its knowledge of the cluster.
+ */
+
+import { emptyConfState, type NodeId, type SnapshotMetadata } from "@quorate/raft";
+import type { DamagedLog } from "@quorate/storage";
+import { HeadSplitter } from "../replica/replica-head.ts";
+import { Roster } from "../replica/roster.ts";
+import type { PendingRepair } from "./repair-history.ts";
+import type { RepairableState, StatePlace } from "./repairable-state.ts";
+
+export type LocalData = {
+  /** The intact snapshots, newest first. */
+  readonly snapshots: readonly (SnapshotMetadata & { readonly isFull: boolean })[];
+  readonly stateHealth: PendingRepair["state"];
+  /** Null unless the machine has its own disk, with a whole state. */
+  readonly state: StatePlace | null;
+  readonly incarnation: number | null;
+  /** The other members, as last known. */
+  readonly peers: ReadonlyMap<NodeId, readonly string[]>;
+  /** The latest roster that is left; may be empty. */
+  readonly roster: Roster;
+};
+
+export async function readLocalData(
+  self: NodeId,
+  log: DamagedLog,
+  machine: RepairableState | null,
+  damage: PendingRepair,
+): Promise<LocalData> {
+  const splitters = new Map<number, HeadSplitter>();
+  const intact = await log.verifySnapshots(({ index }, chunk) => {
+    const splitter = splitters.get(index) ?? new HeadSplitter();
+    splitters.set(index, splitter);
+    splitter.take(chunk);
+  });
+  let stateHealth = damage.state;
+  let state: StatePlace | null = null;
+  try {
+    if (stateHealth === "whole") state = (await machine?.place()) ?? null;
+  } catch (error) {
+    if (!(error instanceof Error && machine?.isDamage(error))) throw error;
+    stateHealth = "damaged";
+  }
+  const heads = [state, ...[...splitters.values()].map(({ head }) => head)].filter((head) => head !== null);
+  const [latest] = heads.toSorted((one, other) => other.index - one.index);
+  const roster = new Roster();
+  if (latest !== undefined) roster.decode(latest.roster);
+  const members = (damage.peers ?? roster.list()).filter(({ id }) => id !== self);
+  return {
+    snapshots: intact.map((metadata) => ({
+      ...metadata,
+      isFull: splitters.get(metadata.index)?.head?.kind === "full",
+    })),
+    stateHealth,
+    state,
+    incarnation: damage.incarnation ?? (latest === undefined ? null : roster.birth),
+    peers: new Map(members.map(({ id, addresses }) => [id, addresses])),
+    roster,
+  };
+}
+
+/** The configuration that an encoded roster ends with. @throws FormatError */
+export function configOf(encoded: Uint8Array): SnapshotMetadata["confState"] {
+  const roster = new Roster();
+  roster.decode(encoded);
+  return roster.history().at(-1)?.config ?? emptyConfState;
+}

@@ -1,0 +1,160 @@
+/**
+ * Wraps the start of a member on a host: damage that was recorded, or that the start runs into, is repaired first.
+ */
+
+import {
+  asStorageError,
+  DamagedLog,
+  type Identity,
+  isolationMark,
+  joinPath,
+  repairRecord,
+  StorageError,
+} from "@quorate/storage";
+import { closeLinks, type MemberSeams, type MemberSettings, peerSpecs } from "../assemble.ts";
+import type { MemberEvent } from "../event.ts";
+import type { Host } from "../host.ts";
+import { memberIdOf } from "../identity.ts";
+import { resolveTiming, tickMs } from "../timing.ts";
+import { damageOf } from "./damage.ts";
+import type { RepairSeams } from "./damage-watch.ts";
+import { readLocalData } from "./local-data.ts";
+import { Repair } from "./repair.ts";
+import { type PendingRepair, RepairHistory, repairsPerDayMax } from "./repair-history.ts";
+import { RepairPeers } from "./repair-peers.ts";
+import type { RepairableState } from "./repairable-state.ts";
+
+export type RepairContext = {
+  readonly host: Host;
+  /** `dataDir` is the log's directory. */
+  readonly settings: Omit<MemberSettings<unknown>, "stateMachine"> & { readonly dataDir: string };
+  /** Null for a machine that is kept in snapshots. */
+  readonly machine: RepairableState | null;
+  /** Null if the directory has no log. */
+  readonly readIdentity: () => Promise<Identity | null>;
+  readonly openSeams: () => Promise<MemberSeams>;
+};
+
+/** A start can find damage in the log first, and then in the state. */
+const repairsPerStartMax = 2;
+
+/**
+ * Calls `start` until it succeeds or fails for another reason than damage.
+ * @throws what `start` throws; MemberError `aborted`, `timeout`, `removed`; StorageError `corrupt` if no repair is possible
+ */
+export async function startRepaired<Started>(
+  context: RepairContext,
+  start: (repairs: RepairSeams) => Promise<Started>,
+): Promise<Started> {
+  const { host, settings, machine } = context;
+  const history = await RepairHistory.read(repairRecord(host.disk, settings.dataDir), host.wallNow);
+  const seams = {
+    history,
+    damageOf: (error: unknown) => damageOf(error, (one) => machine?.isDamage(one) ?? false),
+  };
+  if (history.pending !== null) await repair(context, history, history.pending);
+  for (let repairs = 0; ; repairs++) {
+    try {
+      return await start(seams);
+    } catch (error) {
+      const damage = history.pending ?? seams.damageOf(error);
+      if (damage === null || repairs === repairsPerStartMax || !(await repair(context, history, damage)))
+        throw error;
+    }
+  }
+}
+
+/** False if there is nobody to repair from. */
+async function repair(
+  context: RepairContext,
+  history: RepairHistory,
+  damage: PendingRepair,
+): Promise<boolean> {
+  const { disk } = context.host;
+  const { dataDir } = context.settings;
+  const identity = await context.readIdentity();
+  if (identity === null || (await isolationMark(disk, dataDir).isSet())) return false;
+  if (history.isExhausted) {
+    throw new StorageError("corrupt", {
+      file: dataDir,
+      what: `this member has repaired its data ${repairsPerDayMax} times within a day, and gives up on its disk (${damage.message})`,
+      remedy: `Replace the disk and the member, or remove ${joinPath(dataDir, "repairs")} to allow further repairs`,
+    });
+  }
+  try {
+    const log = await DamagedLog.open(disk, dataDir, identity);
+    try {
+      return await repairOpenLog(context, history, damage, log, identity.memberId);
+    } finally {
+      await log.close();
+    }
+  } catch (error) {
+    throw asStorageError(error);
+  }
+}
+
+async function repairOpenLog(
+  { host: { clock }, settings, machine, openSeams }: RepairContext,
+  history: RepairHistory,
+  damage: PendingRepair,
+  log: DamagedLog,
+  self: number,
+): Promise<boolean> {
+  const emit = (event: MemberEvent): void => settings.onEvent?.({ source: "member", event });
+  const startedAtMs = clock.now();
+  const number = history.count + 1;
+  const local = await readLocalData(self, log, machine, damage);
+  // The whole directory was replaced by an older copy, so votes may be lost too.
+  if (log.last !== null && (local.state?.index ?? 0) > log.last.index) return false;
+  const addresses = new Map(local.peers);
+  // The roster in a snapshot may predate the other members.
+  for (const peer of peerSpecs(settings.peers)) {
+    const id = peer.id ?? memberIdOf(settings.token ?? "quorate", peer.name);
+    const isKnown = id === self || peer.name === settings.name || local.roster.isRemoved(id);
+    if (local.peers.size === 0 && !isKnown) addresses.set(id, peer.addresses);
+  }
+  const { electionTicks, electionSpreadTicks } = resolveTiming(
+    settings.profile ?? "default",
+    settings.timing,
+  );
+  const seams = await openSeams();
+  let peers: RepairPeers | null = null;
+  try {
+    const mender = local.stateHealth === "damaged" ? ((await machine?.openMender?.()) ?? null) : null;
+    const electionMs = (electionTicks + electionSpreadTicks) * tickMs;
+    peers = new RepairPeers({
+      seams,
+      self,
+      log,
+      incarnation: local.incarnation,
+      addresses,
+      electionMs,
+      mender,
+    });
+    const wantsOthers = seams.forming !== undefined && seams.forming.expect !== 1;
+    const hasPeers = addresses.size > 0 || (local.state === null && wantsOthers);
+    if (hasPeers) emit({ kind: "repair-started", number, message: damage.message });
+    const signal = settings.signal ?? new AbortController().signal;
+    const removal = (): string | null => seams.troubles?.removal ?? null;
+    const report = await new Repair({
+      number,
+      log,
+      local,
+      machine,
+      mender,
+      peers,
+      hasPeers,
+      clock,
+      signal,
+      removal,
+      emit,
+    }).run();
+    if (report === null) return false;
+    await history.finish();
+    emit({ kind: "repaired", number, ...report, durationMs: clock.now() - startedAtMs });
+    return true;
+  } finally {
+    await closeLinks(seams);
+    await peers?.stopMending();
+  }
+}

@@ -1,0 +1,180 @@
+/**
+ * The links of a member under repair: it asks its peers, serves those that are under repair too, and votes.
+ */
+
+import type { NodeId } from "@quorate/raft";
+import type { DamagedLog } from "@quorate/storage";
+import { TransportError, type TransportHandlers } from "@quorate/transport";
+import type { MemberSeams } from "../assemble.ts";
+import { FormatError } from "../format.ts";
+import { decodeQuestion, encodeMessage } from "../forming/messages.ts";
+import { requestKind } from "../peer-requests.ts";
+import { piece, sourceOf } from "./log-chain.ts";
+import {
+  decodeRepairRequest,
+  decodeRepairStatus,
+  encodeFragment,
+  encodeRepairRequest,
+  encodeRepairStatus,
+  type RepairRequest,
+  type RepairStatus,
+  responseBytesMax,
+  responseEntriesMax,
+} from "./messages.ts";
+import type { StateMender } from "./repairable-state.ts";
+import { Witness } from "./witness.ts";
+
+export type RepairPeersDeps = {
+  readonly seams: MemberSeams;
+  readonly self: NodeId;
+  readonly log: DamagedLog;
+  /** Null if the damage has destroyed every record of it. */
+  readonly incarnation: number | null;
+  readonly addresses: ReadonlyMap<NodeId, readonly string[]>;
+  /** The longest election timeout. */
+  readonly electionMs: number;
+  /** Null if this member has no damaged copy of the state. */
+  readonly mender: StateMender | null;
+};
+
+const statusTimeoutMs = 1000;
+const dataTimeoutMs = 30_000;
+const searchEveryMs = 1000;
+
+export class RepairPeers {
+  /** Why each peer's latest request failed. */
+  readonly problems = new Map<NodeId, string>();
+  private readonly deps: RepairPeersDeps;
+  private readonly addresses: Map<NodeId, readonly string[]>;
+  private incarnation: number | null;
+  private witness: Witness | null = null;
+  private failure: { readonly error: unknown } | null = null;
+  private searchAtMs = 0;
+  private mender: StateMender | null;
+
+  constructor(deps: RepairPeersDeps) {
+    const { seams, log, incarnation, electionMs: promiseMs } = deps;
+    const { transport, clock } = seams;
+    this.deps = deps;
+    this.addresses = new Map(deps.addresses);
+    this.incarnation = incarnation;
+    this.mender = deps.mender;
+    const onFailure = (error: unknown): void => void (this.failure ??= { error });
+    if (incarnation !== null)
+      this.witness = new Witness({ log, incarnation, transport, clock, promiseMs, onFailure });
+    transport.start(this.handlers());
+    transport.setPeers(this.addresses);
+  }
+
+  /** The statuses of the peers that respond and share this member's cluster incarnation. @throws what writing a vote threw */
+  async survey(): Promise<ReadonlyMap<NodeId, RepairStatus>> {
+    if (this.failure !== null) throw this.failure.error;
+    this.search();
+    const statuses = new Map<NodeId, RepairStatus>();
+    const peers = this.deps.seams.transport.peers();
+    const responses = await Promise.all(
+      peers.map((peer) => this.ask(peer, { kind: "status" }, decodeRepairStatus)),
+    );
+    for (const [at, status] of responses.entries()) {
+      if (status?.leaderLast) this.incarnation ??= status.incarnation;
+      if (status?.incarnation === this.incarnation) statuses.set(peers[at] as NodeId, status);
+    }
+    return statuses;
+  }
+
+  /** Null if the peer does not respond properly; see {@link problems}. */
+  async ask<Value>(
+    peer: NodeId,
+    request: RepairRequest,
+    decode: (bytes: Uint8Array) => Value,
+  ): Promise<Value | null> {
+    try {
+      const value = decode(await this.request(peer, request));
+      this.problems.delete(peer);
+      return value;
+    } catch (error) {
+      if (!(error instanceof TransportError || error instanceof FormatError)) throw error;
+      this.problems.set(peer, this.deps.seams.troubles?.of(peer) ?? `does not help: ${error.message}`);
+      return null;
+    }
+  }
+
+  /** @throws TransportError */
+  request(peer: NodeId, request: RepairRequest): Promise<Uint8Array> {
+    const timeoutMs = request.kind === "status" ? statusTimeoutMs : dataTimeoutMs;
+    const bytes = encodeRepairRequest(request, this.incarnation);
+    return this.deps.seams.transport.request(peer, requestKind.repair, bytes, { timeoutMs });
+  }
+
+  /** Must be called before the log is replaced. */
+  stopVoting(): void {
+    this.witness = null;
+  }
+
+  /** Closes the mender. Must be called before the state is replaced. */
+  async stopMending(): Promise<void> {
+    const { mender } = this;
+    this.mender = null;
+    await mender?.close();
+  }
+
+  /** Peers may have moved, or joined, since this member last ran. */
+  private search(): void {
+    const { forming, transport, clock } = this.deps.seams;
+    if (forming === undefined || clock.now() < this.searchAtMs) return;
+    this.searchAtMs = Number.POSITIVE_INFINITY;
+    void forming.discovery
+      .poll(({ stage, node }) => {
+        if (stage !== "member") return;
+        if (!this.addresses.has(node.id)) transport.setPeers(this.addresses.set(node.id, node.addresses));
+        transport.locate?.(node.id, node.addresses);
+      })
+      .then(() => (this.searchAtMs = clock.now() + searchEveryMs));
+  }
+
+  private handlers(): TransportHandlers {
+    const { self, seams } = this.deps;
+    const ignore = (): void => undefined;
+    return {
+      onMessage: (message) => this.witness?.receive(message),
+      onUnreachable: ignore,
+      onSnapshotResult: ignore,
+      onSnapshotProgress: ignore,
+      onRequest: async (_peer, kind, bytes) => {
+        if (kind !== requestKind.repair || this.incarnation === null) throw underRepair();
+        return this.answer(decodeRepairRequest(bytes, this.incarnation), this.incarnation);
+      },
+      // It counts as a member, so that moved peers find it and newcomers found no second cluster.
+      onInquiry: async (bytes) => {
+        if (decodeQuestion(bytes)?.ask !== "status") throw underRepair();
+        const node = { id: self, addresses: seams.advertised ?? [] };
+        return encodeMessage({ stage: "member", node, founding: null, isRemoved: false, contacts: [] });
+      },
+      snapshotSource: null,
+      snapshotSink: null,
+    };
+  }
+
+  private async answer(request: RepairRequest, incarnation: number): Promise<Uint8Array> {
+    const { log } = this.deps;
+    const { mender } = this;
+    if (request.kind === "status") {
+      const stage = mender === null ? "repairing" : "mending";
+      return encodeRepairStatus({ incarnation, stage, applied: 0, leaderLast: null });
+    }
+    if (request.kind === "mend" && mender !== null) return mender.answer(request.bytes);
+    // An incarnation that was learned from a leader says nothing about the entries here.
+    if (request.kind !== "entries" || this.deps.incarnation === null) throw underRepair();
+    const count = Math.min(request.count, responseEntriesMax);
+    const pieces = log.fragments.flatMap(
+      (one) => piece(sourceOf(one), request.link, count, responseBytesMax) ?? [],
+    );
+    return encodeFragment(
+      pieces.toSorted((one, other) => other.entries.length - one.entries.length)[0] ?? null,
+    );
+  }
+}
+
+function underRepair(): TransportError {
+  return new TransportError("refused", "this member is repairing its data", false);
+}

@@ -1,0 +1,56 @@
+/**
+ * What a repair needs of a state machine that has its own disk.
+ */
+
+import type { NodeId } from "@quorate/raft";
+import type { LogStart } from "@quorate/storage";
+import { sidecarNames } from "../replica/replica-head.ts";
+import type { DurableState } from "../replica/state-machine.ts";
+
+/** The last entry in a state on disk, and its encoded roster. @internal */
+export type StatePlace = LogStart & { readonly roster: Uint8Array };
+
+/** Null for an empty state, or one of a release that stored no roster. @internal */
+export function placeOfState(
+  state: Pick<DurableState, "appliedIndex" | "appliedTerm" | "sidecar">,
+): StatePlace | null {
+  const roster = state.sidecar(sidecarNames.roster)?.slice() ?? null;
+  const { appliedIndex: index, appliedTerm: term } = state;
+  return index === 0 || roster === null ? null : { index, term, roster };
+}
+
+/** What a {@link StateMender} may use. @internal */
+export type MendingHelp = {
+  /** The peers that have a damaged copy too. */
+  readonly peers: readonly NodeId[];
+  /** Reaches `answer` of that peer's mender. @throws TransportError */
+  ask(peer: NodeId, question: Uint8Array): Promise<Uint8Array>;
+  /** The range of indexes from which the local log can continue. */
+  readonly first: number;
+  readonly last: number;
+  readonly signal: AbortSignal;
+};
+
+/** Rebuilds a state from the damaged copies of several members, for when none has a whole one. @internal */
+export type StateMender = {
+  /** Serves a peer's question about this member's damaged copy. */
+  answer(question: Uint8Array): Promise<Uint8Array>;
+  /** Prepares a whole state, sidecars included, beside the damaged one. False if that is not possible now. */
+  mend(help: MendingHelp): Promise<boolean>;
+  close(): Promise<void>;
+};
+
+/** A machine's own disk, while the machine is not open. @internal */
+export type RepairableState = {
+  /** Whether an error means that this state is damaged. Only a state that has `replace` can say so. */
+  isDamage(error: Error): boolean;
+  /** @throws an error for which `isDamage` holds, if the state cannot be opened */
+  place(): Promise<StatePlace | null>;
+  /** Null if nothing is left of the state. */
+  openMender?(): Promise<StateMender | null>;
+  /**
+   * Keeps the files under the number of the repair, and returns their new paths. In their place comes the state that the mender has
+   * prepared, or an empty one.
+   */
+  replace?(number: number, by: "mended" | "empty"): Promise<readonly string[]>;
+};

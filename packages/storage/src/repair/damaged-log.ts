@@ -1,0 +1,215 @@
+/**
+ * A member's directory while it is repaired: what is intact, the hard state, and the step that makes it a log again.
+ */
+
+import { type Entry, type HardState, type SnapshotMetadata } from "@quorate/raft";
+import { type Disk, type DiskLock, isUnreadable, joinPath } from "../disk/disk.ts";
+import { Fuse } from "../fuse.ts";
+import { type Identity, logSeedOf } from "../identity.ts";
+import { parseSnapshotName, segmentName, snapshotName, spareName, viewOf } from "../layout.ts";
+import { batchBytes, encodeBatch, type LogStart, partBytes, recordHeaderBytes } from "../log/batch-format.ts";
+import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed } from "../log/segment-header.ts";
+import { readStates, StateFiles } from "../log/state-files.ts";
+import { checkIdentity, readIdentity } from "../recovery/initialization.ts";
+import { removeIfThere, SnapshotFileReader } from "../snapshots/snapshot-file.ts";
+import { type SnapshotDraft, SnapshotStore } from "../snapshots/snapshot-store.ts";
+import { assertUse, StorageError } from "../storage-error.ts";
+import { keepDamaged } from "./kept-files.ts";
+import { type LogFragment, type Salvaged, salvage } from "./salvage.ts";
+
+const batchBytesMax = 1024 * 1024;
+const readBytes = 256 * 1024;
+const segmentBytesMax = 2 ** 31 - 1;
+
+type Parts = {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly identity: Identity;
+  readonly lock: DiskLock;
+  readonly states: StateFiles;
+  readonly salvaged: Salvaged;
+};
+
+/** Holds the directory's lock, and all intact entries in memory. Every method may throw DiskError. @internal */
+export class DamagedLog {
+  /** See {@link Salvaged}. */
+  readonly fragments: readonly LogFragment[];
+  readonly last: LogStart | null;
+  private readonly parts: Parts;
+  private readonly logSeed: number;
+  private readonly snapshots: SnapshotStore;
+  private readonly damagedSnapshots = new Set<string>();
+  private current: HardState;
+
+  private constructor(parts: Parts) {
+    const { disk, directory, identity, salvaged } = parts;
+    this.parts = parts;
+    this.fragments = salvaged.fragments;
+    this.last = salvaged.last;
+    this.current = salvaged.hardState;
+    this.logSeed = logSeedOf(identity);
+    const emit = (): void => undefined;
+    const options = { disk, directory, identity, keep: 2, fuse: new Fuse(emit), now: () => 0, emit };
+    this.snapshots = new SnapshotStore(options, [], null);
+  }
+
+  /** @throws StorageError `corrupt` if the identity or the vote is lost; `wrong-member`, `version` */
+  static async open(disk: Disk, directory: string, identity: Identity): Promise<DamagedLog> {
+    const lock = await disk.lock(directory);
+    try {
+      const names = await disk.list(directory);
+      checkIdentity(directory, (await readIdentity(disk, directory, names)).identity, identity);
+      const logSeed = logSeedOf(identity);
+      const found = await readStates(disk, directory, logSeed);
+      const salvaged = await salvage(disk, directory, logSeed, found);
+      const states = await StateFiles.open(disk, directory, found, logSeed);
+      return new DamagedLog({ disk, directory, identity, lock, states, salvaged });
+    } catch (error) {
+      await lock.release();
+      throw error;
+    }
+  }
+
+  get hardState(): HardState {
+    return this.current;
+  }
+
+  /** Takes a later term or a vote at once, and resolves when both state files have it. */
+  async promise(term: number, vote: number): Promise<void> {
+    const { states, salvaged, disk, directory } = this.parts;
+    this.current = { term, vote, commit: this.current.commit };
+    const record = { ...salvaged.mark, hardState: this.current, sequence: salvaged.sequence };
+    await Promise.all([states.write(record), states.write(record)]);
+    await disk.syncDirectory(directory);
+  }
+
+  /** Reads all snapshots, and returns the intact ones, newest first. `onChunk` receives their contents, up to any damage. */
+  async verifySnapshots(
+    onChunk: (metadata: SnapshotMetadata, chunk: Uint8Array) => void,
+  ): Promise<readonly SnapshotMetadata[]> {
+    const { disk, directory } = this.parts;
+    const intact: SnapshotMetadata[] = [];
+    for (const name of (await disk.list(directory)).toReversed()) {
+      if (parseSnapshotName(name) === null) continue;
+      this.damagedSnapshots.add(name);
+      let reader: SnapshotFileReader | null = null;
+      try {
+        reader = await SnapshotFileReader.open(disk, joinPath(directory, name), this.logSeed);
+        const { metadata } = reader;
+        if (name !== snapshotName(metadata.index, metadata.term)) continue;
+        for (let offset = 0; offset < reader.trailer.totalBytes; ) {
+          const chunk = await reader.read(offset, readBytes);
+          offset += chunk.length;
+          onChunk(metadata, chunk);
+        }
+        this.damagedSnapshots.delete(name);
+        intact.push(metadata);
+      } catch (error) {
+        if (!isUnreadable(error) && !(error instanceof StorageError && error.code === "corrupt")) throw error;
+      } finally {
+        await reader?.close();
+      }
+    }
+    return intact;
+  }
+
+  /** Renames the snapshots that {@link verifySnapshots} found damaged, and returns the new paths. */
+  keepDamagedSnapshots(number: number): Promise<readonly string[]> {
+    const names = [...this.damagedSnapshots];
+    this.damagedSnapshots.clear();
+    return keepDamaged(this.parts.disk, this.parts.directory, names, number);
+  }
+
+  /** Starts a snapshot of committed state. @throws StorageError */
+  beginSnapshot(metadata: SnapshotMetadata): Promise<SnapshotDraft> {
+    return this.snapshots.begin(metadata);
+  }
+
+  /**
+   * Makes `log` the whole log and `snapshot`, which must exist and lie within it, the only snapshot. Returns the paths of the damaged
+   * files that it keeps. One rename replaces the log; after a crash at any other step, the repair starts again and loses nothing.
+   */
+  async replace(log: LogFragment, snapshot: LogStart, number: number): Promise<readonly string[]> {
+    const { disk, directory, salvaged } = this.parts;
+    const kept: string[] = [];
+    if (!this.has(log)) {
+      // The state files may name a commit index that belongs to a torn batch.
+      await this.promise(this.current.term, this.current.vote);
+      await this.writeSegment(log);
+      kept.push(...(await keepDamaged(disk, directory, salvaged.damaged, number)));
+      for (const id of salvaged.segmentIds) await removeIfThere(disk, joinPath(directory, segmentName(id)));
+    }
+    for (const name of await disk.list(directory)) {
+      if (parseSnapshotName(name) !== null && name !== snapshotName(snapshot.index, snapshot.term))
+        await disk.remove(joinPath(directory, name));
+    }
+    await disk.syncDirectory(directory);
+    return kept;
+  }
+
+  async close(): Promise<void> {
+    await this.parts.states.close();
+    await this.parts.lock.release();
+  }
+
+  /** Whether the segments are intact and hold all of `log`, so that they can stay. */
+  private has({ before, entries }: LogFragment): boolean {
+    const { isWhole, fragments, last } = this.parts.salvaged;
+    const end = entries.at(-1) ?? before;
+    const start = fragments.at(-1)?.before;
+    const isSame = last?.index === end.index && last.term === end.term;
+    return isWhole && isSame && start?.index === before.index && start.term === before.term;
+  }
+
+  /** The segment's number leaves a gap, so that recovery takes all earlier segments for leftovers. */
+  private async writeSegment({ before, entries }: LogFragment): Promise<void> {
+    const { disk, directory, salvaged } = this.parts;
+    const id = Math.max(salvaged.segmentIds.at(-1) ?? 0, salvaged.mark.end?.segmentId ?? 0) + 2;
+    const parts = inBatches(entries).map((batch) => ({ reset: null, entries: batch }));
+    const sizeBytes = parts.reduce((sum, part) => sum + batchBytes(partBytes(part)), 2 * segmentHeaderBytes);
+    assertUse(
+      sizeBytes <= segmentBytesMax,
+      directory,
+      `a repaired log of ${sizeBytes} bytes does not fit into a segment`,
+    );
+    const hardState = this.current;
+    const firstSequence = salvaged.sequence + 1;
+    const path = joinPath(directory, spareName);
+    await removeIfThere(disk, path);
+    const file = await disk.open(path, "create");
+    try {
+      await file.preallocate(sizeBytes);
+      await file.write(
+        encodeSegmentHeader({ id, sizeBytes, firstSequence, last: before, hardState }, this.logSeed),
+        0,
+      );
+      const frame = { segmentId: id, segmentSeed: segmentSeed(this.logSeed, id), hardState };
+      let offset = segmentHeaderBytes;
+      for (const [count, part] of parts.entries()) {
+        const bytes = new Uint8Array(batchBytes(partBytes(part)));
+        encodeBatch(bytes, viewOf(bytes), { ...frame, sequence: firstSequence + count, offset }, [part]);
+        await file.write(bytes, offset);
+        offset += bytes.length;
+      }
+      await file.datasync();
+    } finally {
+      await file.close();
+    }
+    await disk.rename(path, joinPath(directory, segmentName(id)));
+    await disk.syncDirectory(directory);
+  }
+}
+
+function inBatches(entries: readonly Entry[]): readonly Entry[][] {
+  const batches: Entry[][] = [];
+  let bytes = batchBytesMax;
+  for (const entry of entries) {
+    if (bytes >= batchBytesMax) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)?.push(entry);
+    bytes += recordHeaderBytes + entry.data.length;
+  }
+  return batches;
+}

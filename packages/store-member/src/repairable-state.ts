@@ -1,0 +1,56 @@
+/**
+ * The store's database file, as a repair sees it.
+ */
+
+import { placeOfState, type RepairableState } from "@quorate/member";
+import { joinPath, keepDamaged } from "@quorate/storage";
+import { Store, StoreError } from "@quorate/store";
+import type { StoreMemberSettings } from "./assemble.ts";
+import { noKeys } from "./encryption/value-encryption.ts";
+import type { StoreHost } from "./host.ts";
+
+const databaseName = "data.mdb";
+const mendedName = "mended.mdb";
+/** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_INVALID. */
+const lmdbDamageCodes = new Set<unknown>([-30797, -30796, -30793]);
+
+/** The database of the member in `dataDir`. It must not be open while a method runs. */
+export function repairableState(
+  host: StoreHost,
+  dataDir: string,
+  { encryption }: Pick<StoreMemberSettings, "encryption">,
+): RepairableState {
+  const { disk } = host;
+  const stateDir = joinPath(dataDir, "state");
+  const path = joinPath(stateDir, databaseName);
+  const exists = async (): Promise<boolean> => {
+    await disk.createDirectory(stateDir);
+    return (await disk.list(stateDir)).includes(databaseName);
+  };
+  return {
+    isDamage: (error) =>
+      error instanceof StoreError
+        ? error.code === "corrupt" || (error.cause instanceof Error && isLmdbDamage(error.cause))
+        : isLmdbDamage(error),
+    async place() {
+      if (!(await exists())) return null;
+      const backend = await host.openBackend({ path });
+      try {
+        return placeOfState(new Store({ backend, valueKeys: encryption?.keys ?? noKeys }));
+      } finally {
+        await backend.close();
+      }
+    },
+    async replace(number, by) {
+      const kept = (await exists()) ? await keepDamaged(disk, stateDir, [databaseName], number) : [];
+      if (by === "mended") await disk.rename(joinPath(stateDir, mendedName), path);
+      else await disk.removeTree(joinPath(stateDir, mendedName));
+      await disk.syncDirectory(stateDir);
+      return kept;
+    },
+  };
+}
+
+function isLmdbDamage(error: Error): boolean {
+  return "code" in error && lmdbDamageCodes.has(error.code);
+}

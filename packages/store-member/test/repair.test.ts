@@ -1,0 +1,118 @@
+/** Members that repair their damaged files from each other. */
+
+import assert from "node:assert/strict";
+import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { until } from "@quorate/member/test/until";
+import { replaceStoredText } from "@quorate/store/test/stored-state";
+import { DamagedCluster } from "./damaged-cluster.ts";
+
+function lastSegment(cluster: DamagedCluster, name: string): string {
+  const segments = readdirSync(cluster.path(name, "log")).filter((file) => /^log-\d+$/.test(file));
+  return cluster.path(name, "log", segments.toSorted().at(-1) ?? "");
+}
+
+test("members whose logs are damaged at different entries repair each other, without their states", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("abc");
+  await cluster.damage("a", "log", 43);
+  await cluster.damage("b", "log", 44);
+  await cluster.damage("c", "log", 49);
+  await cluster.start("abc");
+  await cluster.write(1);
+  await cluster.verify();
+  for (const name of "abc") {
+    const [{ kept = [], from = "" } = {}] = cluster.eventsOf(name, "repaired");
+    assert.equal(from, "own");
+    assert.ok(kept.length === 1 && /damaged-1\.log-\d+$/.test(kept[0] ?? "") && existsSync(kept[0] ?? ""));
+    assert.equal(cluster.member(name).member.repairCount, 1);
+  }
+});
+
+test("a member that reads a damaged record stops, and its next start fetches a snapshot", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("a");
+  await cluster.damage("a", "state", 7);
+  await cluster.start("a");
+  const { member } = cluster.member("a");
+  await member.ready();
+  await assert.rejects(cluster.read("a", 7), { code: "corrupt" });
+  assert.match((await member.failed).message, /repaired at its next start/);
+  await cluster.stop("a");
+  await cluster.write(3);
+  await cluster.start("a");
+  await cluster.verify();
+  assert.equal(cluster.eventsOf("a", "repaired")[0]?.from, "peer");
+  assert.ok(existsSync(cluster.path("a", "state", "damaged-1.data.mdb")));
+  await cluster.stop("a");
+  await cluster.start("a");
+  assert.equal(cluster.member("a").member.repairCount, 1);
+});
+
+test("a lost database is fetched from a peer that has no quorum, and a failing disk is given up", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("c");
+  for (let repairs = 0; repairs <= 4; repairs++) {
+    await cluster.stop("a");
+    rmSync(cluster.path("a", "state"), { recursive: true });
+    for (const file of readdirSync(cluster.path("a", "log")).filter((name) => name.startsWith("snapshot-")))
+      writeFileSync(cluster.path("a", "log", file), "lost");
+    if (repairs === 4) break;
+    await cluster.start("a");
+    await cluster.verify();
+  }
+  await assert.rejects(cluster.start("a"), /repaired its data 4 times within a day.*Replace the disk/);
+});
+
+test("a member that has lost the end of its log waits for a leader, and says so", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("abc");
+  rmSync(lastSegment(cluster, "a"));
+  await cluster.start("b");
+  const starting = cluster.start("a");
+  const { reason } = await until(() => cluster.eventsOf("a", "repair-waiting")[0]);
+  assert.match(reason, /the end of its log is damaged.*; c .* is not found at/);
+  // It may have acknowledged entries that b lacks, so it must not elect b.
+  assert.equal(cluster.member("b").member.lead, 0);
+  await cluster.start("c");
+  await starting;
+  await cluster.stop("c");
+  await cluster.write(1);
+  await cluster.verify();
+});
+
+test("a repair ends with the start's timeout, and continues at the next start", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("abc");
+  rmSync(cluster.path("a", "state"), { recursive: true });
+  const timeout = { code: "timeout", message: /it is repairing its data: no peer has an intact state/ };
+  await assert.rejects(cluster.start("a", { startTimeoutMs: 500 }), timeout);
+  await cluster.start("abc");
+  await cluster.verify();
+});
+
+test("a member whose data differs from the majority's repairs itself, and no alarm is raised", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  const { leader } = cluster;
+  const [name = ""] = [...cluster.members].find(([, member]) => member !== leader) ?? [];
+  await cluster.stop(name);
+  await replaceStoredText(cluster.path(name, "state", "data.mdb"), "value-7-", "VALUE-7-");
+  await cluster.start(name);
+  await cluster.member(name).member.ready();
+  assert.match(await cluster.read(name, 7), /^VALUE-7-/);
+  await leader.checkCorruption();
+  assert.match((await cluster.member(name).member.failed).message, /differs from that of the majority/);
+  await cluster.stop(name);
+  await cluster.start(name);
+  await cluster.verify();
+  assert.deepEqual(leader.store.alarms, []);
+});
+
+test("without autoRepair, a damaged log ends the start and nothing is changed", async (context) => {
+  const cluster = await DamagedCluster.started(context, { autoRepair: false });
+  await cluster.stop("a");
+  await cluster.damage("a", "log", 43);
+  const before = readdirSync(cluster.path("a", "log"));
+  await assert.rejects(cluster.start("a"), { name: "StorageError", code: "corrupt" });
+  assert.deepEqual(readdirSync(cluster.path("a", "log")), before);
+});
