@@ -3,10 +3,9 @@
  */
 
 import { type Host, makeNodeHost } from "@quorate/member/node";
-import { addressSpaceFor } from "@quorate/storage";
 import type { Backend } from "@quorate/store";
-import { LmdbBackend } from "@quorate/store/lmdb";
 import type { StoreMemberSeams } from "./assemble.ts";
+import { openLmdb } from "./open-lmdb.ts";
 
 /** An open database file. `close` waits for the commit in progress. @internal */
 export type OpenBackend = Backend & { close(): Promise<void> };
@@ -17,6 +16,8 @@ export type BackendFile = {
   readonly path: string;
   /** Commits are not synced: the caller syncs the finished file. Default false. */
   readonly isDraft?: boolean;
+  /** The file is known to be damaged, and is only read. It is rejected as `corrupt` unless that is safe. Default false. */
+  readonly isDamaged?: boolean;
 };
 
 /** Everything that a store member takes from its machine. @internal */
@@ -32,6 +33,6 @@ export function makeNodeStoreHost(): StoreHost {
   const host = makeNodeHost();
   return {
     ...host,
-    openBackend: async (file) => new LmdbBackend({ ...file, disk: host.disk, addressSpace: addressSpaceFor }),
+    openBackend: (file) => openLmdb(host.disk, file),
   };
 }

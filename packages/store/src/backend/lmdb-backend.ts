@@ -21,6 +21,9 @@ import {
 import { explainLmdbFailure, LmdbFile } from "./lmdb-file.ts";
 import { type AddressSpace, checkMapFits, chooseMap, type LmdbMap } from "./lmdb-map.ts";
 
+/** @internal */
+export { checkLmdbPages, type LmdbUse } from "./lmdb-pages.ts";
+
 /**
  * The file system operations that defragmentation needs; the log's disk (`NodeDisk` of `@quorate/storage`) provides
  * them.
@@ -59,6 +62,8 @@ export type LmdbBackendOptions = {
   readonly isDraft?: boolean;
   /** Required for {@link LmdbBackend.defragment}. */
   readonly disk?: LmdbDisk;
+  /** Called when the file has been closed. @internal */
+  readonly afterClose?: () => Promise<void>;
 };
 
 type Held = { readonly changes: readonly Change[]; readonly done: (error: Error | null) => void };
@@ -75,6 +80,7 @@ export class LmdbBackend implements Backend {
   private readonly addressSpace: (path: string) => AddressSpace | null;
   private readonly isDraft: boolean;
   private readonly disk: LmdbDisk | null;
+  private readonly afterClose: (() => Promise<void>) | null;
   private file: LmdbFile;
   private committing = false;
   private isDefragmenting = false;
@@ -93,6 +99,7 @@ export class LmdbBackend implements Backend {
     this.capacityBytes = this.map.isFixed ? this.map.bytes : undefined;
     this.isDraft = options.isDraft ?? false;
     this.disk = options.disk ?? null;
+    this.afterClose = options.afterClose ?? null;
     this.file = this.open(this.path);
     this.file.seedFreeListNow();
   }
@@ -192,6 +199,7 @@ export class LmdbBackend implements Backend {
   /** Waits for the commit in progress, and closes the file. */
   async close(): Promise<void> {
     await this.file.close();
+    await this.afterClose?.();
   }
 
   /** Resolves when the commit in progress has finished. */

@@ -1,0 +1,61 @@
+/**
+ * Opens an LMDB file so that a damaged page cannot kill the process at every start.
+ *
+ * The size of the file `NAME-unclosed` counts how often the database was opened since it was last closed or checked. It needs no sync,
+ * because it only has to outlive the process.
+ */
+
+import { addressSpaceFor, DiskError, type DiskFile, type HostDisk } from "@quorate/storage";
+import { StoreError } from "@quorate/store";
+import { checkLmdbPages, LmdbBackend, type LmdbUse } from "@quorate/store/lmdb";
+
+/** One unclean exit is an ordinary crash, and its restart must be fast. */
+const checkedAfterExits = 2;
+
+/** @throws StoreError `corrupt`, `io` */
+export async function openLmdb(
+  disk: HostDisk,
+  file: { readonly path: string; readonly isDraft?: boolean; readonly isDamaged?: boolean },
+): Promise<LmdbBackend> {
+  const { path, isDraft = false, isDamaged = false } = file;
+  const options = { path, isDraft, disk, addressSpace: addressSpaceFor };
+  if (isDamaged) await checkPages(disk, path, "read");
+  if (isDraft || isDamaged) return new LmdbBackend(options);
+  const markerPath = `${path}-unclosed`;
+  // A full disk must not keep the member from starting.
+  const marker = await disk
+    .open(markerPath, "create")
+    .catch(() => disk.open(markerPath, "write"))
+    .catch(() => null);
+  try {
+    const exits = (await marker?.size()) ?? 0;
+    if (exits >= checkedAfterExits) await checkPages(disk, path, "write");
+    await marker?.truncate(exits >= checkedAfterExits ? 1 : exits + 1).catch(() => undefined);
+  } finally {
+    await marker?.close();
+  }
+  return new LmdbBackend({ ...options, afterClose: () => disk.remove(markerPath).catch(() => undefined) });
+}
+
+async function checkPages(disk: HostDisk, path: string, use: LmdbUse): Promise<void> {
+  let file: DiskFile;
+  try {
+    file = await disk.open(path, "read");
+  } catch (error) {
+    if (error instanceof DiskError && error.code === "not-found") return;
+    throw new StoreError("io", `cannot open ${path}: ${String(error)}`, error);
+  }
+  try {
+    const check = checkLmdbPages(await file.size(), use);
+    for (let step = check.next(); step.done !== true; ) {
+      const bytes = new Uint8Array(step.value.length);
+      // Through the map, an unreadable sector would be a SIGBUS.
+      await file.read(bytes, step.value.position).catch((error: unknown) => {
+        throw new StoreError("corrupt", `the state on disk is damaged: ${String(error)}`, error);
+      });
+      step = check.next(bytes);
+    }
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,41 @@
+/** When the pages of a database are checked before LMDB maps it. */
+
+import assert from "node:assert/strict";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { makeNodeStoreHost } from "../src/node.ts";
+
+test("the pages are checked after two unclean exits in a row, and not after one or after a clean exit", async (context) => {
+  const root = mkdtempSync(join(tmpdir(), "quorate-unclosed-"));
+  context.after(() => rmSync(root, { recursive: true, force: true }));
+  const { openBackend } = makeNodeStoreHost();
+  const [folder, left] = [join(root, "state"), join(root, "left")];
+  const path = join(folder, "data.mdb");
+  mkdirSync(folder);
+  /** Leaves the files as a killed process would. */
+  const openAndDie = async (): Promise<void> => {
+    const backend = await openBackend({ path });
+    cpSync(folder, left, { recursive: true });
+    await backend.close();
+    cpSync(left, folder, { recursive: true });
+  };
+  const first = await openBackend({ path });
+  first.commitNow({ forEach: (change) => change(Uint8Array.of(1), Buffer.alloc(3000, "value")) });
+  await first.close();
+  for (let exits = 0; exits < 4; exits++) await openAndDie();
+  await (await openBackend({ path })).close();
+  assert.ok(!existsSync(`${path}-unclosed`));
+
+  const file = readFileSync(path);
+  const header = file.indexOf("valuevalue") - 24;
+  writeFileSync(path, file.fill(0, header, header + 24));
+  await openAndDie();
+  await openAndDie();
+  for (let starts = 0; starts < 2; starts++)
+    await assert.rejects(openBackend({ path }), { code: "corrupt", message: /page \d+ .* invalid header/ });
+  await (await openBackend({ path, isDamaged: true })).close();
+  writeFileSync(path, file.fill(0xff, 8192));
+  await assert.rejects(openBackend({ path, isDamaged: true }), { code: "corrupt" });
+});
