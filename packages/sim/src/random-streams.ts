@@ -54,6 +54,12 @@ export class RandomStream {
     return taken.sort((one, other) => one.position - other.position).map(({ item }) => item);
   }
 
+  /** The items in a random order. */
+  shuffle<Item>(items: readonly Item[]): Item[] {
+    const left = [...items];
+    return items.flatMap(() => left.splice(this.below(left.length), 1));
+  }
+
   /**
    * A long-tailed delay in whole microseconds: `min` plus on average about `mean − min`, usually less and occasionally up
    * to eight times as much. It uses a table because logarithms differ between engines.

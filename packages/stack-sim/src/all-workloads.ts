@@ -8,6 +8,7 @@ import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
+import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
 import { runInvariants } from "./run/cluster-run.ts";
 import type { Workload } from "./run/round.ts";
 import { consulKvWorkload } from "./workloads/consul-kv/consul-kv.ts";
@@ -37,6 +38,7 @@ export const allWorkloads: readonly Workload[] = [
   backupsOperator,
   disasterOperator,
   authOperator,
+  selfFormingOperator,
 ];
 
 /** Titles by invariant ID. */

@@ -2,7 +2,7 @@
  * Draws the plan of a whole-stack run from a seed: features, workloads, server flags and faults, each independently of the others.
  *
  * The plan has the simulator's format. Its `settings` are flags of `quorate serve`, and its workload's `parameters` name the features
- * and the workloads. Fault times count from the start of the run.
+ * and the workloads. Fault times count from the start of the run or, in a self-forming cluster, from the end of its bootstrap.
  */
 
 import {
@@ -92,9 +92,10 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     streams.stream(`draws ${name}`).chance(percent * 10_000);
   const pick = <Value>(name: string, values: readonly Value[]): Value =>
     streams.stream(`value ${name}`).pick(values);
-  const workloads =
-    options.workloads ??
-    allWorkloads.filter(({ name, percent }) => isDrawn(name, percent)).map(({ name }) => name);
+  const drawn: string[] = [];
+  for (const { name, percent, excludedBy = [] } of allWorkloads)
+    if (isDrawn(name, percent) && !excludedBy.some((other) => drawn.includes(other))) drawn.push(name);
+  const workloads = options.workloads ?? drawn;
   const flags = Object.entries(flagValues).filter(([flag]) => isDrawn(flag, 33));
   return {
     format: 1,

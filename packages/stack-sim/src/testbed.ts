@@ -3,6 +3,7 @@
  */
 
 import type { ClientOptions, Clock } from "@quorate/client";
+import type { Member } from "@quorate/member";
 import type { StoreHost } from "@quorate/store-member/node";
 
 /** A machine that can run one server. */
@@ -68,8 +69,23 @@ export type Application = {
   kill(): void;
 };
 
+/** Control of the network and the hardware, which only the simulator has. */
+export type Infrastructure = {
+  /** Sets the `host:port` addresses that a name stands for. */
+  publish(name: string, addresses: readonly string[]): void;
+  /** Gives a machine a further IP address, which another machine may have had. */
+  assignIp(machine: ServerMachine, ip: string): void;
+  /** Partitions these machines from the others, until the returned function is called. */
+  partition(machines: readonly ServerMachine[]): () => void;
+  /** Whether a machine's data directory belongs to a member. */
+  hasData(machine: ServerMachine): boolean;
+  /** The member of a server that has started; null if there is none. */
+  memberOf(machine: ServerMachine): Member<unknown> | null;
+};
+
 export type Testbed = {
   readonly isSimulated: boolean;
+  readonly infrastructure?: Infrastructure;
   /** All machines, including the spare ones that no member uses yet. */
   readonly machines: readonly ServerMachine[];
   /** True time, which no fault affects. Checkers use it; the product never sees it. */
@@ -93,4 +109,10 @@ export function founderFlags(
     ["initial-cluster", founders.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")],
     ["bcrypt-cost", "4"],
   ]);
+}
+
+/** For workloads that declare `needsInfrastructure`. */
+export function infrastructureOf({ infrastructure }: Testbed): Infrastructure {
+  if (infrastructure === undefined) throw new Error("this workload runs only in the simulator");
+  return infrastructure;
 }

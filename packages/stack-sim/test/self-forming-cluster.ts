@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import type { Member, SourcedEvent } from "@quorate/member";
-import { type ListenToProcess, noLinkFault } from "@quorate/sim";
+import type { ListenToProcess } from "@quorate/sim";
 import { rangeRequest } from "@quorate/store";
 import { stackPlan } from "../src/plan.ts";
 import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
@@ -13,7 +13,6 @@ type Machine = SimulatedTestbed["machines"][number];
 export const deadVoterMs = 4000;
 export const deadStandbyMs = 12_000;
 const shownEvents = new Set(["join-waiting", "autopilot", "data-set-aside", "membership", "quorum-lost"]);
-const cut = { ...noLinkFault, isCut: true };
 
 export class SelfFormingCluster {
   readonly testbed: SimulatedTestbed;
@@ -90,7 +89,7 @@ export class SelfFormingCluster {
     const addresses = this.machines(names).map(({ flags }) =>
       (flags.get("listen-peer-urls") ?? "").slice("http://".length),
     );
-    this.testbed.dns.set("peers", addresses);
+    this.testbed.publish("peers", addresses);
   }
 
   start(names: string): void {
@@ -109,16 +108,7 @@ export class SelfFormingCluster {
 
   /** Cuts these machines off from the others, until the returned function is called. */
   partition(names: string): () => void {
-    const { machines, world } = this.testbed;
-    const ways = machines.flatMap((from) =>
-      machines
-        .filter((to) => names.includes(from.name) !== names.includes(to.name))
-        .map((to) => world.network.way(from.machine.id, to.machine.id)),
-    );
-    for (const way of ways) way.add(cut);
-    return () => {
-      for (const way of ways) way.remove(cut);
-    };
+    return this.testbed.partition(this.machines(names));
   }
 
   /** Starts `abc`, then the others, and waits until all serve. From then on a client writes. */

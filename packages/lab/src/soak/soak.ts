@@ -61,7 +61,8 @@ function rarely(workload: Workload): Workload {
 
 /** Draws a plan with the named workloads, or with all. @throws LabError for an unknown name */
 export function soakPlan(seed: number, names?: readonly string[]): SoakPlan {
-  const known = allWorkloads.map(({ name }) => name);
+  const available = allWorkloads.filter(({ needsInfrastructure }) => needsInfrastructure !== true);
+  const known = available.map(({ name }) => name);
   const unknown = names?.find((name) => !known.includes(name));
   if (unknown !== undefined) throw new LabError(`there is no workload "${unknown}"; use ${known.join(", ")}`);
   const random = new RandomStreams(seed).stream("features");
@@ -69,7 +70,7 @@ export function soakPlan(seed: number, names?: readonly string[]): SoakPlan {
   return {
     seed,
     features: { auth: random.pick(modes), encryption: random.pick(modes) },
-    workloads: allWorkloads
+    workloads: available
       .filter(({ name }) => names?.includes(name) ?? true)
       .map((workload) =>
         names === undefined && rareWorkloads.has(workload.name) ? rarely(workload) : workload,

@@ -42,9 +42,9 @@ export class FaultDriver {
     for (const fault of world.plan.faults) this.check(fault);
   }
 
-  /** Plans all of them. */
-  start(): void {
-    for (const fault of this.world.plan.faults) this.schedule(fault);
+  /** Schedules all faults, `offsetMs` later than the plan says. */
+  start(offsetMs = 0): void {
+    for (const fault of this.world.plan.faults) this.at(offsetMs + fault.atMs, () => this.begin(fault));
   }
 
   /**
@@ -55,7 +55,7 @@ export class FaultDriver {
    */
   add(fault: Fault): void {
     this.check(fault);
-    this.schedule(fault);
+    this.at(fault.atMs, () => this.begin(fault));
   }
 
   /** Ends a fault at a moment that {@link freeMs} gave, as if its plan had said so. */
@@ -74,10 +74,6 @@ export class FaultDriver {
   private check(fault: Fault): void {
     if (fault.kind === "x-custom" && this.custom[fault.name] === undefined)
       throw new RangeError(`fault ${fault.id}: no plugin defines a fault named ${fault.name}`);
-  }
-
-  private schedule(fault: Fault): void {
-    this.at(fault.atMs, () => this.begin(fault));
   }
 
   private at(atMs: number, run: () => void): void {

@@ -25,8 +25,9 @@ export async function readMembership(round: Round, client: Client): Promise<Memb
   return { members, clusterId: (header?.clusterId ?? 0n).toString(16) };
 }
 
-/** The member that has one of a machine's peer URLs. */
+/** The member that has one of a machine's peer URLs or, in a self-forming cluster, its name. */
 export function memberOn(machine: ServerMachine, members: readonly Member[]): Member | undefined {
+  if (machine.flags.has("join")) return members.find(({ name }) => name === machine.name);
   return members.find(({ peerURLs }) =>
     peerURLs.some((url) => url === machine.peerUrl || url === machine.otherPeerUrl),
   );

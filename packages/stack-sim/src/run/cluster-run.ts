@@ -45,11 +45,11 @@ export class ClusterRun {
   /** Starts the founders and creates the users. @throws RunAborted */
   async start(founders: readonly ServerMachine[]): Promise<void> {
     for (const workload of this.workloads) await workload.prepare?.(this.context);
-    for (const machine of founders) machine.start();
     const state = new RoundState();
     const round = new Round(this.context, state, "cluster", 0, 0);
     try {
-      await this.within(recoveryMsMax, "X1", () => "the new cluster does not serve", this.setUp(round));
+      const setUp = this.setUp(round, founders);
+      await this.within(recoveryMsMax, "X1", () => "the new cluster does not serve", setUp);
     } finally {
       await release(state);
     }
@@ -103,7 +103,10 @@ export class ClusterRun {
     return own.isRolledBack;
   }
 
-  private async setUp(round: Round): Promise<void> {
+  private async setUp(round: Round, founders: readonly ServerMachine[]): Promise<void> {
+    const starter = this.workloads.find((workload) => workload.bootstrap !== undefined);
+    if (starter === undefined) for (const machine of founders) machine.start();
+    else await starter.bootstrap?.(round, founders);
     await this.untilServing(round);
     if (round.features.auth === "off") return;
     const { auth } = round.client(round.startApplication("setup"), "root");

@@ -50,10 +50,16 @@ export type Workload = {
   readonly name: string;
   /** The share of plans that include it, in percent. */
   readonly percent: number;
+  /** A seed that draws one of these workloads does not draw this one. They must precede it in the list of all workloads. */
+  readonly excludedBy?: readonly string[];
+  /** Whether it runs only in the simulator. */
+  readonly needsInfrastructure?: boolean;
   /** The titles of its invariants, by ID. */
   readonly invariants: Readonly<Record<string, string>>;
   /** Sets flags and writes files before any server starts. It is called for every workload of the plan. */
   prepare?(context: RunContext): Promise<void>;
+  /** Starts the servers, which otherwise all start at once from a static member list. At most one workload of a plan has this. */
+  bootstrap?(round: Round, founders: readonly ServerMachine[]): Promise<void>;
   /** Runs one round. Every promise that it starts must be awaited; an exception fails the run. */
   run(round: Round): Promise<void>;
 };

@@ -7,7 +7,7 @@ import type { Clock } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
 import { type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
-import type { MemberClock } from "@quorate/member";
+import type { Member, MemberClock } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";
 import {
   attachHostDisk,
@@ -18,6 +18,7 @@ import {
   MachineClock,
   MachineDisk,
   memberName,
+  noLinkFault,
   type Plan,
   Priority,
   ProcessGate,
@@ -30,7 +31,13 @@ import { SimulatedConnection } from "@quorate/sim/connection";
 import { DiskError, MemoryDisk } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import type { Recorder } from "../run/round.ts";
-import { type Application, founderFlags, type ServerMachine, type Testbed } from "../testbed.ts";
+import {
+  type Application,
+  founderFlags,
+  type Infrastructure,
+  type ServerMachine,
+  type Testbed,
+} from "../testbed.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
 import { retransmitUs, TcpNetwork } from "./tcp.ts";
 
@@ -45,19 +52,20 @@ export type SimulatedApplication = Application & {
   readonly machineClock: MachineClock;
 };
 
-export class SimulatedTestbed implements Testbed {
+export class SimulatedTestbed implements Testbed, Infrastructure {
   readonly isSimulated = true;
+  readonly infrastructure: Infrastructure = this;
   readonly world: World;
   readonly tcp: TcpNetwork;
   readonly clock: Clock;
   readonly machines: readonly SimulatedMachine[];
   /** The applications that are running. */
   readonly applications = new Set<SimulatedApplication>();
-  /** The `host:port` addresses of each name. Any other name is an IP address. */
-  readonly dns = new Map<string, readonly string[]>();
   readonly recorder: Recorder;
   /** Receives the servers' log lines; null if nobody reads them. */
   readonly log: ((source: string, text: string) => void) | null;
+  /** The `host:port` addresses of each name. Any other name is an IP address. */
+  private readonly dns = new Map<string, readonly string[]>();
   private readonly byIp = new Map<string, Machine>();
   private readonly random: RandomStream;
   private processes = 0;
@@ -139,6 +147,36 @@ export class SimulatedTestbed implements Testbed {
     };
     this.applications.add(application);
     return application;
+  }
+
+  publish(name: string, addresses: readonly string[]): void {
+    this.dns.set(name, addresses);
+  }
+
+  assignIp(machine: SimulatedMachine, ip: string): void {
+    this.byIp.set(ip, machine.machine);
+    this.tcp.aliases.set(ip, machine.ip);
+  }
+
+  partition(machines: readonly ServerMachine[]): () => void {
+    const cut = { ...noLinkFault, isCut: true };
+    const directions = this.machines.flatMap((from) =>
+      this.machines
+        .filter((to) => machines.includes(from) !== machines.includes(to))
+        .map((to) => this.world.network.way(from.machine.id, to.machine.id)),
+    );
+    for (const direction of directions) direction.add(cut);
+    return () => {
+      for (const direction of directions) direction.remove(cut);
+    };
+  }
+
+  hasData(machine: SimulatedMachine): boolean {
+    return machine.hasData(machine.flags.get("data-dir") as string);
+  }
+
+  memberOf({ machine }: SimulatedMachine): Member<unknown> | null {
+    return machine.member;
   }
 
   /** The seams of a new process. */
@@ -361,7 +399,7 @@ class SimulatedMachine implements ServerMachine {
     return { ...host, disk: { ...host.disk, open }, observeSeams: (seams) => ({ ...seams, storageTuning }) };
   }
 
-  private hasData(dataDir: string): boolean {
+  hasData(dataDir: string): boolean {
     return orNull(() => this.machine.disk.memory.names(`${dataDir}/log`))?.includes("identity") ?? false;
   }
 

@@ -109,10 +109,12 @@ export class StackSimulation {
       streams: world.streams,
       memory: new Map(),
     };
-    const run = new ClusterRun(context, workloadsOf(plan));
+    const workloads = workloadsOf(plan);
+    const run = new ClusterRun(context, workloads);
     await run.start(testbed.machines.slice(0, plan.members));
+    const hasOwnBootstrap = workloads.some((workload) => workload.bootstrap !== undefined);
     const isRolledBack = await run.round(plan.safetyMs, {
-      begin: () => faults.start(),
+      begin: () => faults.start(hasOwnBootstrap ? testbed.clock.nowMs() : 0),
       end: () => faults.end(),
     });
     if (isRolledBack) await run.round(recoveredRoundMs, { begin: () => undefined, end: () => undefined });

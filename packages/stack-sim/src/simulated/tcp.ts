@@ -38,6 +38,8 @@ export class TcpNetwork {
   readonly route: Route;
   /** Writes so far. */
   writes = 0;
+  /** Further IP addresses, each with the first address of its machine. A process that listens on one is reached only there. */
+  readonly aliases = new Map<string, string>();
   private readonly listeners = new Map<string, Listener>();
   private readonly ends = new Set<End>();
   /** Sockets that their process has not closed, also if it has died. */
@@ -107,6 +109,7 @@ export class TcpNetwork {
 
   private createServer(process: TcpProcess, allowHalfOpen: boolean): Server {
     const connections = new Set<End>();
+    let ip = process.ip;
     let port: number | null = null;
     const closeIfIdle = (): void => {
       if (port === null && connections.size === 0) queueMicrotask(() => server.emit("close"));
@@ -126,12 +129,13 @@ export class TcpNetwork {
     };
     const server: EventEmitter & { listening: boolean } = Object.assign(new EventEmitter(), {
       listening: false,
-      address: () => (port === null ? null : { address: process.ip, family: "IPv4", port }),
+      address: () => (port === null ? null : { address: ip, family: "IPv4", port }),
       ref: () => server,
       unref: () => server,
-      listen: (options: { readonly port: number }, onListening?: () => void) => {
+      listen: (options: { readonly host?: string; readonly port: number }, onListening?: () => void) => {
         const wanted = options.port === 0 ? this.nextPort++ : options.port;
-        const key = `${process.ip}:${wanted}`;
+        if (options.host !== undefined && this.aliases.get(options.host) === process.ip) ip = options.host;
+        const key = `${ip}:${wanted}`;
         if (this.listeners.has(key)) {
           const error = systemError("EADDRINUSE", `listen EADDRINUSE: address already in use ${key}`);
           queueMicrotask(() => server.emit("error", error));
@@ -146,7 +150,7 @@ export class TcpNetwork {
       },
       close: (onClosed?: () => void) => {
         if (onClosed !== undefined) server.once("close", onClosed);
-        if (process.gate.isAlive) this.listeners.delete(`${process.ip}:${port}`);
+        if (process.gate.isAlive) this.listeners.delete(`${ip}:${port}`);
         port = null;
         server.listening = false;
         closeIfIdle();

@@ -1,0 +1,60 @@
+/**
+ * Checks the configuration histories of all members.
+ */
+
+import type { ConfigVersion } from "@quorate/member";
+import type { Round } from "../../run/round.ts";
+import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
+
+export class HistoryCheck {
+  private readonly round: Round;
+  /** Every configuration that any member has had, by version. */
+  private readonly versions = new Map<number, { readonly text: string; readonly seenAt: string }>();
+  /** The latest member of each machine, and how much of its history has been checked. */
+  private readonly checked = new Map<ServerMachine, { readonly id: number; readonly length: number }>();
+
+  constructor(round: Round) {
+    this.round = round;
+  }
+
+  poll(): void {
+    const { testbed, wipedMachines } = this.round;
+    for (const machine of testbed.machines) {
+      const member = infrastructureOf(testbed).memberOf(machine);
+      if (member === null) continue;
+      const history = member.history();
+      const last = this.checked.get(machine);
+      if (last?.id === member.id && last.length === history.length) continue;
+      // A standby that was removed for its silence sets its data aside.
+      if (last !== undefined && last.id !== member.id) wipedMachines.add(machine);
+      this.checked.set(machine, { id: member.id, length: history.length });
+      this.compare(machine, history);
+      this.checkVoters(machine, history);
+    }
+  }
+
+  private compare({ name }: ServerMachine, history: readonly ConfigVersion[]): void {
+    for (const { version, index, config, by } of history) {
+      const text = `voters ${config.voters.join()} and learners ${config.learners.join()} at index ${index} (${by})`;
+      const first = this.versions.get(version) ?? { text, seenAt: name };
+      this.versions.set(version, first);
+      if (first.text !== text)
+        this.round.fail(
+          "XS1",
+          `configuration ${version} has ${first.text} at ${first.seenAt}, and ${text} at ${name}`,
+        );
+    }
+  }
+
+  private checkVoters({ flags }: ServerMachine, history: readonly ConfigVersion[]): void {
+    let wanted = Number(flags.get("bootstrap-expect"));
+    let before = wanted;
+    for (const { version, config, by } of history) {
+      wanted = Number(/set to (\d) voters/.exec(by)?.[1] ?? wanted);
+      const voters = config.voters.length;
+      if (voters < Math.min(wanted, before))
+        this.round.fail("XS3", `configuration ${version} has ${voters} of ${wanted} wanted voters (${by})`);
+      before = voters;
+    }
+  }
+}

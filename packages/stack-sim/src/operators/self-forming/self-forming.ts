@@ -1,0 +1,188 @@
+/**
+ * A cluster whose nodes all start with `--join`, on a platform that adds, wipes, moves and loses machines. The cluster must follow
+ * without a membership command.
+ */
+
+import type { Member } from "@quorate/etcd-api";
+import { setAutopilot } from "@quorate/operations/operator-requests";
+import type { Round, Workload } from "../../run/round.ts";
+import type { ServerMachine } from "../../testbed.ts";
+import { OperatorSession } from "../operator-session.ts";
+import { memberOn, removedExit, wipe } from "../provisioning.ts";
+import { assignAddresses, peerUrlOf, publish } from "./addresses.ts";
+import { bootstrap } from "./bootstrap.ts";
+import { HistoryCheck } from "./history-check.ts";
+import { settle, until } from "./settling.ts";
+
+/** A task begins in a settled cluster. It returns false if it does not apply there. */
+type Task = (session: OperatorSession, members: readonly Member[]) => Promise<boolean>;
+
+/** More servers would only cost CPU time. */
+const nodesMax = 5;
+
+const tasks: Readonly<Record<string, Task>> = {
+  async join({ round }) {
+    if (!mayGrow(round)) return false;
+    await startNodes(round, [spareMachine(round)]);
+    return true;
+  },
+  async wipe(session, members) {
+    const { round } = session;
+    if (!toleratesLoss(members)) return false;
+    const machine = await stopLeaderOrAny(session);
+    await wipe(round, machine);
+    await startNodes(round, [machine], { keepsAddresses: round.random.chance(500_000) });
+    await expectNewId(session, machine, members);
+    return true;
+  },
+  async move({ round }) {
+    const { random, enabledMachines } = round;
+    const machines = random.sample(
+      enabledMachines,
+      random.pick([1, 2, enabledMachines.length, enabledMachines.length]),
+    );
+    await stop(round, machines);
+    await startNodes(round, machines);
+    return true;
+  },
+  async "move all, wipe one and add one"(session, members) {
+    const { round } = session;
+    if (!toleratesLoss(members)) return false;
+    const machines = round.enabledMachines;
+    const wiped = round.random.pick(machines);
+    const added = mayGrow(round) ? [spareMachine(round)] : [];
+    await stop(round, machines);
+    await wipe(round, wiped);
+    await startNodes(round, [...machines, ...added]);
+    await expectNewId(session, wiped, members);
+    return true;
+  },
+  async "lose a machine"(session, members) {
+    const { round, client } = session;
+    if (!toleratesLoss(members) || members.length === round.testbed.machines.length) return false;
+    const spare = spareMachine(round);
+    const machine = await stopLeaderOrAny(session);
+    await wipe(round, machine);
+    await startNodes(round, [spare]);
+    await until(session, async () => {
+      const listed = await round.attempt(client.cluster.members());
+      if (listed.kind !== "ok") return listed.error.message;
+      const lost = memberOn(machine, listed.value);
+      if (lost === undefined) return null;
+      if (!lost.isLearner) return `the lost member ${machine.name} still votes`;
+      // By default, the autopilot would wait for a day.
+      if (machine.flags.get("autopilot-dead-standby-time") === "24h")
+        await round.attempt(client.cluster.remove(lost.id));
+      return `the lost standby ${machine.name} is still listed`;
+    });
+    return true;
+  },
+  async "change the number of voters"(session, members) {
+    if (members.length < 3) return false;
+    // Never fewer than three: the request may arrive after a disk was wiped.
+    const voters = session.round.random.between(3, members.length);
+    await session.attempt(`want ${voters} voters`, setAutopilot(session.access(), { voters }));
+    return true;
+  },
+};
+
+export const selfFormingOperator: Workload = {
+  name: "self-forming",
+  percent: 50,
+  excludedBy: ["membership", "disaster"],
+  needsInfrastructure: true,
+  invariants: {
+    XS1: "the nodes form one cluster",
+    XS2: "a wiped node returns under a new ID",
+    XS3: "the voters never become fewer than wanted",
+    XS4: "the member list follows the machines",
+  },
+  async prepare({ testbed }) {
+    for (const { expectedExits } of testbed.machines) expectedExits.add(removedExit);
+  },
+  bootstrap,
+  async run(round) {
+    const application = round.startApplication("platform");
+    const histories = new HistoryCheck(round);
+    const locked = (work: (session: OperatorSession) => Promise<void>): Promise<void> =>
+      round.exclusively("membership", () => OperatorSession.run(round, application, work));
+    let isOperating = true;
+    const operate = async (): Promise<void> => {
+      await round.think(round.random.below(2000));
+      while (round.isActive) {
+        await locked(runTask);
+        await round.think(round.random.between(500, round.activeMs / 3));
+      }
+      isOperating = false;
+    };
+    const observe = async (): Promise<void> => {
+      for (; isOperating; await round.sleep(100)) histories.poll();
+    };
+    await Promise.all([round.operate(operate), observe()]);
+    await round.healed;
+    await locked(async (session) => void (await settle(session)));
+    histories.poll();
+  },
+};
+
+async function runTask(session: OperatorSession): Promise<void> {
+  const { round } = session;
+  if (!round.isActive) return;
+  const members = await settle(session);
+  for (const [name, task] of round.random.shuffle(Object.entries(tasks))) {
+    round.note(`task: ${name}`);
+    if (!(await task(session, members))) continue;
+    await settle(session);
+    return round.mark(name);
+  }
+}
+
+function toleratesLoss(members: readonly Member[]): boolean {
+  return members.filter(({ isLearner }) => !isLearner).length >= 3;
+}
+
+function mayGrow({ enabledMachines, testbed }: Round): boolean {
+  return enabledMachines.length < Math.min(nodesMax, testbed.machines.length);
+}
+
+function spareMachine({ random, testbed }: Round): ServerMachine {
+  return random.pick(testbed.machines.filter(({ isEnabled }) => !isEnabled));
+}
+
+async function stop({ random }: Round, machines: readonly ServerMachine[]): Promise<void> {
+  await Promise.all(
+    machines.map((one) => one.stop(random.pick(["gracefully", "kill", "power-loss"] as const))),
+  );
+}
+
+async function stopLeaderOrAny(session: OperatorSession): Promise<ServerMachine> {
+  const { round } = session;
+  const leader = round.random.chance(400_000) ? await session.leader() : null;
+  const machine = leader?.machine ?? round.random.pick(round.enabledMachines);
+  await stop(round, [machine]);
+  return machine;
+}
+
+/** At times the name stands for the new addresses only after a delay. */
+async function startNodes(
+  round: Round,
+  machines: readonly ServerMachine[],
+  { keepsAddresses = false } = {},
+): Promise<void> {
+  const { random } = round;
+  if (!keepsAddresses) assignAddresses(round, machines);
+  round.note(`starting ${machines.map((one) => `${one.name} at ${peerUrlOf(one)}`).join(", ")}`);
+  for (const machine of machines) machine.start();
+  if (random.chance(300_000)) await round.sleep(random.below(1500));
+  publish(round, round.enabledMachines);
+}
+
+async function expectNewId(
+  session: OperatorSession,
+  machine: ServerMachine,
+  before: readonly Member[],
+): Promise<void> {
+  const former = memberOn(machine, before)?.id;
+  if ((await settle(session)).some(({ id }) => id === former))
+    session.round.fail("XS2", `${machine.name} was wiped, but its former ID is still a member`);
+}

@@ -1,0 +1,62 @@
+/**
+ * Waits until a self-forming cluster has done everything that its autopilot promises.
+ */
+
+import type { Member } from "@quorate/etcd-api";
+import { readAutopilot } from "@quorate/operations/operator-requests";
+import type { ServerMachine } from "../../testbed.ts";
+import { type OperatorSession, onlyAt } from "../operator-session.ts";
+import { peerUrlOf } from "./addresses.ts";
+
+/** The time that the cluster has once the faults have ended. */
+const healingMsMax = 40_000;
+
+/** Polls until `obstacle` returns null. */
+export async function until(
+  { round }: OperatorSession,
+  obstacle: () => Promise<string | null>,
+): Promise<void> {
+  for (let deadlineMs = round.nowMs + healingMsMax; ; await round.sleep(300)) {
+    const text = await obstacle();
+    if (text === null) return;
+    round.note(`waiting: ${text}`);
+    if (round.isActive) deadlineMs = round.nowMs + healingMsMax;
+    else if (round.nowMs > deadlineMs)
+      round.fail("XS4", `${healingMsMax / 1000} s after the last fault, ${text}`);
+  }
+}
+
+/**
+ * Returns the members once every server lists exactly the enabled machines, at their current addresses, with the wanted number of
+ * voters. Every server has then applied the removal of each lost disk, so the cluster tolerates the loss of another.
+ */
+export async function settle(session: OperatorSession): Promise<readonly Member[]> {
+  const { round, client } = session;
+  let members: readonly Member[] = [];
+  const obstacleAt = async (machine: ServerMachine): Promise<string | null> => {
+    const listed = await round.attempt(client.cluster.members(onlyAt(machine)));
+    if (listed.kind !== "ok") return `${machine.name} does not serve: ${listed.error.message}`;
+    members = listed.value;
+    const actual = members
+      .map(({ name, peerURLs }) => `${name || "a former ID"} at ${peerURLs.join()}`)
+      .toSorted();
+    const expected = round.enabledMachines.map((one) => `${one.name} at ${peerUrlOf(one)}`);
+    if (actual.join() === expected.join()) return null;
+    return `${machine.name} lists ${actual.join(", ")} instead of ${expected.join(", ")}`;
+  };
+  await until(session, async () => {
+    const obstacles = await Promise.all(round.enabledMachines.map(obstacleAt));
+    return obstacles.find((text) => text !== null) ?? voterObstacle(session);
+  });
+  return members;
+}
+
+async function voterObstacle(session: OperatorSession): Promise<string | null> {
+  const { round } = session;
+  const access = session.access(round.random.pick(round.enabledMachines));
+  const status = await session.attempt("autopilot status", readAutopilot(access));
+  if (status.kind !== "ok") return status.error.message;
+  const { voters, wantedVoters, members } = status.value;
+  if (voters === Math.min(wantedVoters, members.length)) return null;
+  return `${voters} of ${members.length} members vote, and ${wantedVoters} voters are wanted`;
+}
