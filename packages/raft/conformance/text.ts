@@ -214,7 +214,9 @@ export function renderMessage(message: Message, indent = ""): string {
   let text = `${indent}${address} ${messageName(message.type)} Term:${message.term}`;
   text += ` Log:${message.logTerm}/${message.index}`;
   if (message.reject) text += ` Rejected (Hint: ${message.rejectHint})`;
-  if (message.commit !== 0) text += ` Commit:${message.commit}`;
+  // etcd's vote requests carry no commit index.
+  const isVoteRequest = message.type === MessageType.MsgVote || message.type === MessageType.MsgPreVote;
+  if (message.commit !== 0 && !isVoteRequest) text += ` Commit:${message.commit}`;
   if (message.vote !== none) text += ` Vote:${message.vote}`;
   const [first] = message.entries;
   if (first !== undefined && message.entries.length === 1) {

@@ -107,14 +107,14 @@ export type Message = {
    */
   readonly index: number;
   readonly entries: readonly Entry[];
-  /** The sender's commit index, cut to what the receiver has (heartbeats). */
+  /** The sender's commit index, cut to what the receiver has (heartbeats). (Pre-)vote requests: its applied index. */
   readonly commit: number;
   /** Only in MsgStorageAppend: the vote to store. Between peers it is 0, except with an older custom transport. */
   readonly vote: NodeId;
   readonly snapshot: Snapshot | null;
   /** A rejection; in MsgReadIndex: require a round of heartbeats even if the leader holds a lease. */
   readonly reject: boolean;
-  /** MsgAppResp: the highest index at which the follower might agree. */
+  /** MsgAppResp: the highest index at which the follower might agree. (Pre-)vote requests: the term of the entry at `commit`. */
   readonly rejectHint: number;
   /** (Pre-)vote replies: why not. */
   readonly refusal: VoteRefusal;

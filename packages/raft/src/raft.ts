@@ -619,6 +619,8 @@ export class Raft implements AckedIndexes, CoreView {
     const atTerm = isPreVote ? this.currentTerm + 1 : this.currentTerm;
     const lastIndex = this.log.lastIndex();
     const lastTerm = this.log.lastTerm();
+    const { applied } = this.log;
+    const appliedTerm = this.log.term(applied);
     const { voters, votersOutgoing } = this.membership.config;
     for (const id of this.membership.progress.keys()) {
       if (!voters.includes(id) && !votersOutgoing.includes(id)) continue;
@@ -632,6 +634,8 @@ export class Raft implements AckedIndexes, CoreView {
         term: atTerm,
         index: lastIndex,
         logTerm: lastTerm,
+        commit: applied,
+        rejectHint: typeof appliedTerm === "number" ? appliedTerm : 0,
         context: kind === "transfer" ? transferContext : 0,
       });
     }
@@ -639,6 +643,9 @@ export class Raft implements AckedIndexes, CoreView {
 
   /** Grants or refuses a (pre-)vote. A learner may vote: the candidate may know a newer configuration in which it is a voter. */
   private handleVoteRequest(message: Message): void {
+    // If its log is the longest, only this member can be elected, and no leader is left to tell it that its promotion is committed.
+    if (!this.isPromotable() && this.log.matches(message.commit, message.rejectHint))
+      this.log.commitTo(message.commit);
     const refusal = this.voteRefusal(message);
     const isPreVote = message.type === MessageType.MsgPreVote;
     const reply = isPreVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp;

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { MessageType, makeMessage, Role } from "../src/index.ts";
+import { EntryType, MessageType, makeEntry, makeMessage, Role } from "../src/index.ts";
 import { Cluster, changeOf } from "./cluster.ts";
 import { Member, makeDisk, text } from "./member.ts";
 
@@ -206,4 +206,27 @@ describe("regressions of others", () => {
     assert.deepEqual(cluster.get(3).appliedTexts(), ["a"]);
     assert.equal(cluster.get(3).eventsOf("snapshot-taken").length, 0);
   });
+});
+
+test("a learner with the longest log learns of its promotion from a candidate, and is elected", () => {
+  const cluster = new Cluster({ voters: [1], learners: [2] });
+  const leader = cluster.elect(1);
+  const { commit } = cluster.get(2).node.status();
+  cluster.isolate(2);
+  cluster.change(1, changeOf("v2"));
+  const { term, lastIndex } = leader.node.status();
+  const promotion = leader.disk.entries(lastIndex, lastIndex + 1, Number.POSITIVE_INFINITY);
+  assert.ok(typeof promotion !== "string");
+  // The leader sends one more entry, and crashes before it has written that or announced the commit.
+  const entries = [...promotion, makeEntry(EntryType.normal, term, lastIndex + 1, text("unwritten"))];
+  cluster
+    .get(2)
+    .receive(MessageType.MsgApp, { from: 1, term, index: lastIndex - 1, logTerm: term, entries, commit });
+  leader.crash();
+  // A member writes the commit index of a membership change before it applies the change.
+  leader.disk.setHardState({ term, vote: 1, commit: lastIndex });
+  cluster.members.set(1, new Member(1, leader.disk));
+  cluster.heal();
+  cluster.tick(100);
+  assert.equal(cluster.leader()?.id, 2);
 });
