@@ -127,7 +127,8 @@ export function makeG2(): Checker {
         case "instance-reported": {
           const { key, fence, verdict, calledAtUs } = observation;
           const held = ledger.member(node).held.get(key);
-          if (verdict !== "taken" || fence === null || held === undefined || held.atUs > calledAtUs)
+          // Within one instant, the heartbeat may have come first.
+          if (verdict !== "taken" || fence === null || held === undefined || held.atUs >= calledAtUs)
             return null;
           return isFinal(held.record) && fence <= held.record.fence
             ? `${node} accepted a heartbeat of ${idOf(key)} with fence ${fence} after ${describeRecord(held.record)}`
