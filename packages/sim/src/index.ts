@@ -117,6 +117,7 @@ export {
   studyLines,
 } from "./study/election-study.ts";
 export { attachHostDisk } from "./world/host-disk.ts";
+export { JournalBackend, type RecordDamage } from "./world/journal-backend.ts";
 export type { BegunProcess, ListenToProcess, Machine, ProcessListener } from "./world/machine.ts";
 export { MachineClock } from "./world/machine-clock.ts";
 export { MachineDisk } from "./world/machine-disk.ts";

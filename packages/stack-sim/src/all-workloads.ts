@@ -3,6 +3,7 @@
  */
 
 import { authOperator } from "./operators/auth/auth.ts";
+import { damageOperator } from "./operators/damage/damage.ts";
 import { encryptionOperator } from "./operators/encryption/encryption.ts";
 import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
@@ -39,6 +40,7 @@ export const allWorkloads: readonly Workload[] = [
   disasterOperator,
   authOperator,
   selfFormingOperator,
+  damageOperator,
 ];
 
 /** Titles by invariant ID. */

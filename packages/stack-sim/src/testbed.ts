@@ -3,7 +3,8 @@
  */
 
 import type { ClientOptions, Clock } from "@quorate/client";
-import type { Member } from "@quorate/member";
+import type { Member, MemberEvent } from "@quorate/member";
+import type { RecordDamage } from "@quorate/sim";
 import type { StoreHost } from "@quorate/store-member/node";
 
 /** A machine that can run one server. */
@@ -81,6 +82,14 @@ export type Infrastructure = {
   hasData(machine: ServerMachine): boolean;
   /** The member of a server that has started; null if there is none. */
   memberOf(machine: ServerMachine): Member<unknown> | null;
+  /** Damages a file, whether or not the server runs. */
+  overwrite(machine: ServerMachine, path: string, position: number, bytes: Uint8Array): void;
+  /** Damages a record of the database; false if there is none, or a commit is in progress. */
+  damageDatabase(machine: ServerMachine, damage: RecordDamage): boolean;
+  /** How often a machine's disk has been damaged. */
+  damageCount(machine: ServerMachine): number;
+  /** Passes on the events of a machine's members until the returned function is called. */
+  followEvents(machine: ServerMachine, read: (event: MemberEvent) => void): () => void;
 };
 
 export type Testbed = {

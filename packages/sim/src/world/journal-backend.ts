@@ -29,7 +29,14 @@ type Medium = { readonly disk: HostDisk; readonly memory: MemoryDisk; readonly g
 /** A commit whose record is being written. */
 type Flight = { readonly record: Uint8Array; readonly position: number; isDurable: boolean };
 
+/** Picks one of a database's records, and returns its key with a changed value. */
+export type RecordDamage = (records: readonly KeyAndValue[]) => KeyAndValue;
+type KeyAndValue = readonly [key: Uint8Array, value: Uint8Array];
+
 const headerBytes = 8;
+
+/** The databases that were opened on each disk and have not been closed, by path. Their process may have died. */
+const opened = new WeakMap<MemoryDisk, Map<string, JournalBackend>>();
 
 /** An open database. Its file must keep its name while it is open. */
 export class JournalBackend implements OpenBackend {
@@ -73,17 +80,39 @@ export class JournalBackend implements OpenBackend {
     const backend = new JournalBackend(medium, options, file);
     backend.assertAlive();
     const journal = memory.contents(path);
-    for (
-      let record = recordAt(journal, 0);
-      record !== null;
-      record = recordAt(journal, backend.journalBytes)
-    ) {
+    for (const record of recordsIn(journal)) {
       backend.apply(record);
       backend.journalBytes += record.length;
     }
     // LMDB shows only durable commits, but a killed process may have left one in the page cache.
     memory.tamper(path, { size: backend.journalBytes, write: journal.subarray(0, backend.journalBytes) });
+    opened.set(memory, (opened.get(memory) ?? new Map<string, JournalBackend>()).set(path, backend));
     return backend;
+  }
+
+  /**
+   * Changes a record behind the store's back, whether or not the database is open. LMDB has no checksums, so the journal's stay valid.
+   * Returns false, and changes nothing, if the database is empty or is being written.
+   */
+  static damage(memory: MemoryDisk, path: string, damage: RecordDamage): boolean {
+    const backend = opened.get(memory)?.get(path);
+    const open = backend?.medium.gate.isAlive === true ? backend : null;
+    if (open !== null && (open.isCommitting || open.isDefragmenting || open.failure !== null)) return false;
+    const tables = new MemoryBackend();
+    let position = 0;
+    for (const record of recordsIn(memory.contents(path))) {
+      tables.commitNow(changesIn(record));
+      position += record.length;
+    }
+    const records: KeyAndValue[] = [];
+    for (const cursor = tables.cursor(new Uint8Array(0), null, false); cursor.next(); )
+      records.push([cursor.key, cursor.value]);
+    if (records.length === 0) return false;
+    const [key, value] = damage(records);
+    const changes: Changes = { forEach: (change) => change(key, value) };
+    if (open === null) memory.tamper(path, { size: position, write: encodeRecord(changes), position });
+    else open.commitNow(changes);
+    return true;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -146,7 +175,11 @@ export class JournalBackend implements OpenBackend {
   }
 
   close(): Promise<void> {
-    return this.enqueue(() => this.file.close().catch(() => undefined));
+    return this.enqueue(async () => {
+      await this.file.close().catch(() => undefined);
+      const byPath = opened.get(this.medium.memory);
+      if (byPath?.get(this.path) === this) byPath.delete(this.path);
+    });
   }
 
   private async enqueue(task: () => Promise<void>): Promise<void> {
@@ -238,6 +271,15 @@ function encodeRecord(changes: Changes): Uint8Array {
   view.setUint32(4, size - headerBytes);
   view.setUint32(0, crc32(record, 4, size, 0));
   return record;
+}
+
+function* recordsIn(journal: Uint8Array): Generator<Uint8Array> {
+  for (let position = 0; ; ) {
+    const record = recordAt(journal, position);
+    if (record === null) return;
+    yield record;
+    position += record.length;
+  }
 }
 
 /** Null at the end of the journal, and at a torn record. */

@@ -318,8 +318,16 @@ export class Machine {
     const replicated = member.digest();
     if (replicated !== null)
       this.see({ kind: "replicated", index: replicated.applied, digest: replicated.digest, by: "start" });
-    void member.failed.then((error) => this.ended(process, error));
+    void member.failed.then((error) => this.failed(process, error));
     this.world.onRunning(this);
+  }
+
+  private failed(process: Process, error: unknown): void {
+    const restarting = this.process === process ? process.running?.restart?.() : null;
+    if (!restarting) return this.ended(process, error);
+    process.running = null;
+    process.view = null;
+    return this.supervise(process, restarting);
   }
 
   /** Where states of members can be compared as a whole: when snapshots are made, and taken over. */

@@ -36,6 +36,8 @@ export type Running = {
   readonly member: Member<unknown>;
   /** Null: what it replicates is not the store. */
   readonly storeMember: StoreMember | null;
+  /** Called when the member has failed. Starts another one in the same process, or returns null if the process exits. @internal */
+  readonly restart?: () => Promise<Running> | null;
 };
 
 /** What a member is told, whatever it replicates. */

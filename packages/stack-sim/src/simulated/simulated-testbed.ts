@@ -7,12 +7,13 @@ import type { Clock } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
 import { type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
-import type { Member, MemberClock } from "@quorate/member";
+import type { Member, MemberClock, MemberEvent } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";
 import {
   attachHostDisk,
   type BegunProcess,
   drawStorageTuning,
+  JournalBackend,
   type ListenToProcess,
   type Machine,
   MachineClock,
@@ -24,6 +25,7 @@ import {
   ProcessGate,
   type ProcessListener,
   type RandomStream,
+  type RecordDamage,
   type Running,
   World,
 } from "@quorate/sim";
@@ -179,6 +181,27 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return machine.member;
   }
 
+  overwrite(machine: SimulatedMachine, path: string, position: number, bytes: Uint8Array): void {
+    machine.damageCount++;
+    machine.machine.disk.memory.tamper(path, { write: bytes, position });
+  }
+
+  damageDatabase(machine: SimulatedMachine, damage: RecordDamage): boolean {
+    const path = `${machine.flags.get("data-dir")}/state/data.mdb`;
+    const isDamaged = orNull(() => JournalBackend.damage(machine.machine.disk.memory, path, damage)) ?? false;
+    if (isDamaged) machine.damageCount++;
+    return isDamaged;
+  }
+
+  damageCount(machine: SimulatedMachine): number {
+    return machine.damageCount;
+  }
+
+  followEvents({ eventReaders }: SimulatedMachine, read: (event: MemberEvent) => void): () => void {
+    eventReaders.add(read);
+    return () => void eventReaders.delete(read);
+  }
+
   /** The seams of a new process. */
   makeHost(ip: string, gate: ProcessGate, machineClock: MachineClock, disk: MachineDisk): StoreHost {
     const clock = machineClock.attach(gate);
@@ -224,6 +247,8 @@ class SimulatedMachine implements ServerMachine {
   readonly directory = "srv";
   readonly flags = new Map<string, string>();
   readonly expectedExits = new Set<RegExp>();
+  readonly eventReaders = new Set<(event: MemberEvent) => void>();
+  damageCount = 0;
   isEnabled = false;
   lastExit: string | null = null;
   private readonly testbed: SimulatedTestbed;
@@ -341,37 +366,59 @@ class SimulatedMachine implements ServerMachine {
       const line = auditLine(record, new Date(host.wallNow()));
       if (gate.isAlive) for (const read of this.auditReaders) read(line);
     };
-    const server = await startSimulatedServer(
-      host,
-      { ...settings, consul },
-      {
-        exitOnFailure: false,
-        log: {
-          write(level, text, fields) {
-            if (!gate.isAlive) return;
-            testbed.log?.(name, `${level} ${text}`);
-            listener?.line?.(level, text, fields);
-          },
-        },
-        onEvent: (sourced) => {
+    let needsRepair = false;
+    const options: Parameters<typeof startSimulatedServer>[2] = {
+      exitOnFailure: false,
+      log: {
+        write(level, text, fields) {
           if (!gate.isAlive) return;
-          if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${sourced.event.kind}`);
-          // No fault of these runs damages durable data, but some make reads fail.
-          if (
-            sourced.event.kind === "damage-found" &&
-            (sourced.event.cause as { code?: unknown }).code === "corrupt"
-          )
-            testbed.recorder.violation("X4", `${name} reports damage: ${sourced.event.message}`);
-          listener?.event(sourced);
+          testbed.log?.(name, `${level} ${text}`);
+          listener?.line?.(level, text, fields);
         },
-        onStoreEvent: (event) => {
-          if (gate.isAlive) listener?.event({ source: "store", event });
-        },
-        ...(audit === null ? {} : { onAudit }),
       },
-    );
-    if (gate.isAlive) this.server = server;
-    return { member: server.storeMember.member, storeMember: server.storeMember };
+      onEvent: (sourced) => {
+        if (!gate.isAlive) return;
+        const { kind } = sourced.event;
+        if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${kind}`);
+        if (kind === "repair-needed" || kind === "repair-started") needsRepair = kind === "repair-needed";
+        if (sourced.source === "member") this.noteEvent(sourced.event);
+        listener?.event(sourced);
+      },
+      onStoreEvent: (event) => {
+        if (gate.isAlive) listener?.event({ source: "store", event });
+      },
+      ...(audit === null ? {} : { onAudit }),
+    };
+    // Like the daemon, the process starts a new server after one that has stopped for a repair.
+    const run = async (former: Server | null): Promise<Running> => {
+      if (gate.isAlive) this.server = null;
+      await former?.stop().catch(() => undefined);
+      needsRepair = false;
+      let server: Server;
+      try {
+        server = await startSimulatedServer(host, { ...settings, consul }, options);
+      } catch (error) {
+        if (needsRepair) return run(null);
+        throw error;
+      }
+      if (gate.isAlive) this.server = server;
+      const { storeMember } = server;
+      const restart = (): Promise<Running> | null => (needsRepair && this.isEnabled ? run(server) : null);
+      return { member: storeMember.member, storeMember, restart };
+    };
+    return run(null);
+  }
+
+  private noteEvent(event: MemberEvent): void {
+    const { testbed, name } = this;
+    for (const read of this.eventReaders) read(event);
+    if (event.kind === "repair-waiting") testbed.log?.(name, `${event.kind}: ${event.reason}`);
+    if (event.kind === "repaired") testbed.log?.(name, `repaired from ${event.from}`);
+    // Faults that make reads fail cause this event too.
+    const isFound = event.kind === "damage-found" && (event.cause as { code?: unknown }).code === "corrupt";
+    if (!isFound && event.kind !== "repair-needed" && event.kind !== "repair-started") return;
+    testbed.log?.(name, `${event.kind}: ${event.message}`);
+    if (this.damageCount === 0) testbed.recorder.violation("X4", `${name} reports damage: ${event.message}`);
   }
 
   private describeProcess({ clock, wallNow }: StoreHost): BegunProcess {

@@ -73,7 +73,7 @@ export async function exceedQuota(session: OperatorSession, late: LateEffects): 
   await disarm(session, late, []);
 }
 
-/** Nothing damages data in a run, so only this operator may raise CORRUPT. */
+/** Members repair damage without an alarm, so only this operator may raise CORRUPT. */
 export async function expectNoCorruption({ round, client }: OperatorSession): Promise<void> {
   const alarms = await round.insist(() => client.maintenance.alarms());
   if (alarms.some(({ alarm }) => alarm === AlarmType.CORRUPT))

@@ -9,10 +9,11 @@ import type { Round, Workload } from "../../run/round.ts";
 import type { ServerMachine } from "../../testbed.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { memberOn, removedExit, wipe } from "../provisioning.ts";
+import { untilHealed } from "../until-healed.ts";
 import { assignAddresses, peerUrlOf, publish } from "./addresses.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { HistoryCheck } from "./history-check.ts";
-import { settle, until } from "./settling.ts";
+import { settle } from "./settling.ts";
 
 /** A task begins in a settled cluster. It returns false if it does not apply there. */
 type Task = (session: OperatorSession, members: readonly Member[]) => Promise<boolean>;
@@ -64,7 +65,7 @@ const tasks: Readonly<Record<string, Task>> = {
     const machine = await stopLeaderOrAny(session);
     await wipe(round, machine);
     await startNodes(round, [spare]);
-    await until(session, async () => {
+    await untilHealed(round, "XS4", async () => {
       const listed = await round.attempt(client.cluster.members());
       if (listed.kind !== "ok") return listed.error.message;
       const lost = memberOn(machine, listed.value);

@@ -6,25 +6,8 @@ import type { Member } from "@quorate/etcd-api";
 import { readAutopilot } from "@quorate/operations/operator-requests";
 import type { ServerMachine } from "../../testbed.ts";
 import { type OperatorSession, onlyAt } from "../operator-session.ts";
+import { untilHealed } from "../until-healed.ts";
 import { peerUrlOf } from "./addresses.ts";
-
-/** The time that the cluster has once the faults have ended. */
-const healingMsMax = 40_000;
-
-/** Polls until `obstacle` returns null. */
-export async function until(
-  { round }: OperatorSession,
-  obstacle: () => Promise<string | null>,
-): Promise<void> {
-  for (let deadlineMs = round.nowMs + healingMsMax; ; await round.sleep(300)) {
-    const text = await obstacle();
-    if (text === null) return;
-    round.note(`waiting: ${text}`);
-    if (round.isActive) deadlineMs = round.nowMs + healingMsMax;
-    else if (round.nowMs > deadlineMs)
-      round.fail("XS4", `${healingMsMax / 1000} s after the last fault, ${text}`);
-  }
-}
 
 /**
  * Returns the members once every server lists exactly the enabled machines, at their current addresses, with the wanted number of
@@ -44,7 +27,7 @@ export async function settle(session: OperatorSession): Promise<readonly Member[
     if (actual.join() === expected.join()) return null;
     return `${machine.name} lists ${actual.join(", ")} instead of ${expected.join(", ")}`;
   };
-  await until(session, async () => {
+  await untilHealed(round, "XS4", async () => {
     const obstacles = await Promise.all(round.enabledMachines.map(obstacleAt));
     return obstacles.find((text) => text !== null) ?? voterObstacle(session);
   });
