@@ -11,6 +11,8 @@ export type Clock = {
   now(): number;
   /** Calls back once, not before `delayMs` have passed, and never from inside this call. */
   setTimer(callback: () => void, delayMs: number): CancelTimer;
+  /** Calls back once, after the event loop has processed the I/O that is ready now. Default: `setImmediate`. */
+  defer?(callback: () => void): void;
 };
 
 /** Wall-clock time in milliseconds since 1970, fractional; read for clock-offset estimation and certificate expiry only. */

@@ -160,10 +160,15 @@ export class Connection {
       if (!this.closed) this.handlers?.onWritable();
       return;
     }
-    setImmediate(() => {
+    this.defer(() => {
       this.burstBytes = 0;
       if (!this.closed) this.handlers?.onWritable();
     });
+  }
+
+  private defer(callback: () => void): void {
+    if (this.clock.defer === undefined) setImmediate(callback);
+    else this.clock.defer(callback);
   }
 
   private onData(bytes: Uint8Array): void {
@@ -195,7 +200,7 @@ export class Connection {
 
   /** Reading pauses while a large unit is reassembled; other work continues. */
   private setJoining(on: boolean): void {
-    if (on) setImmediate(() => this.read());
+    if (on) this.defer(() => this.read());
     if (on === this.joining) return;
     this.joining = on;
     this.setReading(this.reading);
