@@ -160,7 +160,7 @@ scenario("members that stop in order hand their votes over, and can come back", 
 
 scenario("joins, wipes and moves among partitions and kills lose no write", async (cluster) => {
   const random = cluster.testbed.world.streams.stream("scenario");
-  // A member that is removed needs a supervisor to restart it.
+  // A standby that is removed loses its data, and only one member at a time may.
   for (const { flags } of cluster.machines("abcde")) flags.delete("autopilot-dead-standby-time");
   await cluster.form("abcde");
   for (let round = 0; round < 8; round++) {

@@ -25,6 +25,7 @@ import { type AssemblySettings, assembleServer, type ServerSeams } from "./assem
 import { startMemberOn } from "./node-server.ts";
 
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+export { RemovalWatch } from "../removal-watch.ts";
 export { defaultServerSettings } from "../settings/settings.ts";
 export {
   type AssemblySettings,

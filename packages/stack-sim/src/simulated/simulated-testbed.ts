@@ -5,7 +5,7 @@
 
 import type { Clock } from "@quorate/client";
 import { readSettings } from "@quorate/daemon";
-import { type Server, startSimulatedServer } from "@quorate/daemon/assembly";
+import { RemovalWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
 import type { Member, MemberClock, MemberEvent } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";
@@ -367,6 +367,9 @@ class SimulatedMachine implements ServerMachine {
       if (gate.isAlive) for (const read of this.auditReaders) read(line);
     };
     let needsRepair = false;
+    const removal = new RemovalWatch();
+    // Operators stop a static member that they have removed, and check first that it serves nothing.
+    if (this.flags.has("join")) void removal.removed.then(() => this.exit(gate));
     const options: Parameters<typeof startSimulatedServer>[2] = {
       exitOnFailure: false,
       log: {
@@ -382,6 +385,7 @@ class SimulatedMachine implements ServerMachine {
         if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${kind}`);
         if (kind === "repair-needed" || kind === "repair-started") needsRepair = kind === "repair-needed";
         if (sourced.source === "member") this.noteEvent(sourced.event);
+        removal.take(sourced);
         listener?.event(sourced);
       },
       onStoreEvent: (event) => {
@@ -403,10 +407,22 @@ class SimulatedMachine implements ServerMachine {
       }
       if (gate.isAlive) this.server = server;
       const { storeMember } = server;
+      removal.identify(storeMember.member.id);
       const restart = (): Promise<Running> | null => (needsRepair && this.isEnabled ? run(server) : null);
       return { member: storeMember.member, storeMember, restart };
     };
     return run(null);
+  }
+
+  /** Ends the process in order, after which the supervisor starts another. */
+  private async exit(gate: ProcessGate): Promise<void> {
+    if (gate.isAlive) await this.server?.stop().catch(() => undefined);
+    if (!gate.isAlive) return;
+    this.testbed.clock.after(0, () => {
+      if (!gate.isAlive) return;
+      this.machine.kill();
+      this.testbed.world.onEnded(this.machine);
+    });
   }
 
   private noteEvent(event: MemberEvent): void {

@@ -78,6 +78,7 @@ async function damageAndWait(
   const candidates = round.enabledMachines.filter(
     (one) => infrastructure.damageCount(one) + 2 <= damagesPerMachineMax,
   );
+  if (candidates.length === 0) return;
   const victims =
     leader !== null && candidates.includes(leader.machine) && random.chance(200_000)
       ? [leader.machine]
