@@ -84,7 +84,7 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const { members, hasFaults = true } = options;
   const streams = new RandomStreams(seed);
   const random = streams.stream("stack");
-  const safetyMs = 1000 * random.between(6, 12);
+  const seconds = random.between(6, 12);
   const minUs = random.pick([100, 200, 1000, 5000]);
   const drawnMembers = random.pick([1, 3, 3, 3, 3, 3, 3, 5]);
   // A stream for each name keeps the other choices of a seed stable when a workload or a flag is added.
@@ -96,6 +96,9 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   for (const { name, percent, excludedBy = [] } of allWorkloads)
     if (isDrawn(name, percent) && !excludedBy.some((other) => drawn.includes(other))) drawn.push(name);
   const workloads = options.workloads ?? drawn;
+  // These runs spend the CPU time that this saves on a bootstrap, on more servers, or on scrubs.
+  const isShortened = workloads.includes("self-forming") || workloads.includes("damage");
+  const safetyMs = seconds * (isShortened ? 750 : 1000);
   const flags = Object.entries(flagValues).filter(([flag]) => isDrawn(flag, 33));
   return {
     format: 1,
