@@ -3,7 +3,7 @@
  */
 
 import { fuzz } from "@quorate/bytes/test/fuzz";
-import { emptyConfState } from "@quorate/raft";
+import { emptyConfState, makeEntry } from "@quorate/raft";
 import {
   decodeBootstrapRequest,
   decodeBootstrapResponse,
@@ -21,7 +21,16 @@ import {
   encodeProposals,
   encodeReply,
 } from "../src/peer-requests.ts";
+import {
+  decodeFragment,
+  decodeRepairRequest,
+  decodeRepairStatus,
+  encodeFragment,
+  encodeRepairRequest,
+  encodeRepairStatus,
+} from "../src/repair/messages.ts";
 
+const link = { index: 300, term: 0, nextTerm: 3 };
 const bytes = Uint8Array.of(1, 2, 3);
 const failure = definiteError("no-leader", "no leader is known");
 const member = { id: 1, name: "a", addresses: ["a:2380"], clientUrls: [], attributes: {}, role: "voter" };
@@ -46,6 +55,15 @@ const samples: readonly (readonly [(payload: Uint8Array) => unknown, object])[] 
   [
     (payload) => answerLookUp(decodeLookUpQuestion(payload), [], emptyConfState),
     { addresses: ["a:2380", "http://[::1]:2380"] },
+  ],
+  [(payload) => decodeRepairRequest(payload, 5), encodeRepairRequest({ kind: "entries", link, count: 9 }, 5)],
+  [
+    decodeRepairStatus,
+    encodeRepairStatus({ incarnation: 5, stage: "running", applied: 300, leaderLast: link }),
+  ],
+  [
+    (payload) => decodeFragment(payload, link),
+    encodeFragment({ before: { index: 299, term: 2 }, entries: [makeEntry(0, 3, 300, bytes)] }),
   ],
   [decodeLookUpAnswer, { ids: [1], members: [member] }],
 ];

@@ -122,10 +122,12 @@ function problemOf(event: LogEvent, isQuorate: boolean): Problem | undefined {
   return /corrupt|crc|checksum|damaged/i.test(event.detail) ? otherDamage : otherFailure;
 }
 
-/** The last exit, or else the last report. */
+/** The last exit or outcome, or else the last report. */
 function decisiveOf(reports: readonly Report[]): Report {
   return reports.reduce((chosen, report) =>
-    chosen.event.kind === "failed" && report.event.kind !== "failed" ? chosen : report,
+    chosen.event.kind === "failed" && report.event.kind !== "failed" && report.problem.isOutcome !== true
+      ? chosen
+      : report,
   );
 }
 

@@ -45,6 +45,7 @@ export const quorateProblems: Problems = {
   "repair-waiting": {
     rule: "damaged-data",
     severity: "critical",
+    isOutcome: true,
     title: "cannot finish repairing its data",
     cause: "the members that have a good copy are down, or every copy is damaged at the same place",
     remedy: () => [
@@ -55,6 +56,7 @@ export const quorateProblems: Problems = {
   "repaired-from-peers": {
     rule: "damaged-data",
     severity: "warning",
+    isOutcome: true,
     title: "repaired its damaged data",
     cause: "its disk changed or lost data. The damaged files are kept as damaged-N.* in its data directory",
     remedy: () => ["dmesg -T | tail -n 50; smartctl -a DEVICE   # on its machine"],

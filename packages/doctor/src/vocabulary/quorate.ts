@@ -128,7 +128,7 @@ const meanings: Meanings = {
   "repair-needed": () => routine(),
   "repair-started": () => routine(),
   "repair-waiting": (field) => problem("repair-waiting", field("error")),
-  repaired: (field) => as("damaged", { detail: field("from") }, "repaired-from-peers"),
+  repaired: () => as("damaged", {}, "repaired-from-peers"),
   "snapshot-failed": (field) => causeOrSymptom(field("error")),
   "backup-failed": (field) => as("backup-failed", { detail: field("error") }),
   // --- certificates and encryption

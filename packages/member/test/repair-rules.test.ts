@@ -1,0 +1,122 @@
+/** Which pieces of a log may be joined, and when a member under repair votes. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Entry, EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
+import { DamagedLog, type LogFragment, LogStore, MemoryDisk } from "@quorate/storage";
+import { MemoryNetwork } from "@quorate/transport";
+import { LogChain, sourceOf } from "../src/repair/log-chain.ts";
+import { Witness } from "../src/repair/witness.ts";
+import { SeededRandom } from "./seeded-random.ts";
+import { text } from "./tally.ts";
+import { until } from "./until.ts";
+
+/** The logs of successive leaders, each of which starts from a prefix of an earlier one. */
+function branchingLogs(random: SeededRandom): readonly (readonly Entry[])[] {
+  const logs: (readonly Entry[])[] = [[makeEntry(EntryType.normal, 1, 1, text("first"))]];
+  for (let term = 2; term < 7; term++) {
+    const parent = logs[random.below(logs.length)] ?? [];
+    const log = parent.slice(0, 1 + random.below(parent.length));
+    for (let count = 1 + random.below(4); count > 0; count--)
+      log.push(makeEntry(EntryType.normal, term, log.length + 1, text(`${term}/${log.length + 1}`)));
+    logs.push(log);
+  }
+  return logs;
+}
+
+test("pieces of conflicting logs are only ever joined into the log that has the last entry", () => {
+  let complete = 0;
+  for (let seed = 1; seed <= 2000; seed++) {
+    const random = new SeededRandom(seed, "logs");
+    const logs = branchingLogs(random);
+    const pieces = Array.from({ length: 30 }, (): LogFragment => {
+      const log = logs[random.below(logs.length)] ?? [];
+      const from = random.below(log.length);
+      const term = random.below(2) === 0 ? 0 : (log[from - 1]?.term ?? 0);
+      return { before: { index: from, term }, entries: log.slice(from, from + 1 + random.below(4)) };
+    });
+    const own = logs.at(-1) ?? [];
+    const chain = new LogChain({ index: own.length, term: 6 });
+    chain.extendFrom(pieces.map(sourceOf));
+    const { start } = chain;
+    const log = chain.logAfter({ index: start, term: own[start - 1]?.term ?? 0 }, 0);
+    assert.deepEqual(log?.entries, own.slice(start), `seed ${seed}`);
+    if (start === 1) complete++;
+  }
+  assert.ok(complete > 500, `${complete} complete logs`);
+});
+
+test("entries after a gap are not attached to a state that they may not follow", () => {
+  const chain = new LogChain({ index: 6, term: 3 });
+  const entries = [makeEntry(EntryType.normal, 3, 6, text("six"))];
+  chain.extendFrom([sourceOf({ before: { index: 5, term: 0 }, entries })]);
+  assert.equal(chain.logAfter({ index: 4, term: 2 }, 6), null);
+  assert.equal(chain.logAfter({ index: 5, term: 2 }, 4), null);
+  assert.deepEqual(chain.logAfter({ index: 5, term: 2 }, 5)?.entries, entries);
+  assert.deepEqual(chain.logAfter({ index: 5, term: 3 }, 0)?.entries, entries);
+  assert.deepEqual(chain.logAfter({ index: 6, term: 4 }, 0), { before: { index: 6, term: 4 }, entries: [] });
+});
+
+test("a member under repair votes once per term, durably, and only for a log that has all its entries", async () => {
+  const disk = new MemoryDisk();
+  const identity = { clusterId: 1n, memberId: 1 };
+  const store = await LogStore.place(disk, "/data", { identity, segmentBytes: 4096 }).create();
+  const entries = [1, 2, 3].map((index) => makeEntry(EntryType.normal, 2, index, text("entry")));
+  await store.append({ hardState: { term: 2, vote: 3, commit: 0 }, entries });
+  await store.close();
+  // The last entry, whose index and term the state files remember.
+  disk.flip("/data/log-0000000000000001", 512 + 64 + 3 * 33 - 1, 1);
+  const log = await DamagedLog.open(disk.attach(), "/data", identity);
+  const network = new MemoryNetwork({});
+  const ignore = (): void => undefined;
+  let nowMs = 0;
+  const clock = { now: () => nowMs, setTimer: () => ignore, defer: ignore };
+  const received: string[] = [];
+  const [transport = assert.fail()] = [1, 2, 3].map((self) => {
+    const end = network.attach({ self, clock });
+    end.start({
+      ...{
+        onUnreachable: ignore,
+        onSnapshotResult: ignore,
+        onSnapshotProgress: ignore,
+        snapshotSource: null,
+        snapshotSink: null,
+      },
+      onMessage: ({ type, term }) => void received.push(`${type} ${self} ${term}`),
+      onRequest: async () => new Uint8Array(0),
+    });
+    end.setPeers(new Map([1, 2, 3].map((id) => [id, [`peer-${id}:1`]])));
+    return end;
+  });
+  const witness = new Witness({
+    log,
+    incarnation: 5,
+    transport,
+    clock,
+    promiseMs: 300,
+    onFailure: assert.ifError,
+  });
+  const ask = (type: MessageType, fields: Partial<Message>): void =>
+    witness.receive(
+      makeMessage(type, { from: 2, to: 1, term: 3, index: 3, logTerm: 2, clusterIncarnation: 5, ...fields }),
+    );
+  const grants = (): readonly string[] => {
+    for (const envelope of network.inFlight()) network.deliver(envelope);
+    return received;
+  };
+  grants();
+  ask(MessageType.MsgVote, {});
+  nowMs = 300;
+  ask(MessageType.MsgVote, { index: 2 });
+  ask(MessageType.MsgVote, { term: 2 });
+  ask(MessageType.MsgVote, { clusterIncarnation: 6 });
+  assert.deepEqual([log.hardState.term, log.hardState.vote, grants()], [2, 3, []]);
+  ask(MessageType.MsgPreVote, {});
+  ask(MessageType.MsgVote, {});
+  ask(MessageType.MsgVote, { from: 3 });
+  await until(() => grants().length === 2);
+  assert.deepEqual(grants(), [`${MessageType.MsgPreVoteResp} 2 3`, `${MessageType.MsgVoteResp} 2 3`]);
+  disk.crash();
+  const { hardState } = await DamagedLog.open(disk.attach(), "/data", identity);
+  assert.deepEqual([hardState.term, hardState.vote], [3, 2]);
+});

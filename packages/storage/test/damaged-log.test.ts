@@ -1,0 +1,135 @@
+/** What is salvaged from a damaged log, and how a repaired one takes its place. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { DamagedLog, type Disk, DiskError, MemoryDisk } from "../src/index.ts";
+import {
+  createStore,
+  describeEntry,
+  directory,
+  entries,
+  identity,
+  isError,
+  logOf,
+  stopAt,
+  takeSnapshot,
+  withStore,
+} from "./fixture.ts";
+
+const stride = process.env["QUORATE_LONG_TESTS"] === undefined ? 23 : 1;
+const appends = [
+  entries(1, 5, 1),
+  entries(4, 9, 2),
+  entries(9, 20, 2),
+  entries(20, 29, 2),
+  entries(27, 44, 3),
+];
+const written = new Set(appends.flat().map(describeEntry));
+const whole = [...entries(1, 4, 1), ...entries(4, 27, 2), ...entries(27, 44, 3)];
+const last = { index: 43, term: 3 };
+
+/** Several segments, with overwritten entries. Unmarked, no state file knows the last batch. */
+async function sample(isMarked: boolean): Promise<{ disk: MemoryDisk; segments: readonly string[] }> {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk, { segmentBytes: 2048 });
+  await store.append({ hardState: { term: 3, vote: 7, commit: 0 }, entries: [] });
+  for (const batch of appends) await store.append({ hardState: null, entries: batch });
+  await takeSnapshot(store, 2, 1);
+  if (isMarked) await store.confirm();
+  const names = (await disk.list(directory)).filter((name) => /^log-\d/.test(name));
+  return { disk: disk.fork(), segments: names.map((name) => `${directory}/${name}`) };
+}
+
+async function salvaged(disk: Disk): Promise<DamagedLog> {
+  const log = await DamagedLog.open(disk, directory, identity);
+  await log.close();
+  assert.deepEqual([log.hardState.term, log.hardState.vote], [3, 7]);
+  for (const { before, entries: kept } of log.fragments)
+    for (const [at, entry] of kept.entries())
+      assert.ok(written.has(describeEntry(entry)) && entry.index === before.index + 1 + at);
+  return log;
+}
+
+function missingFrom({ fragments }: DamagedLog): number {
+  const kept = new Set(fragments.flatMap((fragment) => fragment.entries.map(describeEntry)));
+  return whole.filter((entry) => !kept.has(describeEntry(entry))).length;
+}
+
+for (const isMarked of [true, false]) {
+  test(`a flipped bit never makes the log look shorter (${isMarked ? "marked" : "unmarked"})`, async () => {
+    const { disk, segments } = await sample(isMarked);
+    const counts = { oneEntry: 0, unknownEnd: 0 };
+    for (const path of segments) {
+      for (let offset = 0; offset < disk.contents(path).length; offset += stride) {
+        const damaged = disk.fork();
+        damaged.flip(path, offset, 1 << (offset % 8));
+        const log = await salvaged(damaged.attach());
+        if (log.last === null) counts.unknownEnd++;
+        else assert.deepEqual(log.last, last, `${path} at ${offset}`);
+        if (missingFrom(log) === 1) counts.oneEntry++;
+        assert.ok(missingFrom(log) <= 17, "at most one batch is lost");
+      }
+    }
+    assert.ok(counts.oneEntry > 1000 / stride);
+    assert.equal(counts.unknownEnd > 0, !isMarked);
+  });
+}
+
+test("zeroed and unreadable sectors cost their entries, but not the end of a marked log", async () => {
+  const { disk, segments } = await sample(true);
+  for (const path of segments) {
+    for (let offset = 0; offset < disk.contents(path).length; offset += 512) {
+      const zeroed = disk.fork().attach();
+      await (await zeroed.open(path, "write")).write(new Uint8Array(512), offset);
+      const log = await salvaged(zeroed);
+      assert.deepEqual(log.last, last, `${path} at ${offset}`);
+      const unreadable = await salvaged(withBadSector(disk.fork().attach(), path, offset));
+      assert.equal(missingFrom(unreadable), missingFrom(log));
+      assert.ok(unreadable.last === null || unreadable.last.index === last.index);
+    }
+  }
+});
+
+/** Reads that touch the sector fail as they do in Node. */
+function withBadSector(disk: Disk, path: string, sector: number): Disk {
+  const open: Disk["open"] = async (name, mode) => {
+    const file = await disk.open(name, mode);
+    const read = file.read.bind(file);
+    const cause = Object.assign(new Error("i/o error"), { code: "EIO", syscall: "read" });
+    if (name === path)
+      file.read = (bytes, at) =>
+        at < sector + 512 && at + bytes.length > sector
+          ? Promise.reject(new DiskError("io", path, "EIO", cause))
+          : read(bytes, at);
+    return file;
+  };
+  return Object.assign(Object.create(disk), { open });
+}
+
+test("a lost last segment leaves the end unknown, and lost votes end the repair", async () => {
+  const { disk, segments } = await sample(true);
+  await disk.remove(segments.at(-1) ?? "");
+  assert.equal((await salvaged(disk.attach())).last, null);
+  disk.flip(`${directory}/state-a`, 30, 1);
+  await assert.rejects(DamagedLog.open(disk.attach(), directory, identity), isError("corrupt"));
+});
+
+test("a crash at any step of the replacement loses no entry and no vote", async () => {
+  const { disk: original, segments } = await sample(true);
+  original.flip(segments[1] ?? "", 700, 1);
+  const repair = async (disk: MemoryDisk): Promise<void> => {
+    const log = await DamagedLog.open(disk.attach(), directory, identity);
+    await log.replace({ before: { index: 1, term: 1 }, entries: whole.slice(1) }, { index: 2, term: 1 }, 1);
+    await log.close();
+  };
+  const missing = missingFrom(await salvaged(original.fork().attach()));
+  for (let step = 1, isStopped = true; isStopped; step++) {
+    const disk = original.fork();
+    isStopped = await stopAt(disk, step, () => repair(disk));
+    disk.crash({ keepNames: () => () => step % 2 === 0 });
+    const log = await salvaged(disk.attach());
+    assert.ok(log.last?.index === last.index && missingFrom(log) <= missing + 1, `step ${step}`);
+    if (isStopped) await repair(disk);
+    assert.deepEqual(await withStore(disk, logOf), whole.slice(1).map(describeEntry));
+  }
+});
