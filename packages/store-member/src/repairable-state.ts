@@ -8,6 +8,7 @@ import { Store, StoreError } from "@quorate/store";
 import type { StoreMemberSettings } from "./assemble.ts";
 import { noKeys } from "./encryption/value-encryption.ts";
 import type { StoreHost } from "./host.ts";
+import { openStoreMender } from "./store-mender.ts";
 
 const databaseName = "data.mdb";
 const mendedName = "mended.mdb";
@@ -28,10 +29,7 @@ export function repairableState(
     return (await disk.list(stateDir)).includes(databaseName);
   };
   return {
-    isDamage: (error) =>
-      error instanceof StoreError
-        ? error.code === "corrupt" || (error.cause instanceof Error && isLmdbDamage(error.cause))
-        : isLmdbDamage(error),
+    isDamage,
     async place() {
       if (!(await exists())) return null;
       const backend = await host.openBackend({ path });
@@ -41,6 +39,13 @@ export function repairableState(
         await backend.close();
       }
     },
+    async openMender() {
+      if (!(await exists())) return null;
+      return openStoreMender(host, path, joinPath(stateDir, mendedName)).catch((error: unknown) => {
+        if (error instanceof Error && isDamage(error)) return null;
+        throw error;
+      });
+    },
     async replace(number, by) {
       const kept = (await exists()) ? await keepDamaged(disk, stateDir, [databaseName], number) : [];
       if (by === "mended") await disk.rename(joinPath(stateDir, mendedName), path);
@@ -49,6 +54,12 @@ export function repairableState(
       return kept;
     },
   };
+}
+
+function isDamage(error: Error): boolean {
+  return error instanceof StoreError
+    ? error.code === "corrupt" || (error.cause instanceof Error && isLmdbDamage(error.cause))
+    : isLmdbDamage(error);
 }
 
 function isLmdbDamage(error: Error): boolean {

@@ -8,11 +8,13 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { noBytes, readU32be, writeU32be } from "@quorate/bytes";
 import type { Changes, PinnedView } from "../src/backend/backend.ts";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { diskOf } from "./file-disk.ts";
+import { pageDamage } from "./lmdb-check.ts";
 
 const keyCount = 300;
 const roundKey: Uint8Array = Uint8Array.of(0xff);
@@ -170,6 +172,8 @@ export async function churnAndKill(path: string, before: number, rounds: number)
   const { signalCode: signal, exitCode: code } = child;
   if (signal !== "SIGKILL")
     throw new Error(`the process ended by itself with ${code ?? signal}, after round ${durable}`);
+  const damage = pageDamage(readFileSync(path), "write");
+  if (damage !== null) throw new Error(`the page check rejects an intact file: ${damage}`);
   const backend = new LmdbBackend({ path, mapBytes });
   const found = verify(backend);
   await backend.close();
