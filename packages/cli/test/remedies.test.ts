@@ -260,7 +260,7 @@ test("each command and flag that a refused start names as the way out works", as
   await local.line(/^m1 is the leader/);
 });
 
-test("a member whose data are damaged is replaced as its message says", async (context) => {
+test("without repairs, a member whose data are damaged is replaced as its message says", async (context) => {
   const dir = scratch(context);
   const ports = await freePorts(6);
   const names = ["a", "b", "c"];
@@ -294,7 +294,7 @@ test("a member whose data are damaged is replaced as its message says", async (c
 
   const damaged = await run(context, [
     "serve",
-    ...["--name", "c"],
+    ...["--name", "c", "--auto-repair=false"],
     ...flags(2),
     ...[
       "--listen-client-urls",

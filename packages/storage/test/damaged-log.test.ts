@@ -75,17 +75,37 @@ for (const isMarked of [true, false]) {
   });
 }
 
-test("zeroed and unreadable sectors cost their entries, but not the end of a marked log", async () => {
+test("zeroed and unreadable sectors cost their entries, and only the very last one hides the end of a marked log", async () => {
+  let unknownEnds = 0;
   const { disk, segments } = await sample(true);
   for (const path of segments) {
     for (let offset = 0; offset < disk.contents(path).length; offset += 512) {
       const zeroed = disk.fork().attach();
       await (await zeroed.open(path, "write")).write(new Uint8Array(512), offset);
       const log = await salvaged(zeroed);
-      assert.deepEqual(log.last, last, `${path} at ${offset}`);
+      if (log.last === null) unknownEnds++;
+      else assert.deepEqual(log.last, last, `${path} at ${offset}`);
       const unreadable = await salvaged(withBadSector(disk.fork().attach(), path, offset));
       assert.equal(missingFrom(unreadable), missingFrom(log));
       assert.ok(unreadable.last === null || unreadable.last.index === last.index);
+    }
+  }
+  assert.equal(unknownEnds, 1);
+});
+
+test("an old mark does not pass for the end of a segment that was truncated or zeroed", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: { term: 3, vote: 7, commit: 0 }, entries: entries(1, 3, 1) });
+  await store.confirm();
+  await store.append({ hardState: null, entries: entries(3, 5, 1) });
+  const path = `${directory}/log-0000000000000001`;
+  for (const kept of [0, 100, 512, 600]) {
+    for (const isZeroed of [false, true]) {
+      const damaged = disk.fork().attach();
+      const file = await damaged.open(path, "write");
+      await (isZeroed ? file.write(new Uint8Array(2048), kept - (kept % 512)) : file.truncate(kept));
+      assert.equal((await salvaged(damaged)).last, null, `${kept} bytes, zeroed: ${isZeroed}`);
     }
   }
 });
@@ -103,7 +123,7 @@ function withBadSector(disk: Disk, path: string, sector: number): Disk {
           : read(bytes, at);
     return file;
   };
-  return Object.assign(Object.create(disk), { open });
+  return Object.assign(Object.create(disk) as Disk, { open });
 }
 
 test("a lost last segment leaves the end unknown, and lost votes end the repair", async () => {

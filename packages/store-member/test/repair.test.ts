@@ -22,7 +22,7 @@ test("members whose logs are damaged at different entries repair each other, wit
   await cluster.write(1);
   await cluster.verify();
   for (const name of "abc") {
-    const [{ kept = [], from = "" } = {}] = cluster.eventsOf(name, "repaired");
+    const { kept, from } = cluster.eventsOf(name, "repaired")[0] ?? assert.fail();
     assert.equal(from, "own");
     assert.ok(kept.length === 1 && /damaged-1\.log-\d+$/.test(kept[0] ?? "") && existsSync(kept[0] ?? ""));
     assert.equal(cluster.member(name).member.repairCount, 1);

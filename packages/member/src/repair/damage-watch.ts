@@ -39,11 +39,11 @@ export class DamageWatch {
   }
 
   /** Calls `report` when the failure may be acted on, for example by ending the process. */
-  noteFailure(error: Error, report: () => void): void {
+  noteFailure(failure: Error, report: () => void): void {
     const { engine, seams } = this;
     const message = `entry ${engine.damagedEntry} of the log, or one after it, is damaged`;
     const damage = this.repairable(
-      engine.damagedEntry === null ? error : new DamageError({ state: "whole", message }),
+      engine.damagedEntry === null ? failure : new DamageError({ state: "whole", message }),
     );
     if (damage === null || seams === null) {
       report();

@@ -165,7 +165,13 @@ export function makeS13(): Checker {
     kinds: ["received", "sent", "raft", "life"],
     events: ["commit-advanced"],
     sent: [MessageType.MsgHeartbeat],
-    received: [MessageType.MsgApp, MessageType.MsgHeartbeat, MessageType.MsgSnap, MessageType.MsgAppResp],
+    received: [
+      MessageType.MsgApp,
+      MessageType.MsgHeartbeat,
+      MessageType.MsgSnap,
+      MessageType.MsgAppResp,
+      ...voteRequests,
+    ],
     see(observation, ghost) {
       const { node } = observation;
       switch (observation.kind) {
@@ -180,7 +186,7 @@ export function makeS13(): Checker {
           const commit = raisedTo(message);
           if (commit <= (ghost.inspect(node)?.commit ?? 0)) return null;
           const queue = waiting.get(node);
-          const raising = { term: message.term, commit };
+          const raising = { term: voteRequests.includes(message.type) ? anyTerm : message.term, commit };
           if (queue === undefined) waiting.set(node, [raising]);
           else queue.push(raising);
           return null;
@@ -199,12 +205,18 @@ export function makeS13(): Checker {
   };
 }
 
+/** They name an entry that the candidate has applied, which is committed whatever the receiver's term is. */
+const voteRequests: readonly MessageType[] = [MessageType.MsgVote, MessageType.MsgPreVote];
+const anyTerm = -1;
+
 /** 0: it raises nothing. */
 function raisedTo({ type, index, entries, commit, snapshot }: Message): number {
   switch (type) {
     case MessageType.MsgApp:
       return Math.min(commit, index + entries.length);
     case MessageType.MsgHeartbeat:
+    case MessageType.MsgVote:
+    case MessageType.MsgPreVote:
       return commit;
     case MessageType.MsgSnap:
       return snapshot?.metadata.index ?? 0;
@@ -244,7 +256,9 @@ function seeCommit(
   if (event.kind !== "commit-advanced") return null;
   const { commit, term } = event;
   const queue = waiting.get(node) ?? [];
-  const isExplained = queue.some((raising) => raising.commit === commit && raising.term === term);
+  const isExplained = queue.some(
+    (raising) => raising.commit === commit && [term, anyTerm].includes(raising.term),
+  );
   if (isExplained) return forget(waiting, node, commit);
   const most = queue.reduce(
     (best, raising) => (raising.term === term ? Math.max(best, raising.commit) : best),

@@ -5,7 +5,7 @@
 
 import { type Entry, emptyHardState, type HardState, makeEntry } from "@quorate/raft";
 import { type Disk, type DiskFile, isUnreadable, joinPath } from "../disk/disk.ts";
-import { parseSegmentName, sectorBytes, segmentName, viewOf } from "../layout.ts";
+import { alignToSector, parseSegmentName, sectorBytes, segmentName, viewOf } from "../layout.ts";
 import {
   batchBytes,
   decodeBatchHeader,
@@ -124,10 +124,13 @@ class Scan implements RecordVisitor {
       this.endsWith(header.last);
     }
     const { durable, end } = this.mark;
-    const written = bytes.findLastIndex((byte) => byte !== 0) + 1;
+    const written = bytes.findLastIndex(isWritten) + 1;
     const markedAt = end?.segmentId === id ? end.offset : 0;
     for (let position = segmentHeaderBytes, isInGap = false; position < written || position <= markedAt; ) {
-      if (position === markedAt && end !== undefined && durable >= this.sequence) {
+      // Zeros that reach the mark may have wiped out later batches too.
+      const isAtMark =
+        position === markedAt && bytes.subarray(position - sectorBytes, position).some(isWritten);
+      if (isAtMark && end !== undefined && durable >= this.sequence) {
         this.sequence = durable;
         this.endsWith(end.last);
         isInGap = false;
@@ -150,7 +153,13 @@ class Scan implements RecordVisitor {
       this.noteBatch(batch.sequence, batch.hardState);
       position += batchBytes(batch.bodyBytes);
     }
-    if (header !== null && header.sizeBytes !== bytes.length) this.gap();
+    // Without the size in the header, only unused space shows that the file was not truncated.
+    if (
+      header === null
+        ? bytes.length < alignToSector(written) + sectorBytes
+        : header.sizeBytes !== bytes.length
+    )
+      this.gap();
   }
 
   gap(): void {
@@ -189,6 +198,10 @@ class Scan implements RecordVisitor {
   private endsWith(last: LogStart): void {
     if (this.last?.index !== last.index || this.last.term !== last.term) this.reset(last);
   }
+}
+
+function isWritten(byte: number): boolean {
+  return byte !== 0;
 }
 
 function headerOf(path: string, bytes: Uint8Array, id: number, logSeed: number): SegmentHeader | null {
