@@ -1,7 +1,7 @@
-/** Every member's database is damaged, and the log no longer has the entries. */
+/** Databases that are damaged on every member, or in their pages. The log no longer has their entries. */
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { until } from "@quorate/member/test/until";
 import { rangeRequest } from "@quorate/store";
@@ -52,4 +52,20 @@ test("members that lack the same value wait, until one that has it returns", asy
   assert.equal(cluster.members.size, 0);
   await Promise.all([starting, cluster.start("c")]);
   await cluster.verify();
+});
+
+test("a member that died twice of a damaged page does not map it again, and fetches a snapshot", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("a");
+  const path = cluster.path("a", "state", "data.mdb");
+  const file = readFileSync(path);
+  // The offsets of every leaf page now point far outside of it.
+  for (let page = 8192; page < file.length; page += 4096)
+    if (file.readUInt16LE(page + 18) === 2) file.fill(0xfe, page + 24, page + 32);
+  writeFileSync(path, file);
+  writeFileSync(`${path}-unclosed`, new Uint8Array(2));
+  await cluster.start("a");
+  await cluster.verify();
+  assert.match(cluster.eventsOf("a", "repair-started")[0]?.message ?? "", /page \d+ .* has invalid offsets/);
+  assert.equal(cluster.eventsOf("a", "repaired")[0]?.from, "peer");
 });
