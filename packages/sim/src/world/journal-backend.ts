@@ -29,8 +29,8 @@ type Medium = { readonly disk: HostDisk; readonly memory: MemoryDisk; readonly g
 /** A commit whose record is being written. */
 type Flight = { readonly record: Uint8Array; readonly position: number; isDurable: boolean };
 
-/** Picks one of a database's records, and returns its key with a changed value. */
-export type RecordDamage = (records: readonly KeyAndValue[]) => KeyAndValue;
+/** Picks one of a database's records, and returns its key with a changed value; null to change none. */
+export type RecordDamage = (records: readonly KeyAndValue[]) => KeyAndValue | null;
 type KeyAndValue = readonly [key: Uint8Array, value: Uint8Array];
 
 const headerBytes = 8;
@@ -92,7 +92,7 @@ export class JournalBackend implements OpenBackend {
 
   /**
    * Changes a record behind the store's back, whether or not the database is open. LMDB has no checksums, so the journal's stay valid.
-   * Returns false, and changes nothing, if the database is empty or is being written.
+   * Returns false, and changes nothing, if no record was picked or the database is being written.
    */
   static damage(memory: MemoryDisk, path: string, damage: RecordDamage): boolean {
     const backend = opened.get(memory)?.get(path);
@@ -107,9 +107,9 @@ export class JournalBackend implements OpenBackend {
     const records: KeyAndValue[] = [];
     for (const cursor = tables.cursor(new Uint8Array(0), null, false); cursor.next(); )
       records.push([cursor.key, cursor.value]);
-    if (records.length === 0) return false;
-    const [key, value] = damage(records);
-    const changes: Changes = { forEach: (change) => change(key, value) };
+    const damaged = damage(records);
+    if (damaged === null) return false;
+    const changes: Changes = { forEach: (change) => change(...damaged) };
     if (open === null) memory.tamper(path, { size: position, write: encodeRecord(changes), position });
     else open.commitNow(changes);
     return true;

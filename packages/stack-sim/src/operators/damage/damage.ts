@@ -13,6 +13,10 @@ import type { Batch } from "./log-batches.ts";
 /** A member gives up on its disk after four repairs. */
 const damagesPerMachineMax = 4;
 
+/** The tables of the store's key index, which a member can rebuild from its own versions, and those of the versions. */
+const indexTables = [11, 12];
+const versionTables = [13, 14, 15];
+
 export const damageOperator: Workload = {
   name: "damage",
   percent: 35,
@@ -72,21 +76,19 @@ async function damageAndWait(
   const { round } = session;
   const { random } = round;
   const infrastructure = infrastructureOf(round.testbed);
-  const applied = round.isActive ? await appliedEverywhere(session) : null;
-  if (applied === null) return;
-  const leader = await session.leader();
-  const candidates = round.enabledMachines.filter(
-    (one) => infrastructure.damageCount(one) + 2 <= damagesPerMachineMax,
-  );
-  if (candidates.length === 0) return;
+  const hasBudget = (one: ServerMachine): boolean =>
+    infrastructure.damageCount(one) + 2 <= damagesPerMachineMax;
+  const candidates = random.shuffle(round.enabledMachines.filter(hasBudget));
+  if (!round.isActive || candidates.length === 0) return;
+  const leader = random.chance(200_000) ? (await session.leader())?.machine : undefined;
   const victims =
-    leader !== null && candidates.includes(leader.machine) && random.chance(200_000)
-      ? [leader.machine]
-      : random.shuffle(candidates).slice(0, random.pick([1, 2, candidates.length]));
-  const stopped = random.sample(victims, random.pick([0, 1, victims.length]));
-  await Promise.all(
-    stopped.map((one) => one.stop(random.pick(["gracefully", "kill", "power-loss"] as const))),
-  );
+    leader !== undefined && hasBudget(leader) ? [leader] : candidates.slice(0, random.pick([1, 2, 5, 5]));
+  // Entries that are in no database yet must come from the other logs.
+  const applied = await appliedEverywhere(session, random.pick([0, 12]));
+  if (applied === null) return;
+  const stopped = random.sample(victims, random.pick([0, 1, victims.length, victims.length]));
+  const how = random.pick(["gracefully", "kill", "power-loss"] as const);
+  await Promise.all(stopped.map((one) => one.stop(how)));
   await (victims.length === 1
     ? damageOne(round, victims[0] as ServerMachine)
     : damageSeveral(round, victims, applied));
@@ -97,15 +99,17 @@ async function damageAndWait(
   await untilHealed(round, "XR1", async () => {
     const unverified = victims.filter((one) => (scrubs.get(one) ?? 0) <= damagedAtMs).map(({ name }) => name);
     if (unverified.length > 0) return `no scrub has found the data of ${unverified.join(", ")} whole`;
-    return (await appliedEverywhere(session)) === null ? "a member does not serve" : null;
+    return (await appliedEverywhere(session, 0)) === null ? "a member does not serve" : null;
   });
   round.mark(
     `${victims.length === 1 ? "one member" : "several members"}, ${stopped.length > 0 ? "stopped" : "running"}`,
   );
 }
 
-/** An index that every member has applied; null unless all of them serve, and at least three vote. */
-async function appliedEverywhere({ round, client }: OperatorSession): Promise<number | null> {
+/** Makes some writes, and returns an index that every member has applied; null unless all of them serve, and at least three vote. */
+async function appliedEverywhere(session: OperatorSession, writes: number): Promise<number | null> {
+  const { round, client } = session;
+  for (let count = 0; count < writes; count++) if ((await session.write()).kind !== "ok") break;
   const machines = round.enabledMachines;
   const lists = await Promise.all(machines.map((one) => round.attempt(client.cluster.members(onlyAt(one)))));
   const members = machines.map((one) => infrastructureOf(round.testbed).memberOf(one)?.status());
@@ -127,7 +131,7 @@ async function damageOne(round: Round, machine: ServerMachine): Promise<void> {
     await damage();
 }
 
-/** The logs are hit at different entries, which all members have. Only the first member's database is hit. */
+/** The logs are hit at different entries, which all members have. Either one database is hit anywhere, or all are, in different tables. */
 async function damageSeveral(
   round: Round,
   machines: readonly ServerMachine[],
@@ -137,9 +141,11 @@ async function damageSeveral(
   const hit: Batch[] = [];
   const isAllowed = ({ first, last }: Batch): boolean =>
     first > 0 && last < applied && hit.every((other) => first > other.last + 1 || last + 1 < other.first);
+  const hitsAllDatabases = random.chance(400_000);
   for (const [at, machine] of machines.entries()) {
     const batch = await damageLog(round, machine, isAllowed);
     if (batch !== null) hit.push(batch);
-    if (random.chance(500_000)) await (at === 0 ? damageDatabase : damageSnapshot)(round, machine);
+    if (hitsAllDatabases) await damageDatabase(round, machine, at === 0 ? versionTables : indexTables);
+    else if (random.chance(500_000)) await (at === 0 ? damageDatabase : damageSnapshot)(round, machine);
   }
 }

@@ -39,12 +39,19 @@ export async function damageSnapshot(round: Round, machine: ServerMachine): Prom
   return true;
 }
 
-export async function damageDatabase(round: Round, machine: ServerMachine): Promise<boolean> {
+/** Damages a record of one of these tables, or of any. The second byte of a record's key is the number of its table. */
+export async function damageDatabase(
+  round: Round,
+  machine: ServerMachine,
+  tables?: readonly number[],
+): Promise<boolean> {
   const { random } = round;
   const infrastructure = infrastructureOf(round.testbed);
   const damage = (): boolean =>
     infrastructure.damageDatabase(machine, (records) => {
-      const [key, value] = random.pick(records);
+      const allowed = records.filter(([key]) => tables?.includes(key[1] ?? 0) ?? true);
+      if (allowed.length === 0) return null;
+      const [key, value] = random.pick(allowed);
       const { position, bytes, how } = drawDamage(round, value, random.below(value.length), true);
       const damaged = value.slice();
       damaged.set(bytes, position);
@@ -52,7 +59,7 @@ export async function damageDatabase(round: Round, machine: ServerMachine): Prom
       return [key, damaged];
     });
   for (let tries = 0; !damage(); tries++) {
-    if (tries === 10) return false;
+    if (tries === 3) return false;
     await round.sleep(5);
   }
   round.mark("database");

@@ -37,10 +37,8 @@ const disturbances: Readonly<
 export async function bootstrap(round: Round, founders: readonly ServerMachine[]): Promise<void> {
   const { random, testbed } = round;
   configure(round, founders.length);
-  const nodes = testbed.machines.slice(
-    0,
-    founders.length + random.pick(founders.length < 5 ? [0, 0, 1] : [0]),
-  );
+  const extras = random.pick(founders.length === 1 ? [0, 1, 1, 2] : [0, 0, founders.length < 5 ? 1 : 0]);
+  const nodes = testbed.machines.slice(0, founders.length + extras);
   assignAddresses(round, nodes);
   publish(round, nodes);
   const [name, disturb] = random.pick(Object.entries(disturbances));
