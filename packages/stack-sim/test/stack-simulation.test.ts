@@ -18,6 +18,20 @@ test("a whole-stack run with faults passes, and repeats exactly", options, async
   assert.equal((await new StackSimulation(plan).run()).hash, traced.hash);
 });
 
+test(
+  "a self-forming cluster follows its machines and repairs damage, and the run repeats exactly",
+  options,
+  async () => {
+    const plan = stackPlan(1, { members: 3, workloads: ["self-forming", "damage"] });
+    const { verdict, coverage, hash } = await new StackSimulation(plan).run();
+    assert.deepEqual(verdict, { kind: "pass" });
+    const marks = [...coverage.keys()].join("\n");
+    assert.match(marks, /^self-forming: /m);
+    assert.match(marks, /^damage: repaired/m);
+    assert.equal((await new StackSimulation(plan).run()).hash, hash);
+  },
+);
+
 test("a server that exits for no known cause fails the run", options, async () => {
   const plan = { ...stackPlan(1), settings: { "snapshot-count": "many" } };
   const { verdict } = await new StackSimulation(plan).run();

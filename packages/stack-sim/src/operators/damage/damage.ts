@@ -84,14 +84,15 @@ async function damageAndWait(
   const victims =
     leader !== undefined && hasBudget(leader) ? [leader] : candidates.slice(0, random.pick([1, 2, 5, 5]));
   // Entries that are in no database yet must come from the other logs.
-  const applied = await appliedEverywhere(session, random.pick([0, 12]));
+  const writes = random.pick([0, 12]);
+  const applied = await appliedEverywhere(session, writes);
   if (applied === null) return;
   const stopped = random.sample(victims, random.pick([0, 1, victims.length, victims.length]));
   const how = random.pick(["gracefully", "kill", "power-loss"] as const);
   await Promise.all(stopped.map((one) => one.stop(how)));
   await (victims.length === 1
     ? damageOne(round, victims[0] as ServerMachine)
-    : damageSeveral(round, victims, applied));
+    : damageSeveral(round, victims, writes === 0 ? 0 : applied - writes, applied));
   const damagedAtMs = round.nowMs;
   // The others move on, and compact their logs.
   if (stopped.length > 0) await round.think(random.below(random.pick([1, 1500])));
@@ -131,16 +132,17 @@ async function damageOne(round: Round, machine: ServerMachine): Promise<void> {
     await damage();
 }
 
-/** The logs are hit at different entries, which all members have. Either one database is hit anywhere, or all are, in different tables. */
+/** The logs are hit at different entries between `low` and `high`, which all members have. Either one database is hit anywhere, or all are, in different tables. */
 async function damageSeveral(
   round: Round,
   machines: readonly ServerMachine[],
-  applied: number,
+  low: number,
+  high: number,
 ): Promise<void> {
   const { random } = round;
   const hit: Batch[] = [];
   const isAllowed = ({ first, last }: Batch): boolean =>
-    first > 0 && last < applied && hit.every((other) => first > other.last + 1 || last + 1 < other.first);
+    first > low && last < high && hit.every((other) => first > other.last + 1 || last + 1 < other.first);
   const hitsAllDatabases = random.chance(400_000);
   for (const [at, machine] of machines.entries()) {
     const batch = await damageLog(round, machine, isAllowed);

@@ -15,10 +15,10 @@ export function peerUrlOf({ flags }: ServerMachine): string {
 /** Gives stopped machines addresses that no running server has. */
 export function assignAddresses(round: Round, machines: readonly ServerMachine[]): void {
   const { testbed, random } = round;
-  const taken = round.enabledMachines.map(peerUrlOf);
+  const taken = new Set(round.enabledMachines.map(peerUrlOf));
   const free = testbed.machines
     .map((_, at) => `http://10.0.1.${at + 1}:2380`)
-    .filter((url) => !taken.includes(url));
+    .filter((url) => !taken.has(url));
   for (const [at, url] of random.shuffle(free).slice(0, machines.length).entries()) {
     const machine = machines[at] as ServerMachine;
     infrastructureOf(testbed).assignIp(machine, new URL(url).hostname);
