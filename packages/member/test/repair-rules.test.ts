@@ -73,7 +73,7 @@ test("a member under repair votes once per term, durably, and only for a log tha
   const clock = { now: () => nowMs, setTimer: () => ignore, defer: ignore };
   const received: string[] = [];
   const [transport = assert.fail()] = [1, 2, 3].map((self) => {
-    const end = network.attach({ self, clock });
+    const end = network.attach({ self, clock, incarnation: 1, wallNow: () => 0 });
     end.start({
       ...{
         onUnreachable: ignore,
