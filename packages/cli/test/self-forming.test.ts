@@ -4,7 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { readdirSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ClientError, connect } from "@quorate/client";
@@ -16,6 +17,20 @@ import { type QuorateProcess, quorate, run, scratch } from "./serve-process.ts";
 
 const names = "abcde".split("");
 const ready = /"event":"ready"/;
+/** The long drill compacts the logs before it damages the members, so that their states must be mended from each other. */
+const isLong = process.env["QUORATE_LONG_TESTS"] !== undefined;
+
+/** Changes a byte wherever the log or the database in `folder` has `text`. False if it is nowhere. */
+async function damage(folder: string, text: string): Promise<boolean> {
+  let count = 0;
+  for (const name of readdirSync(folder).filter((one) => /^(?:log-\d+|data\.mdb)$/.test(one))) {
+    const bytes = readFileSync(join(folder, name));
+    await using file = await open(join(folder, name), "r+");
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1), count++)
+      await file.write("#", at);
+  }
+  return count > 0;
+}
 
 /** Five machines. Each has two peer ports, to move between. */
 async function machinesFor(context: TestContext) {
@@ -43,6 +58,7 @@ async function machinesFor(context: TestContext) {
         QUORATE_DATA_DIR: join(dir, name),
         QUORATE_LISTEN_PEER_URLS: `http://127.0.0.1:${peerPorts[at]}`,
         QUORATE_LISTEN_CLIENT_URLS: clientUrls[at] ?? "",
+        ...(isLong ? { QUORATE_SNAPSHOT_COUNT: "50", QUORATE_SNAPSHOT_CATCHUP_ENTRIES: "10" } : {}),
         ...env,
       },
     );
@@ -59,7 +75,7 @@ async function machinesFor(context: TestContext) {
 test("a cluster forms, grows and heals without a command, and loses no write", {
   timeout: 300_000,
 }, async (context) => {
-  const { dir, clientUrls, secondPorts, start, kill, move } = await machinesFor(context);
+  const { dir, clientUrls, secondPorts, processes, start, kill, move } = await machinesFor(context);
   const shell = new Shell(clientUrls.join());
   const timed = async (what: string, step: () => Promise<unknown>): Promise<void> => {
     const startMs = performance.now();
@@ -148,6 +164,58 @@ test("a cluster forms, grows and heals without a command, and loses no write", {
       "member list",
       new RegExp(`${name}, http://127.0.0.1:${secondPorts[names.indexOf(name)]},`),
     );
+
+  const markOf = (key: string): string => `the value of ${key}.`;
+  const valueOf = (key: string): string => markOf(key).padEnd(3000);
+  const store = (key: string, value = valueOf(key)): Promise<unknown> =>
+    until(() => client.put(key, value).catch(() => null));
+  const hasOnDisk = (name: string, key: string): boolean =>
+    readFileSync(join(dir, name, "state/data.mdb")).includes(markOf(key));
+  for (const name of living) await store(`state/${name}`);
+  if (isLong)
+    for (let count = 0; count < 140; count++) await store(`filler/${count % 4}`, "f".repeat(1_000_000));
+  for (const name of living) await store(`log/${name}`);
+  await until(() => living.every((name) => hasOnDisk(name, `log/${name}`)));
+  const lastLines = (): string =>
+    living
+      .flatMap((name) =>
+        [...(processes.get(name)?.stdout ?? []), ...(processes.get(name)?.stderr ?? [])].slice(-5),
+      )
+      .join("\n");
+  await timed("damage log and state on every member", async () => {
+    await Promise.all(living.map(kill));
+    for (const name of living) {
+      assert.ok(await damage(join(dir, name, "log"), markOf(`log/${name}`)));
+      assert.ok(await damage(join(dir, name, "state"), markOf(`state/${name}`)));
+    }
+    for (const name of living) start(name);
+    await Promise.all(
+      living.map(async (name) => {
+        const endpoints = [clientUrls[names.indexOf(name)] ?? ""];
+        await using own = await until(() => connect({ endpoints }).catch(() => null));
+        for (const key of living.flatMap((other) => [`state/${other}`, `log/${other}`]))
+          assert.equal((await until(() => own.get(key).catch(() => null), lastLines)).text(), valueOf(key));
+      }),
+    );
+    await untilWritten();
+  });
+  for (const name of living) {
+    const { stdout, stderr } = processes.get(name) ?? assert.fail();
+    const sources = [...stdout, ...stderr].flatMap(
+      (line) => /"event":"repaired".*"from":"([\w-]+)"/.exec(line)?.[1] ?? [],
+    );
+    context.diagnostic(`${name} was repaired from: ${sources.join(", ")}`);
+    assert.ok(sources.some((source) => source !== "own"));
+    const logFile = join(dir, `${name}.log`);
+    writeFileSync(logFile, [...stdout, ...stderr].join("\n"));
+    if (name === living[0])
+      assert.match(
+        (await run(context, ["doctor", logFile])).stdout.join("\n"),
+        /WARNING +. repaired its damaged data/,
+      );
+    const metrics = await (await fetch(`${clientUrls[names.indexOf(name)]}/metrics`)).text();
+    assert.match(metrics, new RegExp(`^quorate_repairs_total\\S* ${sources.length}$`, "m"));
+  }
 
   isWriting = false;
   await writing;
