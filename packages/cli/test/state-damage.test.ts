@@ -57,3 +57,27 @@ test("the background scan finds damage that nobody has read, in the log and in t
   await until(async () => /^quorate_scrub_damaged\S* 2$/m.test(await (await fetch(`${url}/metrics`)).text()));
   await client.put("other", "still served");
 });
+
+test("a read that meets damage is served by another member, and the process repairs itself", async (context) => {
+  const cluster = await ProcessCluster.start("quorate", { members: 3 });
+  context.after(() => cluster.stop());
+  const [member = assert.fail()] = cluster.members;
+  await using writer = await connect({ endpoints: [member.clientUrl] });
+  const value = "balance=1000000".padEnd(3000);
+  await writer.put("account", value);
+  await cluster.signal(member, "SIGTERM");
+  const path = join(member.dataDir, "state/data.mdb");
+  const file = readFileSync(path);
+  file.write("9", file.indexOf("balance=1000000") + "balance=".length);
+  writeFileSync(path, file);
+  await cluster.startMember(member);
+
+  await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
+  const body = JSON.stringify({ key: btoa("account") });
+  const range = (): Promise<Response> => fetch(`${member.clientUrl}/v3/kv/range`, { method: "POST", body });
+  await until(async () => (await fetch(`${member.clientUrl}/readyz`)).ok);
+  assert.match(await (await range()).text(), /server stopped/);
+  assert.equal((await client.get("account"))?.text(), value);
+  await until(() => /"event":"repaired".*"from":"peer"/.test(member.output));
+  await until(async () => (await (await range().catch(() => null))?.text())?.includes(btoa(value)));
+});

@@ -78,7 +78,8 @@ export async function runDaemon(given: Given, host: DaemonHost): Promise<DaemonO
     isColoured: ({ kind }) => kind !== "file" && host.isColoured(kind),
   });
   events.open(log);
-  setInterval(() => events.remind(), remindEveryMs).unref();
+  // It also keeps the process alive between two servers, when no port is open.
+  const reminders = setInterval(() => events.remind(), remindEveryMs);
   const audit = settings.audit === null ? null : openAuditLog(settings.audit, log);
   host.onReload(() => audit?.reopen());
   const stopRequested = host.untilStopRequested(log);
@@ -87,7 +88,7 @@ export async function runDaemon(given: Given, host: DaemonHost): Promise<DaemonO
   events.onStatus = (text) => manager.status(text);
   tracing = await startTracing(settings, log);
   const deps = { host, settings, log, recent, audit, events, stopRequested, manager, tracing };
-  const outcome = await runServers(deps);
+  const outcome = await runServers(deps).finally(() => clearInterval(reminders));
   await Promise.all([log.drain(), audit?.drain()]);
   return outcome;
 }

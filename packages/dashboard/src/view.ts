@@ -168,7 +168,7 @@ export type ConfigurationView = {
   readonly version: number;
   readonly index: number;
   readonly term: number;
-  /** 0 for the bootstrap configuration. */
+  /** 0 for the bootstrap configuration, and for one that ends a joint configuration. */
   readonly atMs: number;
   readonly by: string;
   readonly members: readonly { readonly id: string; readonly name: string; readonly isVoter: boolean }[];

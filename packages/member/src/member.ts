@@ -429,6 +429,11 @@ export class Member<Result> {
     return this.deps.damage.repairCount;
   }
 
+  /** Whether it has found damage, and is about to fail for a repair. @internal */
+  get isStoppingForRepair(): boolean {
+    return this.deps.damage.isStopping;
+  }
+
   /** Fails the member if its next start would repair this damage, and returns whether it does. @internal */
   stopForRepair(damage: Damage): boolean {
     return this.deps.damage.stopFor(new DamageError(damage));

@@ -103,6 +103,7 @@ export class StoreMember {
   private readonly unsubscribe: () => void;
   private readonly neighbours = new Map<Neighbour, ApplicationHandler>();
   private isRaisingNoSpace = false;
+  private hasFailed = false;
   private stopping: Promise<void> | null = null;
 
   /** Use {@link assembleStoreMember}. */
@@ -473,7 +474,8 @@ export class StoreMember {
     await this.member.stop();
     this.halt();
     try {
-      await this.maintenance.settle();
+      // The log has everything, and a failed member's database may be damaged.
+      if (!this.hasFailed) await this.maintenance.settle();
     } finally {
       await this.deps.closeBackend();
     }
@@ -523,6 +525,7 @@ export class StoreMember {
 
   private noteMember({ source, event }: SourcedEvent): void {
     if (source !== "member") return;
+    if (event.kind === "failed") this.hasFailed = true;
     if (event.kind === "paused") this.lessor.notePause(event.pausedMs);
     if (event.kind === "leader-changed") this.deps.clock.defer(() => this.lessor.noteLeadership());
   }

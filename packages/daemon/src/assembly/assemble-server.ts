@@ -160,7 +160,13 @@ async function assemble(
     http: (shared) => http.make(shared),
     refusal: new RpcError(RpcCode.unavailable, "etcdserver: server is starting"),
     limits: rpcLimits(settings),
-    toRpcError,
+    toRpcError(error) {
+      const status = toRpcError(error);
+      // Clients give up on a corrupt cluster, but try another member when one has stopped.
+      return status.code === RpcCode.dataLoss && health.isStoppingForRepair
+        ? etcdError("serverStopped")
+        : status;
+    },
     observer: http.calls,
     tracer: options.tracing?.calls ?? null,
     onEvent: emit,

@@ -337,7 +337,11 @@ export class Configurations {
               String(version),
               [
                 version,
-                atMs === 0 ? "at bootstrap" : dateText(atMs),
+                atMs > 0
+                  ? dateText(atMs)
+                  : version === 1
+                    ? "at bootstrap"
+                    : `right after version ${version - 1}`,
                 names(true),
                 names(false),
                 by,

@@ -15,6 +15,8 @@ export type RepairSeams = {
 };
 
 export class DamageWatch {
+  /** Whether the member has found damage that it stops for. */
+  isStopping = false;
   private readonly engine: Engine;
   private readonly seams: RepairSeams | null;
   private recording: Promise<void> | null = null;
@@ -32,6 +34,7 @@ export class DamageWatch {
   stopFor(cause: unknown): boolean {
     const { engine } = this;
     if (this.repairable(cause) === null) return false;
+    this.isStopping = true;
     engine.clock.defer(() => {
       if (engine.isRunning) engine.fail("its data is damaged, and is repaired at its next start", cause);
     });

@@ -30,6 +30,10 @@ export class MemberHealth implements HealthSource {
     else if (event.kind === "repaired") this.refusal = starting;
   }
 
+  get isStoppingForRepair(): boolean {
+    return this.storeMember?.member.isStoppingForRepair ?? false;
+  }
+
   get isIsolated(): boolean {
     return this.storeMember?.member.isIsolated ?? false;
   }
