@@ -38,6 +38,8 @@ export class StorageError extends Error {
   readonly code: StorageErrorCode;
   readonly file: string;
   readonly offset: number | null;
+  /** What is wrong, without the place and the remedy. */
+  readonly what: string;
   readonly remedy: string;
 
   constructor(code: StorageErrorCode, details: StorageErrorDetails) {
@@ -48,6 +50,7 @@ export class StorageError extends Error {
     this.code = code;
     this.file = file;
     this.offset = offset;
+    this.what = what;
     this.remedy = remedy;
   }
 }

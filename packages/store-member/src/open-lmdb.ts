@@ -29,7 +29,7 @@ export async function openLmdb(
     .catch(() => null);
   try {
     const exits = (await marker?.size()) ?? 0;
-    if (exits >= checkedAfterExits) await checkPages(disk, path, "write");
+    await checkPages(disk, path, exits >= checkedAfterExits ? "write" : "open");
     await marker?.truncate(exits >= checkedAfterExits ? 1 : exits + 1).catch(() => undefined);
   } finally {
     await marker?.close();

@@ -39,3 +39,18 @@ test("the pages are checked after two unclean exits in a row, and not after one 
   writeFileSync(path, file.fill(0xff, 8192));
   await assert.rejects(openBackend({ path, isDamaged: true }), { code: "corrupt" });
 });
+
+test("a truncated file and a damaged meta page are found at the first start", async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-truncated-"));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const { openBackend } = makeNodeStoreHost();
+  const path = join(folder, "data.mdb");
+  const backend = await openBackend({ path });
+  backend.commitNow({ forEach: (change) => change(Uint8Array.of(1), Buffer.alloc(100_000, "value")) });
+  await backend.close();
+  const file = readFileSync(path);
+  for (const damaged of [file.subarray(0, file.length / 2), Buffer.from(file).fill(0xab, 4096, 8192)]) {
+    writeFileSync(path, damaged);
+    await assert.rejects(openBackend({ path }), { code: "corrupt" });
+  }
+});

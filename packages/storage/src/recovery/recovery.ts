@@ -132,7 +132,7 @@ function checkStates(states: readonly FoundState[], warnings: RecoveryWarning[])
         kind: "state-file",
         file: state.path,
         offset: state.error.offset,
-        what: state.error.message,
+        what: state.error.what,
       });
     }
   }
@@ -250,7 +250,7 @@ function chooseSnapshot(
     throw corrupt(directory, null, `the log begins after index ${start}, and no snapshot reaches it`);
   }
   for (const error of snapshots.problems) {
-    warnings.push({ kind: "snapshot", file: error.file, offset: error.offset, what: error.message });
+    warnings.push({ kind: "snapshot", file: error.file, offset: error.offset, what: error.what });
   }
   return newest;
 }

@@ -21,8 +21,12 @@ export type PageCheck<Result = void> = Generator<
   Uint8Array
 >;
 
-/** What a file must be safe for. Reading does not depend on the order of keys, or on the headers of overflow pages. @internal */
-export type LmdbUse = "read" | "write";
+/**
+ * What a file must be safe for. Reading does not depend on the order of keys, or on the headers of overflow pages. For `open`, the
+ * meta page is enough unless the file may have been truncated.
+ * @internal
+ */
+export type LmdbUse = "open" | "read" | "write";
 
 const magic = 0xbeefc0de;
 const dataVersion = 2;
@@ -80,6 +84,7 @@ export function* checkLmdbPages(fileBytes: number, use: LmdbUse): PageCheck {
     transaction % 2 !== number
   )
     throw damagedPage(number, "is not a valid meta page");
+  if (use === "open" && (numberAt(meta, Meta.lastPage) + 1) * pageBytes <= fileBytes) return;
   yield* new PageWalk(meta, pageBytes, Math.floor(fileBytes / pageBytes), use).check();
 }
 
