@@ -139,6 +139,15 @@ export class RaftLog {
     return lastNew;
   }
 
+  /** A leader that contradicts a committed entry was elected by a member that had lost it. */
+  assertAgreesAt(index: number, leaderTerm: number): void {
+    const ownTerm = this.term(index);
+    if (typeof ownTerm !== "number" || ownTerm === leaderTerm) return;
+    throw broken(
+      `committed entry ${index} has term ${ownTerm} here and term ${leaderTerm} at the leader: another member's disk lost acknowledged entries; keep this data directory, which has them, and replace this member`,
+    );
+  }
+
   /** Index of the first entry that differs from or is missing in the log; 0 if all are there. */
   private findConflict(entries: readonly Entry[]): number {
     for (const entry of entries) {

@@ -643,9 +643,7 @@ export class Raft implements AckedIndexes, CoreView {
 
   /** Grants or refuses a (pre-)vote. A learner may vote: the candidate may know a newer configuration in which it is a voter. */
   private handleVoteRequest(message: Message): void {
-    // If its log is the longest, only this member can be elected, and no leader is left to tell it that its promotion is committed.
-    if (!this.isPromotable() && this.log.matches(message.commit, message.rejectHint))
-      this.log.commitTo(message.commit);
+    if (!this.isPromotable()) this.learnCommit(message);
     const refusal = this.voteRefusal(message);
     const isPreVote = message.type === MessageType.MsgPreVote;
     const reply = isPreVote ? MessageType.MsgPreVoteResp : MessageType.MsgVoteResp;
@@ -659,6 +657,15 @@ export class Raft implements AckedIndexes, CoreView {
     if (isPreVote) return;
     this.electionElapsed = 0;
     this.votedFor = message.from;
+  }
+
+  /** If a learner's log is the longest, only it can be elected, and no leader is left to tell it that its promotion is committed. */
+  private learnCommit({ type, term, commit, rejectHint }: Message): void {
+    if (commit <= this.log.committed || !this.log.matches(commit, rejectHint)) return;
+    // A leader of an earlier term may have other entries there, and would take an acknowledgement for one of its own.
+    const candidateTerm = type === MessageType.MsgPreVote ? term - 1 : term;
+    if (candidateTerm > this.currentTerm) this.becomeFollower(candidateTerm, none);
+    this.log.commitTo(commit);
   }
 
   private voteRefusal(message: Message): VoteRefusal {
@@ -929,6 +936,8 @@ export class Raft implements AckedIndexes, CoreView {
     const { from, index, logTerm, entries, commit } = message;
     const { log } = this;
     if (index < log.committed) {
+      const overlap = entries[Math.min(entries.length, log.committed - index) - 1];
+      log.assertAgreesAt(overlap?.index ?? index, overlap?.term ?? logTerm);
       // Old news; what is committed is acknowledged as far as it goes.
       this.acknowledgeAfterAppend(from, log.committed);
       return;

@@ -182,8 +182,8 @@ describe("log replication (Raft §5.3)", () => {
   test("an append that would replace a committed entry replaces nothing", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1, 1], hardState: { term: 1, commit: 3 } });
     const member = new Member(2, disk, settings);
-    const [reply] = member.receive(MessageType.MsgApp, appendOf(1, 1, [2, 2], 3));
-    assert.deepEqual([reply?.index, member.storedTerms()], [3, [1, 1]]);
+    assert.throws(() => member.receive(MessageType.MsgApp, appendOf(1, 1, [2, 2], 3)), /committed entry 3/);
+    assert.deepEqual(member.storedTerms(), [1, 1]);
   });
 
   test("entries behind the commit index give way to the leader's (Raft §5.3)", () => {

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { EntryType, MessageType, makeEntry, makeMessage, Role } from "../src/index.ts";
+import { EntryType, type Message, MessageType, makeEntry, makeMessage, Role } from "../src/index.ts";
 import { Cluster, changeOf } from "./cluster.ts";
 import { Member, makeDisk, text } from "./member.ts";
 
@@ -229,4 +229,36 @@ test("a learner with the longest log learns of its promotion from a candidate, a
   cluster.heal();
   cluster.tick(100);
   assert.equal(cluster.leader()?.id, 2);
+});
+
+test("a learner that commits on a candidate's word leaves the term of a leader that may disagree", () => {
+  const learner = new Member(3, makeDisk({ voters: [1, 2], learners: [3] }));
+  const entries = [makeEntry(EntryType.normal, 2, 2, text("of term 2"))];
+  learner.receive(MessageType.MsgApp, { from: 1, term: 2, index: 1, logTerm: 1, entries });
+  learner.node.forgetLeader();
+  learner.receive(MessageType.MsgPreVote, {
+    from: 1,
+    term: 5,
+    index: 3,
+    logTerm: 4,
+    commit: 2,
+    rejectHint: 2,
+  });
+  const { term, commit } = learner.node.status();
+  assert.deepEqual({ term, commit }, { term: 4, commit: 2 });
+});
+
+test("a member stops when a leader contradicts an entry that it has committed", () => {
+  const member = new Member(3, makeDisk({ voters: [1, 2, 3] }));
+  const append = (term: number): Message =>
+    makeMessage(MessageType.MsgApp, {
+      ...{ from: 1, to: 3, term, index: 1, logTerm: 1, commit: 2 },
+      entries: [makeEntry(EntryType.normal, term, 2, text("entry"))],
+    });
+  assert.ok(member.node.step(append(2)).ok && member.node.step(append(2)).ok);
+  const outcome = member.node.step(append(3));
+  assert.match(
+    outcome.ok ? "" : outcome.message,
+    /committed entry 2 has term 2 here and term 3 at the leader/,
+  );
 });

@@ -54,3 +54,28 @@ test("a truncated file and a damaged meta page are found at the first start", as
     await assert.rejects(openBackend({ path }), { code: "corrupt" });
   }
 });
+
+test("a page that LMDB rejects on a read is reported as damage", async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-page-"));
+  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const { openBackend } = makeNodeStoreHost();
+  const path = join(folder, "data.mdb");
+  const keyOf = (number: number): Uint8Array => Uint8Array.of(1, number);
+  const backend = await openBackend({ path });
+  backend.commitNow({
+    forEach(change) {
+      for (let number = 0; number < 100; number++)
+        change(keyOf(number), Buffer.alloc(500, `value ${number};`));
+    },
+  });
+  await backend.close();
+  const file = readFileSync(path);
+  const page = Math.floor(file.indexOf("value 50;") / 4096) * 4096;
+  writeFileSync(path, file.fill(0, page, page + 4096));
+  const damaged = await openBackend({ path });
+  context.after(() => damaged.close());
+  assert.throws(() => damaged.get(keyOf(50)), {
+    code: "corrupt",
+    message: /a page of the database is invalid/,
+  });
+});

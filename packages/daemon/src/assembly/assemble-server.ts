@@ -376,7 +376,7 @@ async function catchUp(
     await member.ready({ quorumWaitMs: hasLeader ? quorumWaitMs : 0 });
   };
   try {
-    if (signal?.aborted !== true) await Promise.race([untilReady(), aborted]);
+    if (signal?.aborted !== true) await Promise.race([untilReady(), aborted, member.failed]);
     throwIfAborted(signal, activity());
   } finally {
     cancelProgress();

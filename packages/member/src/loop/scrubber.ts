@@ -3,6 +3,7 @@
  * members still have good copies. It takes one small step per poll, so it needs no wake-ups of its own.
  */
 
+import { damageOf } from "../damage.ts";
 import type { LoopContext } from "./context.ts";
 
 /** Yields the bytes that each step has verified, and throws at the first damage. */
@@ -69,7 +70,7 @@ export class Scrubber {
       round.damaged++;
       loop.emit({
         kind: "damage-found",
-        message: cause instanceof Error ? cause.message : String(cause),
+        message: damageOf(cause, () => true)?.message ?? String(cause),
         cause,
       });
       this.onDamage(cause);

@@ -3,8 +3,8 @@
  * has no peer to repair from.
  */
 
+import { type Damage, DamageError } from "../damage.ts";
 import type { Engine } from "../loop/engine.ts";
-import { type Damage, DamageError } from "./damage.ts";
 import type { RepairHistory } from "./repair-history.ts";
 
 /** Present if a member repairs itself at its start. @internal */
@@ -33,10 +33,15 @@ export class DamageWatch {
   /** Stops the member soon if a repair would remedy `cause`, and returns whether it will. */
   stopFor(cause: unknown): boolean {
     const { engine } = this;
-    if (this.repairable(cause) === null) return false;
+    const damage = this.repairable(cause);
+    if (damage === null) return false;
     this.isStopping = true;
     engine.clock.defer(() => {
-      if (engine.isRunning) engine.fail("its data is damaged, and is repaired at its next start", cause);
+      if (engine.isRunning)
+        engine.fail(
+          "its data is damaged, and is repaired at its next start",
+          new Error(damage.message, { cause }),
+        );
     });
     return true;
   }

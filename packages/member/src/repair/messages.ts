@@ -83,13 +83,28 @@ export function decodeRepairStatus(bytes: Uint8Array): RepairStatus {
   return { incarnation, stage, applied: reader.varint(), leaderLast: decodePlace(reader.rest()) };
 }
 
-/** Null is no bytes, here and in a fragment. */
-export function encodePlace(place: LogStart | null): Uint8Array {
+/** A snapshot, and the term that its owner is in. */
+export type SnapshotOffer = LogStart & { readonly ownerTerm: number };
+
+export function encodeOffer(offer: SnapshotOffer | null): Uint8Array {
+  return offer === null
+    ? new Uint8Array(0)
+    : putPlace(new ByteWriter(), offer).varint(offer.ownerTerm).copy();
+}
+
+/** @throws FormatError */
+export function decodeOffer(bytes: Uint8Array): SnapshotOffer | null {
+  const reader = new ByteReader(bytes);
+  return bytes.length === 0 ? null : { ...getPlace(reader), ownerTerm: reader.varint() };
+}
+
+/** Null is no bytes, here as in an offer and a fragment. */
+function encodePlace(place: LogStart | null): Uint8Array {
   return place === null ? new Uint8Array(0) : putPlace(new ByteWriter(), place).copy();
 }
 
 /** @throws FormatError */
-export function decodePlace(bytes: Uint8Array): LogStart | null {
+function decodePlace(bytes: Uint8Array): LogStart | null {
   return bytes.length === 0 ? null : getPlace(new ByteReader(bytes));
 }
 

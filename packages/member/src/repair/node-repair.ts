@@ -12,11 +12,11 @@ import {
   StorageError,
 } from "@quorate/storage";
 import { closeLinks, type MemberSeams, type MemberSettings, peerSpecs } from "../assemble.ts";
+import { damageOf } from "../damage.ts";
 import type { MemberEvent } from "../event.ts";
 import type { Host } from "../host.ts";
 import { memberIdOf } from "../identity.ts";
 import { resolveTiming, tickMs } from "../timing.ts";
-import { damageOf } from "./damage.ts";
 import type { RepairSeams } from "./damage-watch.ts";
 import { readLocalData } from "./local-data.ts";
 import { Repair } from "./repair.ts";

@@ -5,8 +5,8 @@
 import { encodeText } from "@quorate/bytes";
 import type { NodeId } from "@quorate/raft";
 import { type RecordFile, StorageError } from "@quorate/storage";
+import type { Damage } from "../damage.ts";
 import { decodeText } from "../format.ts";
-import type { Damage } from "./damage.ts";
 
 /** Damage, with what the member knew of its cluster, which the damage may have destroyed. */
 export type PendingRepair = Damage & {

@@ -9,7 +9,7 @@ import { type EntrySource, piece } from "./log-chain.ts";
 import {
   decodeRepairRequest,
   encodeFragment,
-  encodePlace,
+  encodeOffer,
   encodeRepairStatus,
   responseBytesMax,
   responseEntriesMax,
@@ -32,8 +32,10 @@ export async function answerRepairRequest(engine: Engine, bytes: Uint8Array): Pr
       const count = Math.min(request.count, responseEntriesMax);
       return encodeFragment(piece(durableEntries(engine), request.link, count, responseBytesMax));
     }
-    case "offer":
-      return encodePlace(engine.offerSnapshot(request.atLeast)?.metadata ?? null);
+    case "offer": {
+      const snapshot = engine.offerSnapshot(request.atLeast);
+      return encodeOffer(snapshot && { ...snapshot.metadata, ownerTerm: node.term });
+    }
     case "chunk": {
       engine.keepSnapshot();
       const reader = await log.openSnapshot({

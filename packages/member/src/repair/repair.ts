@@ -12,7 +12,7 @@ import { describeMember } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { configOf, type LocalData } from "./local-data.ts";
 import { type EntrySource, LogChain, sourceOf } from "./log-chain.ts";
-import { decodeFragment, decodePlace, type RepairStatus } from "./messages.ts";
+import { decodeFragment, decodeOffer, type RepairStatus } from "./messages.ts";
 import type { RepairPeers } from "./repair-peers.ts";
 import type { RepairableState, StateMender, StatePlace } from "./repairable-state.ts";
 
@@ -202,9 +202,13 @@ export class Repair {
   private async fromPeer(donors: readonly NodeId[]): Promise<Result | null> {
     const { peers } = this.deps;
     for (const peer of donors) {
-      const base = await peers.ask(peer, { kind: "offer", atLeast: this.lowestBase }, decodePlace);
+      const offer = await peers.ask(peer, { kind: "offer", atLeast: this.lowestBase }, decodeOffer);
       // It is taking one. Asking the next peer too would double that work.
-      if (base === null && !peers.problems.has(peer)) return null;
+      if (offer === null && !peers.problems.has(peer)) return null;
+      // A leader of an earlier term may contradict the snapshot, and must not get an acknowledgement for it.
+      if (offer !== null && offer.ownerTerm > this.deps.log.hardState.term)
+        await this.deps.log.promise(offer.ownerTerm, none);
+      const base = offer && { index: offer.index, term: offer.term };
       const log = base && this.logAfter(base);
       if (base !== null && log !== null && (await this.download(peer, base)))
         return { from: "peer", base, log };

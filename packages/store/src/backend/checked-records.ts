@@ -77,7 +77,7 @@ export function checkedCursor(cursor: Cursor): Cursor {
 export function damagedState(what: string): StoreError {
   return new StoreError(
     "corrupt",
-    `the state on disk is damaged: ${what}; replace this member, or restore a backup`,
+    `the state on disk is damaged: ${what}; if the member does not repair itself, replace it or restore a backup`,
   );
 }
 

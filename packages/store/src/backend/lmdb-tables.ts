@@ -12,6 +12,7 @@ import { compareBytes, joinBytes, noBytes, readU32be, startsWith, writeU32be } f
 import type { Database, RangeIterable, Transaction } from "lmdb";
 import { invariant, StoreError } from "../store-error.ts";
 import type { BackendView, Cursor } from "./backend.ts";
+import { damagedState } from "./checked-records.ts";
 
 /** Longest key that is kept whole. LMDB's own bound is 1978 bytes; a space's number and the zero take five. */
 export const segmentBytes = 1900;
@@ -192,6 +193,13 @@ function deeper(path: Uint8Array, local: Uint8Array): Uint8Array {
   return joinBytes(path, local.subarray(0, segmentBytes));
 }
 
+/** MDB_PAGE_NOTFOUND and MDB_CORRUPTED become `corrupt`; other errors stay as they are. */
+function asDamage(error: unknown): unknown {
+  const isDamage =
+    error instanceof Error && "code" in error && (error.code === -30797 || error.code === -30796);
+  return isDamage ? damagedState(`a page of the database is invalid (${error.message})`) : error;
+}
+
 /** Reads the tables, as they are or as a read transaction pinned them. */
 export class TableView implements BackendView {
   private readonly tables: Tables;
@@ -203,11 +211,15 @@ export class TableView implements BackendView {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    if (key.length <= segmentBytes) return this.tables.state.get(key, this.options);
-    return readLong(
-      (second, part) => (second ? this.tables.long : this.tables.state).get(part, this.options),
-      key,
-    );
+    try {
+      if (key.length <= segmentBytes) return this.tables.state.get(key, this.options);
+      return readLong(
+        (second, part) => (second ? this.tables.long : this.tables.state).get(part, this.options),
+        key,
+      );
+    } catch (error) {
+      throw asDamage(error);
+    }
   }
 
   peek(key: Uint8Array): Uint8Array | undefined {
@@ -215,8 +227,12 @@ export class TableView implements BackendView {
     // lmdb's types leave out the options, and it overrides the `length` of the buffer that it reuses.
     const table: { getBinaryFast(key: Uint8Array, options?: object): Uint8Array | undefined } =
       this.tables.state;
-    const shared = table.getBinaryFast(key, this.options);
-    return shared && new Uint8Array(shared.buffer, shared.byteOffset, shared.length);
+    try {
+      const shared = table.getBinaryFast(key, this.options);
+      return shared && new Uint8Array(shared.buffer, shared.byteOffset, shared.length);
+    } catch (error) {
+      throw asDamage(error);
+    }
   }
 
   cursor(low: Uint8Array, high: Uint8Array | null, reverse: boolean): Cursor {
@@ -286,6 +302,14 @@ class LmdbCursor implements Cursor {
   }
 
   next(): boolean {
+    try {
+      return this.advance();
+    } catch (error) {
+      throw asDamage(error);
+    }
+  }
+
+  private advance(): boolean {
     for (;;) {
       const level = this.levels.at(-1);
       if (level === undefined) return false;

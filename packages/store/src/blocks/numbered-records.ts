@@ -33,14 +33,12 @@ export class NumberedRecords {
 
   /** The contents of a record, which the caller may keep. Throws `corrupt`. */
   read(view: BackendView, id: number): Uint8Array {
-    const key = this.keyOf(id);
-    return this.checked(contentsOf, key, view.get(key));
+    return this.checked(contentsOf, getAt, view, this.keyOf(id));
   }
 
   /** A record with its checksum, valid until the view is used again. Throws `corrupt`. */
   peek(view: BackendView, id: number): Uint8Array {
-    const key = this.keyOf(id);
-    return this.checked(verify, key, peekAt(view, key));
+    return this.checked(verify, peekAt, view, this.keyOf(id));
   }
 
   /** Throws `corrupt`. */
@@ -74,11 +72,11 @@ export class NumberedRecords {
     this.buffer.delete(this.keyOf(id));
   }
 
-  private checked(check: typeof verify, key: Uint8Array, record: Uint8Array | undefined): Uint8Array {
+  private checked(check: typeof verify, read: typeof getAt, view: BackendView, key: Uint8Array): Uint8Array {
     try {
-      return check(key, record);
+      return check(key, read(view, key));
     } catch (error) {
-      if (error instanceof StoreError) this.buffer.onDamage(error);
+      if (error instanceof StoreError && error.code === "corrupt") this.buffer.onDamage(error);
       throw error;
     }
   }
@@ -89,6 +87,10 @@ export class NumberedRecords {
     writeU32be(key, writeU32be(key, 2, Math.floor(id / 0x1_0000_0000)), id >>> 0);
     return key;
   }
+}
+
+function getAt(view: BackendView, key: Uint8Array): Uint8Array | undefined {
+  return view.get(key);
 }
 
 /** Memory for a record that is about to be stored. */

@@ -29,9 +29,9 @@ const causesMax = 16;
 export function damageOf(error: unknown, isStateDamage: (error: Error) => boolean): Damage | null {
   let at = error;
   for (let depth = 0; at instanceof Error && depth < causesMax; depth++, at = at.cause) {
-    // The remedy in a message is for those who have turned repairs off.
+    // The remedy in a message is for a member that is not repaired.
     const message = at.message.replace(
-      at instanceof StorageError ? `. ${at.remedy}` : "; replace this member, or restore a backup",
+      at instanceof StorageError ? `. ${at.remedy}` : /; if the member does not repair itself.*/s,
       "",
     );
     if (at instanceof DamageError) return { state: at.state, message };
