@@ -2,7 +2,7 @@
  * The store's database file, as a repair sees it.
  */
 
-import { placeOfState, type RepairableState } from "@quorate/member";
+import { ownTurn, placeOfState, type RepairableState } from "@quorate/member";
 import { joinPath, keepDamaged } from "@quorate/storage";
 import { Store, StoreError } from "@quorate/store";
 import type { StoreMemberSettings } from "./assemble.ts";
@@ -32,9 +32,12 @@ export function repairableState(
     isDamage,
     async place() {
       if (!(await exists())) return null;
-      const backend = await host.openBackend({ path });
+      const backend = await host.openBackend({ path, isDamaged: true });
       try {
-        return placeOfState(new Store({ backend, valueKeys: encryption?.keys ?? noKeys }));
+        const store = new Store({ backend, valueKeys: encryption?.keys ?? noKeys });
+        // The repair drops the entries that this state covers, which may be the last good copy of a record.
+        for (const scan = store.scrub(); scan.next().done !== true; ) await ownTurn(host.clock);
+        return placeOfState(store);
       } finally {
         await backend.close();
       }

@@ -31,26 +31,19 @@ export class DamagedCluster {
     this.settings = settings;
   }
 
-  /** Has 40 keys that are only in the state, and 10 more that are in the log too. */
+  /** Has 40 keys that are only in the state, unless `isCompacted` is false, and 10 more that are in the log too. */
   static async started(
     context: TestContext,
     settings: Partial<StartStoreSettings> = {},
+    isCompacted = true,
   ): Promise<DamagedCluster> {
     const ports = await freePorts(3);
     const peers = Object.fromEntries(["a", "b", "c"].map((name, at) => [name, `127.0.0.1:${ports[at]}`]));
     const cluster = new DamagedCluster({ peers, ...settings });
     context.after(() => cluster.close());
-    await cluster.start("abc", {
-      limits: { snapshotEntries: 1, catchUpEntries: 0, catchUpBytes: 0, flushIntervalMs: 50 },
-    });
-    await cluster.write(40);
-    const { appliedIndex } = cluster.leader.member;
-    const isCompacted = (name: string): boolean =>
-      cluster.eventsOf(name, "log-compacted").some(({ upTo }) => upTo >= appliedIndex - 5);
-    await until(() => ["a", "b", "c"].every(isCompacted));
-    await cluster.stop("abc");
+    if (isCompacted) await cluster.writeCompacted();
     await cluster.start("abc");
-    await cluster.write(10);
+    await cluster.write(50 - cluster.written);
     await cluster.verify();
     return cluster;
   }
@@ -139,6 +132,18 @@ export class DamagedCluster {
         await handle.write("V", at);
     }
     assert.ok(count > 0, `the ${folder} of ${name} does not have key ${number}`);
+  }
+
+  private async writeCompacted(): Promise<void> {
+    await this.start("abc", {
+      limits: { snapshotEntries: 1, catchUpEntries: 0, catchUpBytes: 0, flushIntervalMs: 50 },
+    });
+    await this.write(40);
+    const { appliedIndex } = this.leader.member;
+    const hasCompacted = (name: string): boolean =>
+      this.eventsOf(name, "log-compacted").some(({ upTo }) => upTo >= appliedIndex - 5);
+    await until(() => ["a", "b", "c"].every(hasCompacted));
+    await this.stop("abc");
   }
 
   private async close(): Promise<void> {

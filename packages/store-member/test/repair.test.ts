@@ -29,6 +29,17 @@ test("members whose logs are damaged at different entries repair each other, wit
   }
 });
 
+test("a record that every database has lost is replayed from the logs, though those are damaged too", async (context) => {
+  const cluster = await DamagedCluster.started(context, {}, false);
+  await cluster.stop("abc");
+  for (const [at, name] of ["a", "b", "c"].entries()) {
+    await cluster.damage(name, "state", 40);
+    await cluster.damage(name, "log", 5 + 10 * at);
+  }
+  await cluster.start("abc");
+  await cluster.verify();
+});
+
 test("a member that reads a damaged record stops, and its next start fetches a snapshot", async (context) => {
   const cluster = await DamagedCluster.started(context);
   await cluster.stop("a");

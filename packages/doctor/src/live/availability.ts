@@ -84,7 +84,8 @@ export function noQuorum(cluster: Cluster): readonly Draft[] {
         confidence: "medium",
         title: `writes have stopped: ${subjectOf(waiting, "is", "are")} running, but not taking part`,
         members: waiting,
-        cause: "a member that is still starting, or that has lost its data and waits to join, does not vote",
+        cause:
+          "a member that is still starting, is repairing its data, or has lost its data and waits to join, stores no writes",
         remedy: [
           readLogsStep(waiting),
           "if most voters have lost their data, follow the runbook for a lost majority (quorate rescue)",
@@ -261,7 +262,7 @@ export function startingMembers({ responding }: Cluster): readonly Draft[] {
       title: `${subjectOf(members, "is", "are")} still starting`,
       members,
       cause:
-        "a member does not serve clients until it has loaded its data and, if it is new, reached its peers",
+        "a member does not serve clients until it has loaded or repaired its data and, if it is new, reached its peers",
       remedy: [readLogsStep(members)],
       evidence: members.map((member) => [member, "read", member.readError]),
     },

@@ -114,7 +114,10 @@ export class Repair {
 
   private async round(statuses: Statuses): Promise<Result | null> {
     const isAnyRunning = [...statuses.values()].some(({ stage }) => stage === "running");
-    const floor = this.floor ?? (isAnyRunning ? Number.POSITIVE_INFINITY : 0);
+    // Without a running peer, even the oldest snapshot may be needed.
+    const floor = isAnyRunning
+      ? (this.floor ?? Number.POSITIVE_INFINITY)
+      : (this.state?.index ?? this.deps.local.snapshots.at(-1)?.index ?? 0);
     if (this.own !== null) await this.fetchEntries(this.own, floor, statuses);
     if (this.own === null || this.own.start > floor) await this.followLeader(floor, statuses);
     const donors = this.donors(statuses);

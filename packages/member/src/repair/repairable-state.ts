@@ -44,7 +44,7 @@ export type StateMender = {
 export type RepairableState = {
   /** Whether an error means that this state is damaged. Only a state that has `replace` can say so. */
   isDamage(error: Error): boolean;
-  /** @throws an error for which `isDamage` holds, if the state cannot be opened */
+  /** Verifies the state. @throws an error for which `isDamage` holds */
   place(): Promise<StatePlace | null>;
   /** Null if nothing is left of the state. */
   openMender?(): Promise<StateMender | null>;

@@ -26,7 +26,7 @@ export class MemberHealth implements HealthSource {
 
   /** Follows a repair, which is part of the start. */
   note({ event }: SourcedEvent): void {
-    if (event.kind === "repair-started") this.refusal = "the member is repairing its data";
+    if (event.kind === "repair-started") this.refusal = `${starting}: it is repairing its data`;
     else if (event.kind === "repaired") this.refusal = starting;
   }
 
