@@ -98,7 +98,10 @@ test("a native snapshot does not pass a damaged record on", () => {
   const store = new Store({ backend, tuning });
   const { key, value } = records.at(-1) ?? assert.fail();
   backend.commitNow(changesOf([{ key, value: flipped(value, 3) }]));
-  assert.throws(() => snapshotBytes(store, true), { code: "corrupt", message: /replace this member/ });
+  assert.throws(() => snapshotBytes(store, true), {
+    code: "corrupt",
+    message: /replace it or restore a backup/,
+  });
 });
 
 /** A backend in which a damaged page number makes scans show the record before `at` twice, and miss the one at `at`. */
