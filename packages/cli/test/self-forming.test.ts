@@ -17,7 +17,7 @@ import { type QuorateProcess, quorate, run, scratch } from "./serve-process.ts";
 
 const names = "abcde".split("");
 const ready = /"event":"ready"/;
-/** The long drill compacts the logs before it damages the members, so that their states must be mended from each other. */
+/** The long drill compacts the logs before it damages the members, so that their states must be reconstructed from each other. */
 const isLong = process.env["QUORATE_LONG_TESTS"] !== undefined;
 
 /** Changes a byte wherever the log or the database in `folder` has `text`. False if it is nowhere. */

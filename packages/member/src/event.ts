@@ -72,8 +72,8 @@ export type MemberEvent =
   | {
       readonly kind: "repaired";
       readonly number: number;
-      /** The state is the member's `own`, is restored from its `own-snapshot` or a `peer`'s, or was `mended` from damaged copies. */
-      readonly from: "own" | "own-snapshot" | "peer" | "mended";
+      /** The state is the member's `own`, is restored from its `own-snapshot` or a `peer`'s, or was `reconstructed` from damaged copies. */
+      readonly from: "own" | "own-snapshot" | "peer" | "reconstructed";
       readonly fetchedEntries: number;
       /** The new paths of the damaged files. */
       readonly kept: readonly string[];

@@ -66,10 +66,10 @@ export { definiteError, indeterminateError, MemberError, type MemberErrorCode } 
 export type { LogPlace, MemberLog } from "./member-log.ts";
 export { type MemberLimits, memberLimitsDefault } from "./options.ts";
 export {
-  type MendingHelp,
   placeOfState,
+  type ReconstructionHelp,
   type RepairableState,
-  type StateMender,
+  type StateReconstructor,
 } from "./repair/repairable-state.ts";
 export { checkStateMachine, type StateMachineReport } from "./replica/check-state-machine.ts";
 export type { ClusterOrigin } from "./replica/first-state.ts";

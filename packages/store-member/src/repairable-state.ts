@@ -8,10 +8,10 @@ import { Store, StoreError } from "@quorate/store";
 import type { StoreMemberSettings } from "./assemble.ts";
 import { noKeys } from "./encryption/value-encryption.ts";
 import type { StoreHost } from "./host.ts";
-import { openStoreMender } from "./store-mender.ts";
+import { openStoreReconstructor } from "./store-reconstructor.ts";
 
 const databaseName = "data.mdb";
-const mendedName = "mended.mdb";
+const reconstructedName = "reconstructed.mdb";
 /** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_INVALID. */
 const lmdbDamageCodes = new Set<unknown>([-30797, -30796, -30793]);
 
@@ -42,17 +42,19 @@ export function repairableState(
         await backend.close();
       }
     },
-    async openMender() {
+    async openReconstructor() {
       if (!(await exists())) return null;
-      return openStoreMender(host, path, joinPath(stateDir, mendedName)).catch((error: unknown) => {
-        if (error instanceof Error && isDamage(error)) return null;
-        throw error;
-      });
+      return openStoreReconstructor(host, path, joinPath(stateDir, reconstructedName)).catch(
+        (error: unknown) => {
+          if (error instanceof Error && isDamage(error)) return null;
+          throw error;
+        },
+      );
     },
     async replace(number, by) {
       const kept = (await exists()) ? await keepDamaged(disk, stateDir, [databaseName], number) : [];
-      if (by === "mended") await disk.rename(joinPath(stateDir, mendedName), path);
-      else await disk.removeTree(joinPath(stateDir, mendedName));
+      if (by === "reconstructed") await disk.rename(joinPath(stateDir, reconstructedName), path);
+      else await disk.removeTree(joinPath(stateDir, reconstructedName));
       await disk.syncDirectory(stateDir);
       return kept;
     },

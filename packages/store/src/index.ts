@@ -118,9 +118,9 @@ export type { KeyValue } from "./keys/key-value.ts";
 export { clampLeaseTtl, type Lease, type LessorView } from "./keys/lessor.ts";
 export type { StorageTuning } from "./keys/storage-tuning.ts";
 /** @internal */
-export { DamagedCopy, type DamagedView } from "./mending/damaged-copy.ts";
+export { DamagedCopy, type DamagedView } from "./reconstruction/damaged-copy.ts";
 /** @internal */
-export { Rebuilder, type RebuildResult } from "./mending/rebuilder.ts";
+export { Rebuilder, type RebuildResult } from "./reconstruction/rebuilder.ts";
 export type { KvHash } from "./state/digest.ts";
 /** @internal */
 export { writeEarlierFormat } from "./state/earlier-format.ts";

@@ -150,7 +150,7 @@ test("members whose files have flipped bits and lost sectors rebuild a state", a
   const members = [];
   for (const lag of [0, 3, 20]) members.push(await storedFile(history.slice(0, history.length - lag)));
   const rounds = 6 * scale;
-  let mended = 0;
+  let reconstructed = 0;
   for (let round = 0; round < rounds; round++) {
     const backends = members.map(({ file }, at) => {
       const sector = 8192 + below(file.length / 512 - 16) * 512;
@@ -166,9 +166,9 @@ test("members whose files have flipped bits and lost sectors rebuild a state", a
       if (ok) assert.equal(fingerprint(new Store({ backend })), before, `round ${round}, member ${own}`);
       return ok;
     });
-    if (results.includes(true)) mended++;
+    if (results.includes(true)) reconstructed++;
     for (const backend of backends) await backend?.close();
   }
-  context.diagnostic(`${mended} of ${rounds} clusters`);
-  assert.ok(mended >= 0.8 * rounds);
+  context.diagnostic(`${reconstructed} of ${rounds} clusters`);
+  assert.ok(reconstructed >= 0.8 * rounds);
 });

@@ -51,7 +51,7 @@ const stateSources = {
   own: "its own state",
   "own-snapshot": "its own snapshot",
   peer: "the snapshot of a peer",
-  mended: "a state that was mended from the members' damaged copies",
+  reconstructed: "a state that was reconstructed from the members' damaged copies",
 } as const;
 
 const memberLines: Table<EventOf<"member">> = {

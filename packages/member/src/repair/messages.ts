@@ -19,12 +19,12 @@ export type RepairRequest =
   /** The identity of a full snapshot of at least this index. The peer starts to take one if it has none. */
   | { readonly kind: "offer"; readonly atLeast: number }
   | { readonly kind: "chunk"; readonly snapshot: LogStart; readonly offset: number }
-  /** For the peer's `StateMender`. */
-  | { readonly kind: "mend"; readonly bytes: Uint8Array };
+  /** For the peer's `StateReconstructor`. */
+  | { readonly kind: "reconstruct"; readonly bytes: Uint8Array };
 
 export type RepairStatus = {
   readonly incarnation: number;
-  /** `mending`: under repair, with a damaged copy of the state. */
+  /** `reconstructing`: under repair, with a damaged copy of the state. */
   readonly stage: (typeof stages)[number];
   /** 0 unless it is running. */
   readonly applied: number;
@@ -32,8 +32,8 @@ export type RepairStatus = {
   readonly leaderLast: LogStart | null;
 };
 
-const kinds = ["status", "entries", "offer", "chunk", "mend"] as const;
-const stages = ["running", "repairing", "mending"] as const;
+const kinds = ["status", "entries", "offer", "chunk", "reconstruct"] as const;
+const stages = ["running", "repairing", "reconstructing"] as const;
 
 /** `incarnation` is the requester's, or null if it has lost that too. */
 export function encodeRepairRequest(request: RepairRequest, incarnation: number | null): Uint8Array {
@@ -43,7 +43,7 @@ export function encodeRepairRequest(request: RepairRequest, incarnation: number 
     putPlace(writer, request.link).varint(request.link.nextTerm).varint(request.count);
   else if (request.kind === "offer") writer.varint(request.atLeast);
   else if (request.kind === "chunk") putPlace(writer, request.snapshot).varint(request.offset);
-  else if (request.kind === "mend") writer.raw(request.bytes);
+  else if (request.kind === "reconstruct") writer.raw(request.bytes);
   return writer.copy();
 }
 
@@ -63,7 +63,7 @@ export function decodeRepairRequest(bytes: Uint8Array, incarnation: number): Rep
       return { kind, atLeast: reader.varint() };
     case "chunk":
       return { kind, snapshot: getPlace(reader), offset: reader.varint() };
-    case "mend":
+    case "reconstruct":
       return { kind, bytes: reader.rest() };
     default:
       throw new FormatError("it does not support that repair request; upgrade it");

@@ -120,7 +120,8 @@ async function repairOpenLog(
   const seams = await openSeams();
   let peers: RepairPeers | null = null;
   try {
-    const mender = local.stateHealth === "damaged" ? ((await machine?.openMender?.()) ?? null) : null;
+    const reconstructor =
+      local.stateHealth === "damaged" ? ((await machine?.openReconstructor?.()) ?? null) : null;
     const electionMs = (electionTicks + electionSpreadTicks) * tickMs;
     peers = new RepairPeers({
       seams,
@@ -129,7 +130,7 @@ async function repairOpenLog(
       incarnation: local.incarnation,
       addresses,
       electionMs,
-      mender,
+      reconstructor,
     });
     const wantsOthers = seams.forming !== undefined && seams.forming.expect !== 1;
     const hasPeers = addresses.size > 0 || (local.state === null && wantsOthers);
@@ -141,7 +142,7 @@ async function repairOpenLog(
       log,
       local,
       machine,
-      mender,
+      reconstructor,
       peers,
       hasPeers,
       clock,
@@ -155,6 +156,6 @@ async function repairOpenLog(
     return true;
   } finally {
     await closeLinks(seams);
-    await peers?.stopMending();
+    await peers?.closeReconstructor();
   }
 }

@@ -21,7 +21,7 @@ import {
   responseBytesMax,
   responseEntriesMax,
 } from "./messages.ts";
-import type { StateMender } from "./repairable-state.ts";
+import type { StateReconstructor } from "./repairable-state.ts";
 import { Witness } from "./witness.ts";
 
 export type RepairPeersDeps = {
@@ -34,7 +34,7 @@ export type RepairPeersDeps = {
   /** The longest election timeout. */
   readonly electionMs: number;
   /** Null if this member has no damaged copy of the state. */
-  readonly mender: StateMender | null;
+  readonly reconstructor: StateReconstructor | null;
 };
 
 const statusTimeoutMs = 1000;
@@ -50,7 +50,7 @@ export class RepairPeers {
   private witness: Witness | null = null;
   private failure: { readonly error: unknown } | null = null;
   private searchAtMs = 0;
-  private mender: StateMender | null;
+  private reconstructor: StateReconstructor | null;
 
   constructor(deps: RepairPeersDeps) {
     const { seams, log, incarnation, electionMs: promiseMs } = deps;
@@ -58,7 +58,7 @@ export class RepairPeers {
     this.deps = deps;
     this.addresses = new Map(deps.addresses);
     this.incarnation = incarnation;
-    this.mender = deps.mender;
+    this.reconstructor = deps.reconstructor;
     const onFailure = (error: unknown): void => void (this.failure ??= { error });
     if (incarnation !== null)
       this.witness = new Witness({ log, incarnation, transport, clock, promiseMs, onFailure });
@@ -111,11 +111,11 @@ export class RepairPeers {
     this.witness = null;
   }
 
-  /** Closes the mender. Must be called before the state is replaced. */
-  async stopMending(): Promise<void> {
-    const { mender } = this;
-    this.mender = null;
-    await mender?.close();
+  /** Closes the reconstructor. Must be called before the state is replaced. */
+  async closeReconstructor(): Promise<void> {
+    const { reconstructor } = this;
+    this.reconstructor = null;
+    await reconstructor?.close();
   }
 
   /** Peers may have moved, or joined, since this member last ran. */
@@ -157,12 +157,12 @@ export class RepairPeers {
 
   private async answer(request: RepairRequest, incarnation: number): Promise<Uint8Array> {
     const { log } = this.deps;
-    const { mender } = this;
+    const { reconstructor } = this;
     if (request.kind === "status") {
-      const stage = mender === null ? "repairing" : "mending";
+      const stage = reconstructor === null ? "repairing" : "reconstructing";
       return encodeRepairStatus({ incarnation, stage, applied: 0, leaderLast: null });
     }
-    if (request.kind === "mend" && mender !== null) return mender.answer(request.bytes);
+    if (request.kind === "reconstruct" && reconstructor !== null) return reconstructor.answer(request.bytes);
     // An incarnation that was learned from a leader says nothing about the entries here.
     if (request.kind !== "entries" || this.deps.incarnation === null) throw underRepair();
     const count = Math.min(request.count, responseEntriesMax);

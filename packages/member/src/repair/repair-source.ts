@@ -49,7 +49,7 @@ export async function answerRepairRequest(engine: Engine, bytes: Uint8Array): Pr
         await reader.close();
       }
     }
-    case "mend":
+    case "reconstruct":
       throw new TransportError("refused", "this member's state is not damaged", false);
   }
 }

@@ -14,7 +14,7 @@ import { configOf, type LocalData } from "./local-data.ts";
 import { type EntrySource, LogChain, sourceOf } from "./log-chain.ts";
 import { decodeFragment, decodeOffer, type RepairStatus } from "./messages.ts";
 import type { RepairPeers } from "./repair-peers.ts";
-import type { RepairableState, StateMender, StatePlace } from "./repairable-state.ts";
+import type { RepairableState, StatePlace, StateReconstructor } from "./repairable-state.ts";
 
 export type RepairDeps = {
   /** Counts this member's repairs from 1. */
@@ -23,7 +23,7 @@ export type RepairDeps = {
   readonly local: LocalData;
   /** Null for a machine that is kept in snapshots. */
   readonly machine: RepairableState | null;
-  readonly mender: StateMender | null;
+  readonly reconstructor: StateReconstructor | null;
   readonly peers: RepairPeers;
   /** False for a sole member, which has no peers to wait for. */
   readonly hasPeers: boolean;
@@ -47,8 +47,8 @@ const roundMs = 100;
 const roundMsMax = 1000;
 /** How long links may take to come up, before the lack of a peer is acted on or reported. */
 const graceMs = 2000;
-const mendAgainMs = 1000;
-const mendAgainMsMax = 60_000;
+const reconstructAgainMs = 1000;
+const reconstructAgainMsMax = 60_000;
 
 export class Repair {
   private readonly deps: RepairDeps;
@@ -59,8 +59,8 @@ export class Repair {
   /** Ends at the last entry of a leader. */
   private adopted: LogChain | null = null;
   private state: StatePlace | null;
-  private isMended = false;
-  private mending = { peers: "", atMs: 0, pauseMs: mendAgainMs };
+  private isReconstructed = false;
+  private attempts = { peers: "", atMs: 0, pauseMs: reconstructAgainMs };
   private fetchedEntries = 0;
   private readonly kept: string[] = [];
 
@@ -124,7 +124,7 @@ export class Repair {
     const isLastResort = donors.length === 0 && this.deps.clock.now() - this.startedAtMs > graceMs;
     const result = (await this.fromOwnFiles(isLastResort)) ?? (await this.fromPeer(donors));
     if (result !== null || donors.length > 0) return result;
-    return (await this.mend(statuses)) ? this.fromOwnFiles(false) : null;
+    return (await this.reconstruct(statuses)) ? this.fromOwnFiles(false) : null;
   }
 
   // --- the log
@@ -180,7 +180,7 @@ export class Repair {
       const draft = await log.beginSnapshot({ index, term, confState: configOf(roster) });
       await draft.write(encodeHead({ kind: "light", index, term, sessions: new Uint8Array(0), roster }));
       await this.commit(draft);
-      return { from: this.isMended ? "mended" : "own", base: state, log: afterState };
+      return { from: this.isReconstructed ? "reconstructed" : "own", base: state, log: afterState };
     }
     if (local.stateHealth === "diverged" || (machine !== null && !isLastResort)) return null;
     for (const base of local.snapshots) {
@@ -252,30 +252,32 @@ export class Repair {
   }
 
   /** Tries again at once when other peers respond, and otherwise ever more rarely. */
-  private async mend(statuses: Statuses): Promise<boolean> {
-    const { mender, machine, peers, clock, signal, number } = this.deps;
+  private async reconstruct(statuses: Statuses): Promise<boolean> {
+    const { reconstructor, machine, peers, clock, signal, number } = this.deps;
     const [chain] = this.chains.toSorted((one, other) => one.start - other.start);
-    const helpers = [...statuses].filter(([, { stage }]) => stage === "mending").map(([peer]) => peer);
-    if (mender === null || this.isMended || chain === undefined || helpers.length === 0) return false;
+    const helpers = [...statuses].filter(([, { stage }]) => stage === "reconstructing").map(([peer]) => peer);
+    if (reconstructor === null || this.isReconstructed || chain === undefined || helpers.length === 0)
+      return false;
     const situation = `${helpers.join()} ${chain.start}`;
-    if (situation !== this.mending.peers) this.mending = { peers: situation, atMs: 0, pauseMs: mendAgainMs };
-    if (clock.now() < this.mending.atMs) return false;
-    this.isMended = await mender.mend({
+    if (situation !== this.attempts.peers)
+      this.attempts = { peers: situation, atMs: 0, pauseMs: reconstructAgainMs };
+    if (clock.now() < this.attempts.atMs) return false;
+    this.isReconstructed = await reconstructor.reconstruct({
       peers: helpers,
-      ask: (peer, bytes) => peers.request(peer, { kind: "mend", bytes }),
+      ask: (peer, bytes) => peers.request(peer, { kind: "reconstruct", bytes }),
       first: chain.start,
       last: chain.last.index,
       signal,
     });
-    const { pauseMs } = this.mending;
-    this.mending = {
+    const { pauseMs } = this.attempts;
+    this.attempts = {
       peers: situation,
       atMs: clock.now() + pauseMs,
-      pauseMs: Math.min(mendAgainMsMax, 2 * pauseMs),
+      pauseMs: Math.min(reconstructAgainMsMax, 2 * pauseMs),
     };
-    if (!this.isMended) return false;
-    await peers.stopMending();
-    this.kept.push(...((await machine?.replace?.(number, "mended")) ?? []));
+    if (!this.isReconstructed) return false;
+    await peers.closeReconstructor();
+    this.kept.push(...((await machine?.replace?.(number, "reconstructed")) ?? []));
     this.state = (await machine?.place()) ?? null;
     return true;
   }
@@ -283,7 +285,7 @@ export class Repair {
   private async install({ from, base, log: repaired }: Result): Promise<RepairReport> {
     const { log, machine, peers, number } = this.deps;
     peers.stopVoting();
-    await peers.stopMending();
+    await peers.closeReconstructor();
     this.kept.push(
       ...(await log.keepDamagedSnapshots(number)),
       ...(await log.replace(repaired, base, number)),

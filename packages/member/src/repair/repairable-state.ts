@@ -19,11 +19,11 @@ export function placeOfState(
   return index === 0 || roster === null ? null : { index, term, roster };
 }
 
-/** What a {@link StateMender} may use. @internal */
-export type MendingHelp = {
+/** What a {@link StateReconstructor} may use. @internal */
+export type ReconstructionHelp = {
   /** The peers that have a damaged copy too. */
   readonly peers: readonly NodeId[];
-  /** Reaches `answer` of that peer's mender. @throws TransportError */
+  /** Reaches `answer` of that peer's reconstructor. @throws TransportError */
   ask(peer: NodeId, question: Uint8Array): Promise<Uint8Array>;
   /** The range of indexes from which the local log can continue. */
   readonly first: number;
@@ -32,11 +32,11 @@ export type MendingHelp = {
 };
 
 /** Rebuilds a state from the damaged copies of several members, for when none has a whole one. @internal */
-export type StateMender = {
+export type StateReconstructor = {
   /** Serves a peer's question about this member's damaged copy. */
   answer(question: Uint8Array): Promise<Uint8Array>;
   /** Prepares a whole state, sidecars included, beside the damaged one. False if that is not possible now. */
-  mend(help: MendingHelp): Promise<boolean>;
+  reconstruct(help: ReconstructionHelp): Promise<boolean>;
   close(): Promise<void>;
 };
 
@@ -47,10 +47,10 @@ export type RepairableState = {
   /** Verifies the state. @throws an error for which `isDamage` holds */
   place(): Promise<StatePlace | null>;
   /** Null if nothing is left of the state. */
-  openMender?(): Promise<StateMender | null>;
+  openReconstructor?(): Promise<StateReconstructor | null>;
   /**
-   * Keeps the files under the number of the repair, and returns their new paths. In their place comes the state that the mender has
+   * Keeps the files under the number of the repair, and returns their new paths. In their place comes the state that the reconstructor has
    * prepared, or an empty one.
    */
-  replace?(number: number, by: "mended" | "empty"): Promise<readonly string[]>;
+  replace?(number: number, by: "reconstructed" | "empty"): Promise<readonly string[]>;
 };

@@ -71,7 +71,7 @@ function run(seed: number, damageCount: (below: Below) => number, isLossy: boole
   const reference = new Store({ backend: new MemoryBackend() });
   applyHistory(reference, history);
   const atEnd = fingerprint(reference);
-  let mended = 0;
+  let reconstructed = 0;
   for (let round = 0; round < rounds; round++) {
     const copies = members.map(({ backend }) => openCopy(damaged(below, backend, damageCount(below))));
     const results = members.map(({ before }, own) => {
@@ -86,25 +86,26 @@ function run(seed: number, damageCount: (below: Below) => number, isLossy: boole
       assert.equal(fingerprint(store), atEnd, `${where}, after the rest of the log`);
       return true;
     });
-    if (results.includes(true)) mended++;
+    if (results.includes(true)) reconstructed++;
   }
-  return mended;
+  return reconstructed;
 }
 
 function campaign(damageCount: (below: Below) => number, isLossy: boolean): number {
-  let mended = 0;
-  for (let seed = firstSeed; seed < firstSeed + seeds; seed++) mended += run(seed, damageCount, isLossy);
-  return mended;
+  let reconstructed = 0;
+  for (let seed = firstSeed; seed < firstSeed + seeds; seed++)
+    reconstructed += run(seed, damageCount, isLossy);
+  return reconstructed;
 }
 
 test("with one damaged record on each of three members, nearly always one is rebuilt", (context) => {
-  const mended = campaign(() => 1, false);
-  context.diagnostic(`${mended} of ${seeds * rounds} clusters`);
-  assert.ok(mended >= 0.95 * seeds * rounds, `only ${mended} of ${seeds * rounds} clusters`);
+  const reconstructed = campaign(() => 1, false);
+  context.diagnostic(`${reconstructed} of ${seeds * rounds} clusters`);
+  assert.ok(reconstructed >= 0.95 * seeds * rounds, `only ${reconstructed} of ${seeds * rounds} clusters`);
 });
 
 test("with more damage and lost replies, no member is rebuilt wrongly", (context) => {
-  const mended = campaign((below) => 1 + below(8), true);
-  context.diagnostic(`${mended} of ${seeds * rounds} clusters`);
-  assert.ok(mended > 0);
+  const reconstructed = campaign((below) => 1 + below(8), true);
+  context.diagnostic(`${reconstructed} of ${seeds * rounds} clusters`);
+  assert.ok(reconstructed > 0);
 });

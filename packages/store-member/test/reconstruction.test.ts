@@ -31,10 +31,10 @@ test("members whose logs and databases are all damaged, at different places, get
   await cluster.start("abc");
   await cluster.write(1);
   await cluster.verify();
-  assert.ok(["a", "b", "c"].some((name) => cluster.eventsOf(name, "repaired")[0]?.from === "mended"));
+  assert.ok(["a", "b", "c"].some((name) => cluster.eventsOf(name, "repaired")[0]?.from === "reconstructed"));
   for (const name of "abc") {
     assert.ok(existsSync(cluster.path(name, "state", "damaged-1.data.mdb")));
-    assert.ok(!existsSync(cluster.path(name, "state", "mended.mdb")));
+    assert.ok(!existsSync(cluster.path(name, "state", "reconstructed.mdb")));
   }
   await cluster.stop("abc");
   await cluster.start("abc");

@@ -3,19 +3,19 @@
  * has the method.
  */
 
-import { type MendingHelp, ownTurn, type StateMender } from "@quorate/member";
+import { ownTurn, type ReconstructionHelp, type StateReconstructor } from "@quorate/member";
 import { DamagedCopy, Rebuilder } from "@quorate/store";
 import type { OpenBackend, StoreHost } from "./host.ts";
 
 /**
- * Opens the damaged database at `path`. `mend` leaves its result at `mendedPath`, synced. Null if nothing in the database can be used.
+ * Opens the damaged database at `path`. `reconstruct` leaves its result at `reconstructedPath`, synced. Null if nothing in the database can be used.
  * @throws StoreError `corrupt` if its pages are too damaged to be read, `io`
  */
-export async function openStoreMender(
+export async function openStoreReconstructor(
   host: StoreHost,
   path: string,
-  mendedPath: string,
-): Promise<StateMender | null> {
+  reconstructedPath: string,
+): Promise<StateReconstructor | null> {
   const backend = await host.openBackend({ path, isDamaged: true });
   let copy: DamagedCopy | null = null;
   try {
@@ -26,23 +26,23 @@ export async function openStoreMender(
   } finally {
     if (copy === null) await backend.close();
   }
-  return copy && new StoreMender(host, backend, copy, mendedPath);
+  return copy && new StoreReconstructor(host, backend, copy, reconstructedPath);
 }
 
-class StoreMender implements StateMender {
+class StoreReconstructor implements StateReconstructor {
   private readonly host: StoreHost;
   private readonly backend: OpenBackend;
   private readonly copy: DamagedCopy;
   private readonly rebuilder: Rebuilder;
-  private readonly mendedPath: string;
+  private readonly reconstructedPath: string;
   private isClosed = false;
 
-  constructor(host: StoreHost, backend: OpenBackend, copy: DamagedCopy, mendedPath: string) {
+  constructor(host: StoreHost, backend: OpenBackend, copy: DamagedCopy, reconstructedPath: string) {
     this.host = host;
     this.backend = backend;
     this.copy = copy;
     this.rebuilder = new Rebuilder(copy);
-    this.mendedPath = mendedPath;
+    this.reconstructedPath = reconstructedPath;
   }
 
   async answer(question: Uint8Array): Promise<Uint8Array> {
@@ -50,22 +50,22 @@ class StoreMender implements StateMender {
     return this.isClosed ? new Uint8Array(0) : this.copy.answer(question);
   }
 
-  async mend(help: MendingHelp): Promise<boolean> {
-    const { host, mendedPath } = this;
+  async reconstruct(help: ReconstructionHelp): Promise<boolean> {
+    const { host, reconstructedPath } = this;
     const { appliedIndex } = this.copy.meta;
     if (appliedIndex < help.first || appliedIndex > help.last) return false;
-    await host.disk.removeTree(mendedPath);
-    const target = await host.openBackend({ path: mendedPath, isDraft: true });
-    let isMended = false;
+    await host.disk.removeTree(reconstructedPath);
+    const target = await host.openBackend({ path: reconstructedPath, isDraft: true });
+    let isReconstructed = false;
     try {
-      isMended = await this.rebuild(target, help);
+      isReconstructed = await this.rebuild(target, help);
     } finally {
       await target.close();
-      await host.disk.removeTree(`${mendedPath}-lock`);
-      if (!isMended) await host.disk.removeTree(mendedPath);
+      await host.disk.removeTree(`${reconstructedPath}-lock`);
+      if (!isReconstructed) await host.disk.removeTree(reconstructedPath);
     }
-    if (!isMended) return false;
-    const file = await host.disk.open(mendedPath, "write");
+    if (!isReconstructed) return false;
+    const file = await host.disk.open(reconstructedPath, "write");
     try {
       await file.datasync();
     } finally {
@@ -80,7 +80,7 @@ class StoreMender implements StateMender {
     await this.backend.close();
   }
 
-  private async rebuild(target: OpenBackend, help: MendingHelp): Promise<boolean> {
+  private async rebuild(target: OpenBackend, help: ReconstructionHelp): Promise<boolean> {
     const steps = this.rebuilder.rebuild(target, help.peers.length);
     for (let reply: Uint8Array | null = null; !help.signal.aborted && !this.isClosed; ) {
       const step = steps.next(reply);
