@@ -10,6 +10,13 @@ import { until } from "@quorate/member/test/until";
 import { ProcessCluster } from "./acceptance/process-cluster.ts";
 import { onlyMember, quorate, scratch } from "./serve-process.ts";
 
+function damageBalance(dataDir: string): void {
+  const path = join(dataDir, "state/data.mdb");
+  const file = readFileSync(path);
+  file.write("9", file.indexOf("balance=1000000") + "balance=".length);
+  writeFileSync(path, file);
+}
+
 test("a damaged value fails its reads and watches, is logged, and leaves other keys usable", async (context) => {
   const cluster = await ProcessCluster.start("quorate", { members: 1 });
   context.after(() => cluster.stop());
@@ -19,10 +26,7 @@ test("a damaged value fails its reads and watches, is logged, and leaves other k
   await client.put("other", "intact");
   await cluster.signal(member, "SIGTERM");
 
-  const path = join(member.dataDir, "state/data.mdb");
-  const file = readFileSync(path);
-  file.write("9", file.indexOf("balance=1000000") + "balance=".length);
-  writeFileSync(path, file);
+  damageBalance(member.dataDir);
   await cluster.startMember(member);
 
   await assert.rejects(client.get("account"), /corrupt/);
@@ -66,10 +70,7 @@ test("a read that meets damage is served by another member, and the process repa
   const value = "balance=1000000".padEnd(3000);
   await writer.put("account", value);
   await cluster.signal(member, "SIGTERM");
-  const path = join(member.dataDir, "state/data.mdb");
-  const file = readFileSync(path);
-  file.write("9", file.indexOf("balance=1000000") + "balance=".length);
-  writeFileSync(path, file);
+  damageBalance(member.dataDir);
   await cluster.startMember(member);
 
   await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
