@@ -191,6 +191,8 @@ test("every flag of etcd is there, with etcd's default", {
     "snapshot-catchup-entries": "5000",
     "memory-mlock": "false",
     "log-rotation-config-json": "",
+    // Deliberately not etcd's: members compare their hashes by default.
+    "corrupt-check-time": "1h",
   };
   for (const [, name = "", text = ""] of rows) {
     const flag = findFlag(name);

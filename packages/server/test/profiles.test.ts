@@ -51,7 +51,8 @@ async function busyUntil<Value>(promise: Promise<Value>): Promise<Value> {
   };
   promise.then(end, end);
   while (!isOver) {
-    findPrimes();
+    // V8 removes a computation whose result is not used.
+    assert.equal(findPrimes(), 1006);
     await new Promise((resolve) => setImmediate(resolve));
   }
   return promise;
@@ -69,7 +70,9 @@ function findPrimes(): number {
 
 describe("profiles", () => {
   test("are what pprof reads when a program of Go asks", async () => {
-    const cpu = await busyUntil(read("profile?seconds=0.1"));
+    let cpu = await busyUntil(read("profile?seconds=0.1"));
+    // On a busy machine, a tenth of a second may pass with hardly any sample.
+    if (!cpu.functions.includes("findPrimes")) cpu = await busyUntil(read("profile?seconds=1"));
     assert.deepEqual(cpu.types, ["samples/count", "cpu/nanoseconds"]);
     // V8 may have put the one into the other.
     assert.match(cpu.functions.join(" "), /findPrimes|busyUntil/);
