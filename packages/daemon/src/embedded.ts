@@ -6,6 +6,7 @@ import { hostname } from "node:os";
 import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
 import { warnOfUnknownOptions } from "@quorate/options";
 import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
+import { anyPort } from "./assembly/member-settings.ts";
 import { startNodeServer } from "./assembly/node-server.ts";
 import { declaredNames } from "./assembly/setting-names.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
@@ -56,10 +57,12 @@ function completeSettings(all: StartServerSettings): ServerSettings {
   }
   const chosen = { ...fromPeers(all, given.name ?? server.name), ...given, ...fromJoin(all) };
   const name = chosen.name ?? server.name;
-  const advertisePeerUrls = chosen.advertisePeerUrls ?? server.advertisePeerUrls;
+  const anyPortUrls = chosen.listenPeerUrls?.some((url) => anyPort.test(url)) ? chosen.listenPeerUrls : null;
+  const advertisePeerUrls = chosen.advertisePeerUrls ?? anyPortUrls ?? server.advertisePeerUrls;
   return {
     ...server,
     dataDir: `${given.name ?? server.name}.etcd`,
+    advertisePeerUrls,
     initialCluster: [{ name, peerUrls: advertisePeerUrls }],
     // Otherwise the member list would send clients to port 2379, where this member does not listen.
     advertiseClientUrls: chosen.listenClientUrls ?? server.advertiseClientUrls,

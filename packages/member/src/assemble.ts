@@ -114,6 +114,8 @@ export type MemberSeams = {
   readonly troubles?: LinkErrors;
   /** The addresses that the links advertise for this member. */
   readonly advertised?: readonly string[];
+  /** Whether the system chose the port in `advertised`, so that it differs at every start. @internal */
+  readonly isPortChosen?: boolean;
   /** Persists that an operator isolated this member. Default: a restart ends the isolation. */
   readonly isolationMark?: IsolationMark;
   /**
@@ -178,7 +180,12 @@ async function assemble<Result>(
     const timing = resolveTiming(settings.profile ?? "default", settings.timing);
     // The members of a restored cluster are given.
     const isSelfForming = forming !== null && settings.origin === undefined;
-    const infos = isSelfForming ? [] : initialMembers(settings, token, id);
+    const needsPortRecorded = forming === null && seams.isPortChosen === true;
+    const infos = isSelfForming
+      ? []
+      : initialMembers(settings, token, id).map((info) =>
+          needsPortRecorded && info.id === id ? { ...info, addresses: seams.advertised ?? [] } : info,
+        );
     const mark = seams.isolationMark ?? forgetfulMark();
     const isIsolated = await mark.isSet();
     // Before it can be taken for one of them.
@@ -234,7 +241,7 @@ async function assemble<Result>(
       log,
       linkErrors: seams.troubles ?? new LinkErrors(),
       advertised: seams.advertised ?? null,
-      followsMoves: forming !== null,
+      followsMoves: forming !== null || needsPortRecorded,
       replica,
       limits,
       timing,
@@ -274,7 +281,16 @@ async function assemble<Result>(
       await damage.idle();
       await opened.log.close();
     };
-    return new Member({ name: settings.name, engine, server, damage, listeners, close, failed });
+    return new Member({
+      name: settings.name,
+      engine,
+      server,
+      damage,
+      listeners,
+      close,
+      failed,
+      needsPortRecorded,
+    });
   } catch (error) {
     await closeLinks(seams);
     await log?.close();

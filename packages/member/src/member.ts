@@ -85,6 +85,7 @@ export type MemberDeps = {
   readonly close: () => Promise<void>;
   /** Resolves with the cause if the member fails; never rejects. */
   readonly failed: Promise<Error>;
+  readonly needsPortRecorded: boolean;
 };
 
 /** One running member, created by `startMember()`. */
@@ -179,6 +180,11 @@ export class Member<Result> {
   /** Measurements of the links to the other members. */
   links(): readonly LinkStatus[] {
     return describeLinks(this.engine);
+  }
+
+  /** Where peers reach this member, `host:port`, with the port that the system chose in place of port 0. */
+  get addresses(): readonly string[] {
+    return this.engine.advertised ?? this.engine.replica.roster.get(this.id)?.addresses ?? [];
   }
 
   /** This member's current term. */
@@ -422,6 +428,16 @@ export class Member<Result> {
   stop(): Promise<void> {
     this.stopping ??= this.stopOnce();
     return this.stopping;
+  }
+
+  /** Calls {@link stop}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  /** Whether the system chose its peer port, and no autopilot records that. @internal */
+  get needsPortRecorded(): boolean {
+    return this.deps.needsPortRecorded;
   }
 
   /** How often this member has repaired its data, over its whole life. */

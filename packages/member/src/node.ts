@@ -23,14 +23,16 @@ import {
   Inquirer,
   type InquirerOptions,
   isAddress,
+  isAnyPort,
   nodeRandom,
-  parseAddress,
+  parseListenAddress,
   type TcpLimits,
   TcpTransport,
   type TlsOptions,
   type TransportEvent,
   tcpLimitsDefault,
 } from "@quorate/transport";
+import { checkAnyPort, type PortUse, recordChosenPort } from "./any-port.ts";
 import { assembleMember, type MemberSeams, type MemberSettings, peerSpecs } from "./assemble.ts";
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
@@ -78,7 +80,7 @@ export {
 } from "@quorate/transport";
 /* oxlint-enable typescript/no-deprecated */
 export { isNewcomerAt } from "./forming/node-forming.ts";
-export { type Host, makeNodeHost, nodeSettingNames };
+export { type Host, makeNodeHost, nodeSettingNames, recordChosenPort };
 
 /** Certificates of a member, for mutual TLS; files are read again when they change. See the transport's `TlsOptions`. */
 export type TlsFiles = Omit<TlsOptions, "requireClientCert" | "pollMs">;
@@ -87,7 +89,10 @@ export type TlsFiles = Omit<TlsOptions, "requireClientCert" | "pollMs">;
 export type StartSettings<Result> = MemberSettings<Result> & {
   /** The directory of the log and snapshots; created if missing. */
   readonly dataDir: string;
-  /** `host:port` to listen on for peers. Default: this member's own address in `peers`, or `0.0.0.0:2380` if `join` has names. */
+  /**
+   * `host:port` to listen on for peers. Default: this member's own address in `peers`, or `0.0.0.0:2380` if `join` has names. Port 0
+   * takes any free port, which `member.addresses` reports; it needs a cluster of one, or names with ports in `join`.
+   */
   readonly listen?: string;
   /**
    * Where peers reach this member, `host:port`. Default: its own addresses in `peers`, else `listen`. If `join` has names and `listen`
@@ -142,6 +147,7 @@ export async function startMember<Result>(settings: StartSettings<Result>): Prom
     assembleMember<Result>(limited, { ...(await openNodeSeamsOn(host, settings)), repairs }),
   );
   if (settings.exitOnFailure ?? true) exitWith(member);
+  await recordChosenPort(member);
   return member;
 }
 
@@ -221,8 +227,11 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
         (await readMemberIdentityOn(disk, settings.dataDir))?.memberId ??
         (await newcomerId(host, settings.dataDir)));
   const clusterId = settings.clusterId ?? clusterIdOf(token);
-  const { listen: address, advertised } =
-    forming === null ? staticAddresses(settings, memberId) : await ownAddresses(host, settings, forming);
+  const wanted =
+    forming === null
+      ? staticAddresses(settings, memberId)
+      : { ...(await ownAddresses(host, settings, forming)), others: [] };
+  checkAnyPort({ ...wanted, namesToJoin: forming?.names ?? [] });
   const security = { tls: settings.tls ?? null, secret: settings.secret ?? null };
   const linkErrors = new LinkErrors();
   let discovery: Discovery | null = null;
@@ -230,8 +239,8 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     clusterId,
     self: memberId,
     incarnation: random.below(Number.MAX_SAFE_INTEGER),
-    listen: parseAddress(address),
-    advertise: advertised,
+    listen: parseListenAddress(wanted.listen),
+    advertise: wanted.advertised,
     sockets,
     clock,
     wallNow,
@@ -261,7 +270,8 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     events: (event) => settings.onEvent?.({ source: "storage", event }),
     ...(settings.segmentBytes === undefined ? {} : { segmentBytes: settings.segmentBytes }),
   });
-  const links = { transport, troubles: linkErrors, advertised };
+  const { advertised } = transport;
+  const links = { transport, troubles: linkErrors, advertised, isPortChosen: isAnyPort(wanted.listen) };
   const seams: MemberSeams = {
     id: memberId,
     clock,
@@ -298,14 +308,14 @@ const pollingLimits = { inquiriesMax: 32, inquiriesPerSecondMax: 200 };
 function staticAddresses(
   { peers, name, listen, advertise }: NodeSettings,
   memberId: NodeId,
-): { readonly listen: string; readonly advertised: readonly string[] } {
-  const own = peerSpecs(peers).find((peer) =>
-    peer.id === undefined ? peer.name === name : peer.id === memberId,
-  );
+): Omit<PortUse, "namesToJoin"> {
+  const specs = peerSpecs(peers);
+  const own = specs.find((peer) => (peer.id === undefined ? peer.name === name : peer.id === memberId));
   const address = listen ?? own?.addresses[0];
   if (address === undefined)
     throw definiteError("invalid", `there is no address to listen on: give listen, or name ${name} in peers`);
-  return { listen: address, advertised: advertise ?? own?.addresses ?? [address] };
+  const others = specs.filter((peer) => peer !== own).map((peer) => peer.name || peer.addresses.join());
+  return { listen: address, advertised: advertise ?? own?.addresses ?? [address], others };
 }
 
 /** Sends an anonymous inquiry to an address. This is rare, so the certificates are read each time. */

@@ -64,6 +64,11 @@ export class Server {
     return this.deps.rpc.urls;
   }
 
+  /** The advertised peer URLs, with the port that the system chose in place of port 0. */
+  get peerUrls(): readonly string[] {
+    return this.storeMember.member.addresses.map((address) => `${this.deps.peerScheme}://${address}`);
+  }
+
   /** The URLs that serve only metrics and health checks. */
   get metricsUrls(): readonly string[] {
     return this.deps.rpc.metricsUrls;
@@ -93,6 +98,11 @@ export class Server {
     return this.stopping;
   }
 
+  /** Calls {@link stop}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   private async stopOnce(): Promise<void> {
     const { rpc, health, teardown, consul } = this.deps;
     // Its blocking queries need a running member to complete.
@@ -109,6 +119,7 @@ export class Server {
 
 type ServerDeps = {
   readonly rpc: RpcServer;
+  readonly peerScheme: "http" | "https";
   readonly health: MemberHealth;
   readonly callers: Callers;
   readonly registry: RegistryHost;

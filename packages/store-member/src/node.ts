@@ -10,6 +10,7 @@ import {
   nodeSettingNames,
   openNodeSeamsOn,
   readMemberIdentityOn,
+  recordChosenPort,
   startWithRepairs,
 } from "@quorate/member/node";
 import { warnOfUnknownOptions } from "@quorate/options";
@@ -142,6 +143,7 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
   // From here on the log says it. Where the file cannot be removed it does no harm.
   if (restored !== null) await disk.removeTree(restoredPath(dataDir)).catch(() => undefined);
   if (settings.exitOnFailure ?? true) exitWith(storeMember.member);
+  await recordChosenPort(storeMember.member, storeMember);
   return storeMember;
 }
 

@@ -470,6 +470,11 @@ export class StoreMember {
     return this.stopping;
   }
 
+  /** Calls {@link stop}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   private async stopOnce(): Promise<void> {
     await this.member.stop();
     this.halt();

@@ -24,6 +24,21 @@ export function parseAddress(address: string): HostPort {
   return { host, port };
 }
 
+/** Whether an address has port 0, with which a listener takes any free port. @internal */
+export function isAnyPort(address: string): boolean {
+  return Number(pattern.exec(address)?.[3]) === 0;
+}
+
+/** {@link parseAddress} for a listener, which may have port 0. @internal */
+export function parseListenAddress(address: string): HostPort {
+  return isAnyPort(address) ? { ...parseAddress(withPort(address, 1)), port: 0 } : parseAddress(address);
+}
+
+/** Replaces port 0 with `port`, and leaves other addresses unchanged. */
+export function withPort(address: string, port: number): string {
+  return isAnyPort(address) ? `${address.slice(0, address.lastIndexOf(":"))}:${port}` : address;
+}
+
 /** Whether a text is a valid address. */
 export function isAddress(address: string): boolean {
   const port = Number(pattern.exec(address)?.[3]);

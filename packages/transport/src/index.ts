@@ -3,7 +3,16 @@
  */
 
 export { ByteWriter } from "@quorate/bytes";
-export { formatAddress, type HostPort, isAddress, isLoopback, isWildcard, parseAddress } from "./address.ts";
+export {
+  formatAddress,
+  type HostPort,
+  isAddress,
+  isAnyPort,
+  isLoopback,
+  isWildcard,
+  parseAddress,
+  parseListenAddress,
+} from "./address.ts";
 export { isForHost } from "./certificates/certificate-fields.ts";
 export type { SelfSigned } from "./certificates/certificate-maker.ts";
 export {

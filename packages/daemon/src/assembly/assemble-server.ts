@@ -250,7 +250,11 @@ async function assemble(
     });
     const backups = startBackups(settings, storeMember, seams, http, log);
     teardown.add(() => backups?.stop());
-    const server = new Server({ rpc, health, callers, registry, keyring, consul, teardown }, storeMember);
+    const peerScheme = settings.peerTls === null ? "http" : "https";
+    const server = new Server(
+      { rpc, peerScheme, health, callers, registry, keyring, consul, teardown },
+      storeMember,
+    );
     await consul?.open(server);
     return server;
   } catch (error) {

@@ -30,7 +30,7 @@ const sealedBytesMax = 16 * 1024;
 const unitBytesDefault = 64 * 1024 * 1024;
 
 /** The suffix of a URL whose port the system chooses. */
-const anyPort = /:0+\/?$/;
+export const anyPort = /:0+\/?$/;
 
 /** Called while a joining member waits for its peers. */
 export type WaitListener = (reason: Error) => void;
@@ -175,7 +175,7 @@ export async function withOwnHost(settings: ServerSettings): Promise<ServerSetti
   )
     return settings;
   const [, peerHost = "", port] = /^\[?(.*?)\]?:(\d+)$/.exec(peerAddress(advertisePeerUrls[0] ?? "")) ?? [];
-  const host = isWildcard(peerHost) ? await findOwnHost(names, peerHost, Number(port)) : peerHost;
+  const host = isWildcard(peerHost) ? await findOwnHost(names, peerHost, Number(port) || 2380) : peerHost;
   const v4Url = advertiseClientUrls.find((url) => url.includes("//0.0.0.0:"));
   if (host.includes(":") && v4Url !== undefined)
     throw new Error(

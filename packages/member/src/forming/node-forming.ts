@@ -8,9 +8,10 @@ import {
   findOwnHost,
   formatAddress,
   Inquirer,
+  isAddress,
   isLoopback,
   isWildcard,
-  parseAddress,
+  parseListenAddress,
   resolveName,
   type TlsOptions,
 } from "@quorate/transport";
@@ -28,7 +29,8 @@ export type PeerAccess = {
   readonly secret?: string;
 };
 
-const listenDefault = "0.0.0.0:2380";
+const portDefault = 2380;
+const listenDefault = `0.0.0.0:${portDefault}`;
 const idMax = 2 ** 52 - 1;
 /** How long a start waits for a member to say whether this one was removed. */
 const removalCheckMs = 1000;
@@ -45,7 +47,7 @@ export async function ownAddresses(
   { listen = listenDefault, advertise, tls, secret }: PeerAccess,
   { names }: Forming,
 ): Promise<{ readonly listen: string; readonly advertised: readonly string[] }> {
-  const bound = parseAddress(listen);
+  const bound = parseListenAddress(listen);
   const isAuthenticated = secret !== undefined || (tls?.caFile ?? null) !== null;
   if (!isAuthenticated && !isLoopback(bound.host) && host.isNetworkTrusted !== true) {
     throw definiteError(
@@ -54,7 +56,7 @@ export async function ownAddresses(
     );
   }
   const ownHost = async (): Promise<string> =>
-    isWildcard(bound.host) ? findOwnHost(names, bound.host, bound.port) : bound.host;
+    isWildcard(bound.host) ? findOwnHost(names, bound.host, bound.port || portDefault) : bound.host;
   const advertised = advertise ?? [formatAddress(await ownHost(), bound.port)];
   if (advertised.length === 0 || advertised.length > advertisedMax)
     throw definiteError("invalid", `advertise must have 1 to ${advertisedMax} addresses`);
@@ -69,12 +71,12 @@ export async function openDiscovery(
   { clusterId, memberId }: Identity,
 ): Promise<{ readonly discovery: Discovery; readonly close: () => void }> {
   const { sockets, clock, wallNow } = host;
-  const { port } = parseAddress(advertise[0] ?? listen);
+  const { port } = parseListenAddress(advertise[0] ?? listen);
   const security = { tls: tls ?? null, secret: secret ?? null, anyHost: true };
   const inquirer = await Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
   const discovery = new Discovery({
     ...{ names, port, clock },
-    self: { id: memberId, addresses: advertise },
+    self: { id: memberId, addresses: advertise.filter(isAddress) },
     resolve: host.resolveName ?? resolveName,
     inquire: (address, question, timeoutMs) => inquirer.ask(address, question, timeoutMs),
   });

@@ -3,7 +3,7 @@
  */
 
 import { type Message, MessageType, type NodeId, type Random } from "@quorate/raft";
-import { formatAddress, isAddress, parseAddress } from "../address.ts";
+import { formatAddress, isAddress, parseAddress, withPort } from "../address.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
 import type { CancelTimer, Clock, WallClock } from "../clock.ts";
@@ -42,7 +42,7 @@ export type TcpTransportOptions = {
   readonly incarnation: number;
   /** Port 0 takes any free one. */
   readonly listen: { readonly host: string; readonly port: number };
-  /** Where peers reach this member, `host:port`; where it listens if absent. */
+  /** Where peers reach this member, `host:port`; where it listens if absent. With port 0 in `listen`, port 0 stands for the chosen one. */
   readonly advertise?: readonly string[];
   readonly clock: Clock;
   readonly wallNow: WallClock;
@@ -144,13 +144,20 @@ export class TcpTransport implements Transport {
       tls?.close();
       throw error;
     });
-    environment.advertised = options.advertise ?? [formatAddress(host, acceptor.port)];
+    environment.advertised = (options.advertise ?? [formatAddress(host, 0)]).map((address) =>
+      withPort(address, acceptor.port),
+    );
     return new TcpTransport(environment, acceptor, options);
   }
 
   /** The port it listens on. */
   get port(): number {
     return this.acceptor.port;
+  }
+
+  /** Where peers reach this member, with the port that it listens on in place of port 0. */
+  get advertised(): readonly string[] {
+    return this.environment.advertised;
   }
 
   start(handlers: TransportHandlers): void {
@@ -388,7 +395,7 @@ function checkOptions(options: TcpTransportOptions): void {
   require(!tooLong, `advertise must be at most ${addressesMax} addresses of ${addressBytesMax} characters`);
   require(advertise.length > 0 ||
     !isWildcard, `listening on ${listen.host} needs advertise: peers cannot dial that`);
-  for (const address of advertise) parseAddress(address);
+  for (const address of advertise) parseAddress(listen.port === 0 ? withPort(address, 1) : address);
 }
 
 function require(holds: boolean, message: string): void {
