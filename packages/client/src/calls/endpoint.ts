@@ -120,7 +120,7 @@ export class GrpcConnection implements Connection {
       const end = (error: ClientError): void => {
         finish();
         reject(error);
-        call.cancel();
+        cancelCall(call);
       };
       this.enders.add(close);
       signal?.addEventListener("abort", abort);
@@ -139,7 +139,7 @@ export class GrpcConnection implements Connection {
     const stop = (): void => {
       isOpen = false;
       this.enders.delete(stop);
-      call.cancel();
+      cancelCall(call);
     };
     const end = (error: ClientError | null): void => {
       if (!isOpen) return;
@@ -179,7 +179,7 @@ export class GrpcConnection implements Connection {
     const call = this.client.makeServerStreamRequest(method.path, same, same, message, metadata, {});
     // Without a listener an error after the loop was left would end the process.
     call.on("error", ignore);
-    const abort = (): void => call.cancel();
+    const abort = (): void => cancelCall(call);
     this.enders.add(abort);
     signal?.addEventListener("abort", abort);
     try {
@@ -190,7 +190,7 @@ export class GrpcConnection implements Connection {
     } finally {
       this.enders.delete(abort);
       signal?.removeEventListener("abort", abort);
-      call.cancel();
+      cancelCall(call);
     }
   }
 
@@ -208,7 +208,7 @@ export class GrpcConnection implements Connection {
       isOpen = false;
       this.enders.delete(cancel);
       signal?.removeEventListener("abort", cancel);
-      call.cancel();
+      cancelCall(call);
     };
     this.enders.add(cancel);
     signal?.addEventListener("abort", cancel);
@@ -301,7 +301,7 @@ export class GrpcConnection implements Connection {
           resolve(new ClientError("unavailable", message, { endpoint: this.url, remedy, isTransient: true }));
         },
       );
-      const cancelTimer = this.settings.clock.after(this.settings.dialTimeoutMs, () => probe.cancel());
+      const cancelTimer = this.settings.clock.after(this.settings.dialTimeoutMs, () => cancelCall(probe));
     });
   }
 
@@ -323,6 +323,15 @@ export class GrpcConnection implements Connection {
       this.client.getChannel().watchConnectivityState(state, Infinity, finish);
     });
   }
+}
+
+/**
+ * The library starts a call's HTTP/2 stream a few microtasks after the call, even if the call was cancelled in between. That
+ * stream would stay open on the server and keep this process alive, so the call is cancelled once more.
+ */
+function cancelCall(call: { cancel(): void }): void {
+  call.cancel();
+  setImmediate(() => call.cancel());
 }
 
 function createGrpcClient(address: EndpointAddress, settings: Settings): Client {
