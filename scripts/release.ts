@@ -1,17 +1,18 @@
 /**
- * Releases the package `quorate`: `npm run release -- [--dry-run]`.
+ * Releases the packages `quorate` and `quorate-client`: `npm run release -- [--dry-run]`.
  *
- * From a clean tree: builds and packs, tries the packed file in each way in which it is installed, and writes it into
- * `release/` with its checksum and a bill of materials (CycloneDX). Then it publishes that very file and tags the commit;
- * `--dry-run` ends before that. The version is the one in package.json.
+ * From a clean tree: builds and packs, tests each installation method, and writes the tarballs into `release/` with
+ * their checksums and bills of materials (CycloneDX). Then it publishes those files and tags the commit; `--dry-run` stops
+ * before that. Both packages have the version in package.json.
  */
 
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, relative, resolve } from "node:path";
+import { basename, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { clientPackageName } from "./package/client-package.ts";
 
 const root = resolve(import.meta.dirname, "..");
 const outputDir = join(root, "release");
@@ -22,10 +23,10 @@ const { name, version } = JSON.parse(readFileSync(join(root, "package.json"), "u
   readonly version: string;
 };
 const tag = `v${version}`;
-const file = `${name}-${version}.tgz`;
-const tarball = join(outputDir, file);
+const packageNames = [name, clientPackageName];
+const tarballOf = (packageName: string): string => join(outputDir, `${packageName}-${version}.tgz`);
 
-type Component = { readonly name: string; readonly "bom-ref": string };
+type Component = { readonly name: string; readonly "bom-ref": string; components?: object[] };
 type Bill = {
   metadata: { component: Component };
   components: Component[];
@@ -38,7 +39,11 @@ function run(command: string, args: readonly string[], cwd: string = root): stri
     cwd,
     encoding: "utf8",
     stdio: ["ignore", "pipe", "inherit"],
-    env: { ...process.env, QUORATE_TARBALL: tarball },
+    env: {
+      ...process.env,
+      QUORATE_TARBALL: tarballOf(name),
+      QUORATE_CLIENT_TARBALL: tarballOf(clientPackageName),
+    },
   });
 }
 
@@ -48,18 +53,28 @@ function refuse(why: string): never {
 }
 
 /** What an installation brings along, as npm found it in a real one. */
-function billOfMaterials(): string {
+function billOfMaterials(packageName: string): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-release-"));
   try {
     writeFileSync(
       join(folder, "package.json"),
       `{ "name": "installation", "version": "0.0.0", "private": true }`,
     );
-    run("npm", ["install", "--ignore-scripts", tarball], folder);
+    run("npm", ["install", "--ignore-scripts", tarballOf(packageName)], folder);
     const bill = JSON.parse(run("npm", ["sbom", "--sbom-format", "cyclonedx"], folder)) as Bill;
     // The subject is the package, not the folder that it was installed in.
-    const subject = bill.components.find((component) => component.name === name);
-    if (subject === undefined) throw new Error(`npm's bill of materials does not name ${name}`);
+    const subject = bill.components.find((component) => component.name === packageName);
+    if (subject === undefined) throw new Error(`npm's bill of materials does not name ${packageName}`);
+    const { inlinedDependencies } = JSON.parse(
+      readFileSync(join(folder, "node_modules", packageName, "package.json"), "utf8"),
+    ) as { readonly inlinedDependencies?: Readonly<Record<string, string>> };
+    if (inlinedDependencies !== undefined)
+      subject.components = Object.entries(inlinedDependencies).map(([inlined, inlinedVersion]) => ({
+        type: "library",
+        name: inlined,
+        version: inlinedVersion,
+        purl: `pkg:npm/${inlined.replace("@", "%40")}@${inlinedVersion}`,
+      }));
     const folderRef = bill.metadata.component["bom-ref"];
     bill.metadata.component = subject;
     bill.components = bill.components.filter((component) => component !== subject);
@@ -78,24 +93,27 @@ console.log(`${name} ${version}: packing`);
 rmSync(outputDir, { recursive: true, force: true });
 mkdirSync(outputDir);
 run("npm", ["pack", "--pack-destination", outputDir]);
+// Packing the root has built both packages.
+run("npm", ["pack", "./dist-client", "--pack-destination", outputDir]);
 
-console.log("trying it as its users get it");
+console.log("testing the installation methods");
 run("npm", ["run", "test:drills", "--", "scripts/test/package.test.ts"]);
 
-const bytes = readFileSync(tarball);
-writeFileSync(
-  join(outputDir, "SHA256SUMS"),
-  `${createHash("sha256").update(bytes).digest("hex")}  ${file}\n`,
-);
-writeFileSync(join(outputDir, `${name}-${version}.cdx.json`), billOfMaterials());
-console.log(
-  `${relative(root, tarball)}: ${(bytes.length / 1e6).toFixed(2)} MB, with checksum and bill of materials`,
-);
+const checksums = packageNames.map((packageName) => {
+  const tarball = tarballOf(packageName);
+  const bytes = readFileSync(tarball);
+  writeFileSync(join(outputDir, `${packageName}-${version}.cdx.json`), billOfMaterials(packageName));
+  console.log(
+    `${relative(root, tarball)}: ${(bytes.length / 1e6).toFixed(2)} MB, with checksum and bill of materials`,
+  );
+  return `${createHash("sha256").update(bytes).digest("hex")}  ${basename(tarball)}\n`;
+});
+writeFileSync(join(outputDir, "SHA256SUMS"), checksums.join(""));
 
 if (values["dry-run"]) {
   console.log("dry run: nothing was published");
 } else {
-  run("npm", ["publish", tarball]);
+  for (const packageName of packageNames) run("npm", ["publish", tarballOf(packageName)]);
   run("git", ["tag", tag]);
-  console.log(`published ${name} ${version}; push the tag ${tag}`);
+  console.log(`published ${packageNames.join(" and ")} ${version}; push the tag ${tag}`);
 }

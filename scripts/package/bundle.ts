@@ -16,7 +16,7 @@ import { readDependencies } from "./workspace.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 /** The oldest Node that the package runs on. */
-const target = "node22";
+export const target = "node22";
 /** The module that says which build this is; the checkout's own says null. */
 const buildModule = join(root, "packages/cli/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */

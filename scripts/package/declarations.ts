@@ -3,8 +3,8 @@
  * internal names, rewrites workspace imports as relative ones, and removes the files that no entry reaches.
  */
 
-import { globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join, posix } from "node:path";
+import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join, posix } from "node:path";
 import type { PublishedName, PublishedSubpath } from "./api.ts";
 import { declarationPattern } from "./source-exports.ts";
 
@@ -35,13 +35,50 @@ export function writeDeclarations(
       const target = findTarget(here, specifier, modules);
       if (target === null) return `${before}"${specifier}"`;
       waiting.push(target);
-      const path = posix.relative(posix.dirname(here), target).replace(/\.d\.ts$/, ".js");
-      return `${before}"${path.startsWith(".") ? path : `./${path}`}"`;
+      return `${before}"${relativeSpecifier(here, target)}"`;
     });
     writeFileSync(join(folder, here), moved);
   }
   for (const file of globSync("**/*.d.ts", { cwd: folder }))
     if (!reached.has(file.replaceAll("\\", "/"))) rmSync(join(folder, file));
+}
+
+/**
+ * Copies the finished declarations that `entries` reach from one folder to another.
+ * @param inlined for each bundled package, a file without relative imports that declares the names that are used
+ * @returns the modules of Node and npm that the copies import
+ */
+export function copyDeclarations(
+  from: string,
+  to: string,
+  entries: readonly string[],
+  inlined: ReadonlyMap<string, string>,
+): string[] {
+  const external = new Set<string>();
+  const reached = new Set(entries);
+  for (const file of reached) {
+    const text = readFileSync(join(from, file), "utf8");
+    const copy = text.replaceAll(importPattern, (statement, before: string, specifier: string) => {
+      const source = inlined.get(specifier);
+      if (source !== undefined) {
+        const inlinedFile = `inlined/${specifier}.d.ts`;
+        cpSync(source, join(to, inlinedFile));
+        return `${before}"${relativeSpecifier(file, inlinedFile)}"`;
+      }
+      const target = findTarget(file, specifier, new Map());
+      if (target === null) external.add(specifier);
+      else reached.add(target);
+      return statement;
+    });
+    mkdirSync(dirname(join(to, file)), { recursive: true });
+    writeFileSync(join(to, file), copy);
+  }
+  return [...external];
+}
+
+function relativeSpecifier(file: string, target: string): string {
+  const path = posix.relative(posix.dirname(file), target).replace(/\.d\.ts$/, ".js");
+  return path.startsWith(".") ? path : `./${path}`;
 }
 
 function entryDeclarations(names: readonly PublishedName[]): string {

@@ -25,6 +25,7 @@ import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { readApiList } from "../package/api-list.ts";
 import { readDependencies } from "../package/workspace.ts";
+import { describeClientPackage } from "./client-package.ts";
 import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -369,6 +370,8 @@ describe("installed from the packed file", () => {
     return useCommand(project("npx"), npx, [join(folder, "node_modules/.bin/quorate")]);
   });
 });
+
+describeClientPackage({ project, env, isShort, freePorts, fullTarball: () => tarball });
 
 function importOfEveryName(): string {
   const statements = readApiList(root).map(({ specifier, names }, index) => {

@@ -37,7 +37,17 @@ export type Tree = {
 export type Place = { readonly folder: string | null; readonly area: string };
 
 /** What is no part of the tree; in a worktree `.git` is a file. */
-const namesLeftOut = new Set(["node_modules", ".git", "dist", "coverage", "gen", "quorate-data", "tmp"]);
+const namesLeftOut = new Set([
+  "node_modules",
+  ".git",
+  "dist",
+  "dist-client",
+  "dist-docs",
+  "coverage",
+  "gen",
+  "quorate-data",
+  "tmp",
+]);
 const binaryEnding = /\.(?:png|jpe?g|gif|ico|woff2?|wasm|br|gz|tgz|zip|pdf|node)$/;
 
 /** Reads the tree under `root`. */
