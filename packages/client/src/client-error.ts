@@ -25,6 +25,12 @@ export type ClientErrorCode =
   | "lease-lost"
   /** The lock was not acquired within `waitMs`. */
   | "lock-timeout"
+  /** Other holders or writers have kept a coordination primitive from succeeding in time. */
+  | "busy"
+  /** A singleton's role, a scheduled run or a permit may have passed to another replica. */
+  | "lost"
+  /** A coordination primitive cannot reach a majority of the cluster. */
+  | "no-quorum"
   /** The caller is not the leader of the election. */
   | "not-elected"
   /** The user name, password or token is invalid. */

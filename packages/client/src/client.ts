@@ -18,7 +18,14 @@ import { Maintenance } from "./administration/maintenance.ts";
 import { Caller, type CallOptions } from "./calls/caller.ts";
 import type { DuplexStream } from "./calls/connection.ts";
 import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
-import { closedError } from "./client-error.ts";
+import { ClientError, closedError } from "./client-error.ts";
+import { Coordinator } from "./coordination/coordinator.ts";
+import { Counter } from "./coordination/counter.ts";
+import { RateLimiter, type RateLimitOptions } from "./coordination/rate-limiter.ts";
+import { type Job, Schedule, type ScheduleOptions } from "./coordination/schedule/schedule.ts";
+import { Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
+import { SharedMap, type SharedMapOptions } from "./coordination/shared-map.ts";
+import { Singleton, type SingletonOptions, type SingletonTask } from "./coordination/singleton.ts";
 import type { KeyValue } from "./keys/key-value.ts";
 import * as kv from "./keys/kv.ts";
 import { type IterateOptions, iterate } from "./keys/kv.ts";
@@ -55,6 +62,7 @@ export class Client implements AsyncDisposable {
   private readonly watches: WatchHub;
   private readonly leases: LeaseHub;
   private readonly deps: QueueDeps;
+  private readonly coordinator: Coordinator;
   /** Cluster membership. */
   readonly cluster: Cluster;
   /** Status, backup, defragmentation and alarms. */
@@ -68,6 +76,7 @@ export class Client implements AsyncDisposable {
     this.watches = new WatchHub(caller);
     this.leases = new LeaseHub(caller);
     this.deps = { caller, watches: this.watches, leases: this.leases };
+    this.coordinator = new Coordinator(caller, this.watches);
     this.cluster = new Cluster(caller);
     this.maintenance = new Maintenance(caller);
     this.auth = new Auth(caller);
@@ -207,6 +216,55 @@ export class Client implements AsyncDisposable {
     return observe(this.deps, name, options);
   }
 
+  /**
+   * Runs a task on one replica at a time, until the singleton is stopped or the client closed. Returns at once; the
+   * replica keeps trying while there is no quorum.
+   */
+  singleton(name: string, task: SingletonTask, options: SingletonOptions = {}): Singleton {
+    return new Singleton(this.coordinator, name, task, options);
+  }
+
+  /**
+   * Runs a job on one replica at each slot of a cron expression, which has five fields, or six with seconds in front.
+   * Returns at once; the replica keeps trying while there is no quorum.
+   */
+  schedule(name: string, cron: string, job: Job, options: ScheduleOptions = {}): Schedule {
+    return new Schedule(this.coordinator, name, cron, job, options);
+  }
+
+  /** Returns a semaphore that all replicas share. With a limit of 1 it is a lock. */
+  semaphore(name: string, options: SemaphoreOptions): Semaphore {
+    return new Semaphore(this.coordinator, name, options);
+  }
+
+  /** Loads a map that all replicas share, and keeps it up to date until it is closed. Rejects with `no-quorum`. */
+  map<Value = unknown, Input = Value>(
+    name: string,
+    options: SharedMapOptions<Value, Input> = {},
+  ): Promise<SharedMap<Value, Input>> {
+    return SharedMap.open(this.coordinator, name, options);
+  }
+
+  /** Returns a counter that all replicas share. Calls with the same name return the same object. */
+  counter(name: string): Counter {
+    return this.coordinator.share(
+      this.coordinator.keyOf("counter", name),
+      () => new Counter(this.coordinator, name),
+    );
+  }
+
+  /** Returns a rate limit that all replicas share. Calls with the same arguments return the same object. */
+  rateLimit(name: string, options: RateLimitOptions): RateLimiter {
+    const id = [
+      this.coordinator.keyOf("rate-limit", name),
+      options?.limit,
+      options?.windowMs,
+      options?.batchSize,
+      options?.timeoutMs,
+    ];
+    return this.coordinator.share(id.join("/"), () => new RateLimiter(this.coordinator, name, options));
+  }
+
   /** Makes any unary call with the usual retries and errors. Use it for calls without a wrapper, or to read headers. */
   rpc<Request extends object, Response extends object>(
     method: Method<Request, Response>,
@@ -251,10 +309,26 @@ export class Client implements AsyncDisposable {
     await this.caller.connect(options);
   }
 
-  /** Closes the client. Watches end without an error and pending calls fail with `closed`. Leases are not revoked. */
+  /**
+   * Closes the client. Singletons, schedules and permits are stopped first, and pass to other replicas. Then watches end
+   * without an error and pending calls fail with `closed`. Leases from `lease` and `lock` are not revoked.
+   */
   async close(): Promise<void> {
+    const stopping = this.coordinator.stop();
+    if (stopping !== null) await stopping;
+    this.destroy();
+  }
+
+  /**
+   * Closes the client at once and releases nothing: other replicas take over when the TTLs have passed. With a `cause`,
+   * everything that the client holds counts as lost instead of closed.
+   */
+  destroy(cause?: Error): void {
+    const reason =
+      cause === undefined ? closedError() : new ClientError("lease-lost", cause.message, { cause });
     this.watches.close();
-    this.leases.close();
+    this.leases.close(reason);
+    this.coordinator.leases.close(reason);
     this.caller.close();
   }
 

@@ -2,10 +2,12 @@
  * The clock and random source, which tests replace, and the backoff between retries.
  */
 
-/** Monotonic time. The client never reads wall-clock time. */
+/** The time. Only schedules and rate limits read the wall clock. */
 export type Clock = {
   /** Milliseconds since an arbitrary origin; never decreases. */
   nowMs(): number;
+  /** Milliseconds since 1970. Default: `Date.now`. */
+  wallMs?(): number;
   /** Calls back once, after at least `delayMs`. Returns a function that cancels the timer. */
   after(delayMs: number, callback: () => void): () => void;
 };

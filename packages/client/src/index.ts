@@ -22,6 +22,22 @@ export {
   type Outcome,
 } from "./client-error.ts";
 export { backOffMs, type Clock, pause, type Random, systemClock } from "./clock.ts";
+export type { Counter, NextOptions } from "./coordination/counter.ts";
+export type { Hold } from "./coordination/hold.ts";
+export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";
+export type {
+  Job,
+  JobContext,
+  Schedule,
+  ScheduleOptions,
+  ScheduleRun,
+  ScheduleStatus,
+} from "./coordination/schedule/schedule.ts";
+export type { AcquireOptions, Permit, Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
+export type { SemaphoreRequest } from "./coordination/semaphore-queue.ts";
+export type { MapChange, MapWriteOptions, SharedMap, SharedMapOptions } from "./coordination/shared-map.ts";
+export type { Singleton, SingletonOptions, SingletonTask } from "./coordination/singleton.ts";
+export type { StandardSchema } from "./coordination/standard-schema.ts";
 // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
 export type { TurnOptions } from "./deprecated.ts";
 export { KeyValue } from "./keys/key-value.ts";
@@ -52,7 +68,7 @@ export type { Lease, LeaseOptions } from "./leases/lease.ts";
 export type { CampaignOptions, Leadership, ObserveOptions } from "./locks/election.ts";
 export type { Lock, LockOptions } from "./locks/lock.ts";
 export type { QueueOptions } from "./locks/queue.ts";
-export type { ClientEvent, ClientOptions, Credentials, TlsOptions } from "./settings.ts";
+export type { ClientEvent, ClientOptions, CoordinationOptions, Credentials, TlsOptions } from "./settings.ts";
 export { clientOptionNames } from "./settings.ts";
 export type { WatchBatch, WatchEvent, WatchOptions } from "./watches/subscription.ts";
 export type { Watch, WatchResponsesOptions } from "./watches/watch.ts";

@@ -2,7 +2,9 @@
  * Client options, their defaults and their validation.
  */
 
+import { hostname } from "node:os";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { checkInteger, checkText } from "./arguments.ts";
 import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
@@ -35,6 +37,21 @@ export type ClientEvent =
   | { readonly type: "lease-regranted"; readonly leaseId: bigint; readonly lostId: bigint }
   | { readonly type: "callback-failed"; readonly callback: string; readonly error: Error };
 
+/** What a client's coordination primitives have in common. */
+export type CoordinationOptions = {
+  /** The start of all their keys, which separates applications that share a cluster; default `/quorate/`. */
+  readonly prefix?: string;
+  /** This process in the dashboard and in lists of holders and runs. Default: the host name and the process ID. */
+  readonly replica?: string;
+  /** How long a replica that has died keeps its roles, runs and permits; default 10. */
+  readonly ttlSeconds?: number;
+  /**
+   * Makes this client compact the history of the whole store, for all its users, to about this many revisions. For clusters
+   * that run without automatic compaction. Default: the client never compacts.
+   */
+  readonly keepRevisions?: number;
+};
+
 /** Options of `connect`. */
 export type ClientOptions = {
   /** URLs of members: `http://host:port`, `https://host:port`, `unix:///path`; a bare `host:port` is http. */
@@ -57,6 +74,8 @@ export type ClientOptions = {
   readonly watchBufferEventsMax?: number;
   /** Limit of a watch's buffer in bytes of keys and values; default 16 MiB. */
   readonly watchBufferBytesMax?: number;
+  /** Options of `singleton`, `schedule`, `semaphore`, `map`, `counter` and `rateLimit`. */
+  readonly coordination?: CoordinationOptions;
   /** Receives background events. Errors that it throws are ignored. */
   readonly onEvent?: (event: ClientEvent) => void;
   /** Default: the system clock. */
@@ -79,6 +98,7 @@ export const clientOptionNames: OptionNames<ClientOptions> = {
   watchRequiresLeader: true,
   watchBufferEventsMax: true,
   watchBufferBytesMax: true,
+  coordination: { prefix: true, replica: true, ttlSeconds: true, keepRevisions: true },
   onEvent: true,
   clock: true,
   random: true,
@@ -103,6 +123,10 @@ export type Settings = {
   readonly clock: Clock;
   readonly random: Random;
   readonly dial: ((url: string) => Connection) | null;
+  readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions">> & {
+    readonly keepRevisions: number | null;
+  };
+  readonly hasEventListener: boolean;
   readonly emit: (event: ClientEvent) => void;
 };
 
@@ -126,6 +150,8 @@ export function resolveSettings(options: ClientOptions): Settings {
     clock: options.clock ?? systemClock,
     random: options.random ?? Math.random,
     dial: options.dial ?? null,
+    coordination: resolveCoordination(options.coordination ?? {}),
+    hasEventListener: onEvent !== undefined,
     emit(event) {
       try {
         onEvent?.(event);
@@ -136,6 +162,23 @@ export function resolveSettings(options: ClientOptions): Settings {
   };
   conceal(settings, "credentials", "tls");
   return settings;
+}
+
+function resolveCoordination(options: CoordinationOptions): Settings["coordination"] {
+  const {
+    prefix = "/quorate/",
+    replica = `${hostname()}:${process.pid}`,
+    ttlSeconds = 10,
+    keepRevisions,
+  } = options;
+  checkText("coordination.prefix", prefix, 200);
+  return {
+    prefix: prefix.endsWith("/") ? prefix : `${prefix}/`,
+    replica: checkText("coordination.replica", replica, 300),
+    ttlSeconds: checkInteger("coordination.ttlSeconds", ttlSeconds, 1, 86_400),
+    keepRevisions:
+      keepRevisions === undefined ? null : checkInteger("coordination.keepRevisions", keepRevisions, 100),
+  };
 }
 
 function invalid(text: string): ClientError {

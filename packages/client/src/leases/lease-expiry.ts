@@ -33,6 +33,7 @@ export class LeaseExpiry {
   private readonly clock: Clock;
   private readonly owner: LeaseExpiryListener;
   private readonly controller = new AbortController();
+  private readonly trustedShare: number;
   private ttlMs: number;
   /** When the request that holds now was sent. */
   private heldSinceMs: number;
@@ -42,13 +43,21 @@ export class LeaseExpiry {
   private isDue = false;
   private cancelTimer: () => void = () => {};
 
-  /** `sentMs`: when the grant was sent. */
-  constructor(id: bigint, ttlSeconds: number, sentMs: number, clock: Clock, owner: LeaseExpiryListener) {
+  /** `sentMs`: when the grant was sent. The lease counts as held for `trustedShare` of its TTL. */
+  constructor(
+    id: bigint,
+    ttlSeconds: number,
+    sentMs: number,
+    clock: Clock,
+    owner: LeaseExpiryListener,
+    trustedShare = 1,
+  ) {
     this.id = id;
     this.signal = this.controller.signal;
     this.clock = clock;
     this.owner = owner;
-    this.ttlMs = ttlSeconds * 1_000;
+    this.trustedShare = trustedShare;
+    this.ttlMs = ttlSeconds * 1_000 * this.trustedShare;
     this.heldSinceMs = sentMs;
     this.arm();
   }
@@ -77,7 +86,7 @@ export class LeaseExpiry {
       return;
     }
     this.heldSinceMs = sentMs;
-    this.ttlMs = ttlSeconds * 1_000;
+    this.ttlMs = ttlSeconds * 1_000 * this.trustedShare;
     this.sentMs = null;
     this.isDue = false;
     this.arm();

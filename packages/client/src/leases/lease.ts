@@ -81,6 +81,7 @@ type Entry = { readonly lease: Lease; readonly expiry: LeaseExpiry };
 /** All leases of a client. */
 export class LeaseHub {
   private readonly caller: Caller;
+  private readonly trustedShare: number;
   private readonly stream: LeaseStream;
   private readonly held = new Map<Lease, Entry>();
   /** Cancels the replacement of a lost lease. */
@@ -90,8 +91,10 @@ export class LeaseHub {
   /** The lease that replaced another. */
   private readonly successors = new WeakMap<Lease, Lease>();
 
-  constructor(caller: Caller) {
+  /** `trustedShare`: the part of its TTL for which a lease counts as held. Less than 1 allows for clock drift. */
+  constructor(caller: Caller, trustedShare = 1) {
     this.caller = caller;
+    this.trustedShare = trustedShare;
     this.stream = new LeaseStream(caller);
   }
 
@@ -115,7 +118,7 @@ export class LeaseHub {
       onSilence: (expiry) => this.stream.giveUp(expiry),
       onLost: (_, cause) => this.onLost(lease, options, cause),
     };
-    const expiry = new LeaseExpiry(id, ttl, sentMs, clock, owner);
+    const expiry = new LeaseExpiry(id, ttl, sentMs, clock, owner, this.trustedShare);
     const lease = new Lease(this, expiry, ttl);
     this.held.set(lease, { lease, expiry });
     return lease;
@@ -135,11 +138,11 @@ export class LeaseHub {
     if (successor !== undefined) await this.revoke(successor, options);
   }
 
-  /** Stops renewing all leases without revoking them. */
-  close(): void {
+  /** Stops renewing all leases without revoking them. `reason` aborts their signals. */
+  close(reason: ClientError): void {
     for (const controller of this.regrants.values()) controller.abort();
     this.regrants.clear();
-    for (const { lease } of this.held.values()) this.release(lease, closedError());
+    for (const { lease } of this.held.values()) this.release(lease, reason);
     this.stream.close();
   }
 

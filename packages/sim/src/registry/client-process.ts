@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "@quorate/client";
+import { ChannelConnection } from "@quorate/client/channel";
 import { openRegistry, type Registry, type RegistryOptions } from "@quorate/discovery";
 import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
 import { Client, NotConnected } from "../clients/client.ts";
@@ -12,7 +13,6 @@ import { MachineClock } from "../world/machine-clock.ts";
 import { ProcessGate } from "../world/process-gate.ts";
 import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
-import { SimulatedConnection } from "./client-connection.ts";
 import { type Dialer, DirectChannel } from "./direct-channel.ts";
 import { failRunIfBug, type HostedRegistry } from "./hosted-registry.ts";
 import { addressOfProcess, cpNamespace, type ProcessKind } from "./names.ts";
@@ -66,7 +66,7 @@ export class ClientProcess implements Dialer {
       // The client draws its first endpoint while it is opened.
       random: () => (isOpen ? random.below(2 ** 30) / 2 ** 30 : 0),
       dial: (url) =>
-        new SimulatedConnection(url, {
+        new ChannelConnection(url, {
           clock: this.clock,
           openChannel: (listener) => {
             const channel = new DirectChannel(this, machines.get(url) ?? first, listener);

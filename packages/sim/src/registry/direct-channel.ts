@@ -6,13 +6,13 @@
  */
 
 import type { Clock } from "@quorate/client";
+import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/client/channel";
 import { RpcCode } from "@quorate/etcd-api";
 import type { CallReceiver, Field } from "@quorate/rpc";
 import type { Client } from "../clients/client.ts";
 import type { Machine } from "../world/machine.ts";
 import type { ProcessGate } from "../world/process-gate.ts";
 import { Priority } from "../world/virtual-time.ts";
-import type { CallListener, Channel, ChannelCall, ChannelListener } from "./client-connection.ts";
 import { type HostedRegistry, messagePrefixBytes } from "./hosted-registry.ts";
 
 /** The process at the client's end. */

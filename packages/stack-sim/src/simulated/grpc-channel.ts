@@ -5,6 +5,7 @@
 
 import type { Socket } from "node:net";
 import type { Clock } from "@quorate/client";
+import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/client/channel";
 import {
   clientPreface,
   encodeBlock,
@@ -17,7 +18,6 @@ import {
   SettingId,
   windowBytesDefault,
 } from "@quorate/rpc";
-import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/sim/connection";
 
 /** The idle time before a ping and the timeout for its acknowledgement, in milliseconds. */
 export type Keepalive = { readonly keepaliveTimeMs: number; readonly keepaliveTimeoutMs: number };

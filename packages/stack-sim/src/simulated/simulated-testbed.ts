@@ -4,6 +4,7 @@
  */
 
 import type { Clock } from "@quorate/client";
+import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
 import { RemovalWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
@@ -29,7 +30,6 @@ import {
   type Running,
   World,
 } from "@quorate/sim";
-import { SimulatedConnection } from "@quorate/sim/connection";
 import { DiskError, MemoryDisk } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import type { Recorder } from "../run/round.ts";
@@ -127,7 +127,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
         clock,
         random: () => random.next() / 2 ** 32,
         dial: (url) =>
-          new SimulatedConnection(url, {
+          new ChannelConnection(url, {
             clock,
             openChannel(listener) {
               const { hostname, port: remotePort } = new URL(url);

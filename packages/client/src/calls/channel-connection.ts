@@ -1,20 +1,15 @@
 /**
- * The client's `Connection` seam on a simulated {@link Channel}, which takes the place of `@grpc/grpc-js`. Registry runs and
- * whole-stack runs share it, as `@quorate/sim/connection` (not published). Retries and failover are the client's own code.
+ * The `Connection` seam on a {@link Channel}, which takes the place of `@grpc/grpc-js`: the link to an embedded member's
+ * thread, or a simulated socket. Not published.
  */
 
-import {
-  type CallLimits,
-  ClientError,
-  type Clock,
-  type Connection,
-  type DuplexStream,
-  type OpenStream,
-  type StreamListener,
-  statusError,
-} from "@quorate/client";
 import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
-import type { Field } from "@quorate/rpc";
+import { ClientError } from "../client-error.ts";
+import type { Clock } from "../clock.ts";
+import type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./connection.ts";
+import { statusError } from "./status.ts";
+
+type Field = readonly [name: string, value: string];
 
 type Metadata = Parameters<Connection["unary"]>[2];
 
@@ -55,7 +50,8 @@ const reconnectMs = 100;
 /** The library gives up an attempt to connect after this long. */
 const connectTimeoutMs = 20_000;
 
-export class SimulatedConnection implements Connection {
+/** A connection that opens a new channel whenever it has none. */
+export class ChannelConnection implements Connection {
   private readonly url: string;
   private readonly options: ConnectionOptions;
   private readonly channels = new Set<Channel>();

@@ -1,0 +1,51 @@
+/**
+ * Checks of arguments, for callers without a type checker.
+ */
+
+import { ClientError } from "./client-error.ts";
+
+/** Throws ClientError `invalid` unless the value is an integer in `[least, most]`. */
+export function checkInteger(
+  name: string,
+  value: number,
+  least: number,
+  most = Number.MAX_SAFE_INTEGER,
+): number {
+  if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
+  const range = most === Number.MAX_SAFE_INTEGER ? `of at least ${least}` : `from ${least} to ${most}`;
+  throw new ClientError("invalid", `${name} must be an integer ${range}, not ${describe(value)}`);
+}
+
+/** Throws ClientError `invalid` unless the value is one of the choices. */
+export function checkChoice<const Choice extends string>(
+  name: string,
+  value: Choice,
+  choices: readonly Choice[],
+): Choice {
+  if (choices.includes(value)) return value;
+  throw new ClientError(
+    "invalid",
+    `${name} must be one of ${choices.map(describe).join(", ")}, not ${describe(value)}`,
+  );
+}
+
+/** Throws ClientError `invalid` unless the value is well-formed text of 1 to `lengthMax` characters. */
+export function checkText(name: string, value: string, lengthMax: number): string {
+  if (typeof value === "string" && value !== "" && value.length <= lengthMax && value.isWellFormed())
+    return value;
+  throw new ClientError(
+    "invalid",
+    `${name} must be a string of 1 to ${lengthMax} Unicode characters, not ${describe(value)}`,
+  );
+}
+
+/** Throws ClientError `invalid` unless the value is a function. */
+export function checkFunction(name: string, value: unknown): void {
+  if (typeof value !== "function")
+    throw new ClientError("invalid", `${name} must be a function, not ${describe(value)}`);
+}
+
+function describe(value: unknown): string {
+  if (typeof value === "string") return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
+  return typeof value === "object" && value !== null ? "an object" : String(value);
+}

@@ -1,0 +1,148 @@
+/**
+ * What the coordination primitives of one client share: their keys, their leases, error reports and shutdown.
+ */
+
+import { inspect } from "node:util";
+import { checkInteger, checkText } from "../arguments.ts";
+import type { Caller } from "../calls/caller.ts";
+import { ClientError, closedError } from "../client-error.ts";
+import { type Clock, pause, type Random } from "../clock.ts";
+import { LeaseHub } from "../leases/lease.ts";
+import type { WatchHub } from "../watches/watch-hub.ts";
+import { HistoryLimit } from "./history-limit.ts";
+
+/** The first part of a primitive's keys, after the client's prefix. */
+export type Kind = "singleton" | "schedule" | "semaphore" | "map" | "counter" | "rate-limit";
+
+/** Receives the errors of background work. */
+export type ErrorListener = (error: Error) => void;
+
+/** A primitive with background work, which ends before the client closes. `stop` never rejects. */
+export type Task = { stop(): Promise<void> };
+
+/** Jobs stop first, and may use the other primitives until they have ended. */
+type Phase = "jobs" | "rest";
+
+/** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
+const trustedTtlShare = 0.95;
+const nameLengthMax = 200;
+const tasksMax = 100_000;
+const sharedMax = 10_000;
+/** The timeout of a release. After it the lease is left to expire. */
+export const releaseTimeoutMs = 2_000;
+
+/** The context of a client's primitives. */
+export class Coordinator {
+  readonly caller: Caller;
+  readonly watches: WatchHub;
+  readonly leases: LeaseHub;
+  readonly history: HistoryLimit;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** This process in the dashboard and in lists of holders and runs. */
+  readonly replica: string;
+  private readonly tasks = { jobs: new Set<Task>(), rest: new Set<Task>() };
+  private readonly stopped = new Set<Phase>();
+  /** Primitives whose state in memory is shared by all callers with the same arguments. */
+  private readonly shared = new Map<string, unknown>();
+  private stopping: Promise<void> | null = null;
+
+  constructor(caller: Caller, watches: WatchHub) {
+    const { clock, random, coordination } = caller.settings;
+    this.caller = caller;
+    this.watches = watches;
+    this.leases = new LeaseHub(caller, trustedTtlShare);
+    this.history = new HistoryLimit(caller);
+    this.clock = clock;
+    this.random = random;
+    this.replica = coordination.replica;
+  }
+
+  /** Milliseconds since 1970. */
+  wallMs(): number {
+    return Math.floor(this.clock.wallMs?.() ?? Date.now());
+  }
+
+  /** The key of a primitive, without a final slash. Throws ClientError `invalid`, `closed`. */
+  keyOf(kind: Kind, name: string): string {
+    if (this.caller.lifetime.aborted) throw closedError();
+    checkText(`the name of a ${kind}`, name, nameLengthMax);
+    // A slash in a name would put its keys inside those of another name.
+    const escaped = name.replaceAll("%", "%25").replaceAll("/", "%2F");
+    return `${this.caller.settings.coordination.prefix}${kind}/${escaped}`;
+  }
+
+  /** Checks a primitive's `ttlSeconds`, and applies the client's default. */
+  ttlSeconds(given: number | undefined): number {
+    return checkInteger("ttlSeconds", given ?? this.caller.settings.coordination.ttlSeconds, 1, 86_400);
+  }
+
+  /** Returns the primitive with this ID, which is created on first use. */
+  share<Primitive>(id: string, create: () => Primitive): Primitive {
+    if (!this.shared.has(id)) {
+      // Forgotten primitives keep working, but no longer share their batches with later callers.
+      if (this.shared.size >= sharedMax) this.shared.clear();
+      this.shared.set(id, create());
+    }
+    return this.shared.get(id) as Primitive;
+  }
+
+  /** Registers background work, and returns the function that removes it. Throws ClientError `closed`, `busy`. */
+  add(phase: Phase, task: Task): () => void {
+    if (this.stopped.has(phase) || this.caller.lifetime.aborted) throw closedError();
+    const tasks = this.tasks[phase];
+    if (tasks.size >= tasksMax) {
+      const remedy = "release permits, and stop what is no longer needed";
+      throw new ClientError("busy", `this client has ${tasksMax} running primitives or permits`, { remedy });
+    }
+    tasks.add(task);
+    return () => tasks.delete(task);
+  }
+
+  /** Stops all background work gracefully. Returns null if there is none. */
+  stop(): Promise<void> | null {
+    if (this.stopping === null && this.tasks.jobs.size + this.tasks.rest.size > 0)
+      this.stopping = this.stopAll("jobs").then(() => this.stopAll("rest"));
+    return this.stopping;
+  }
+
+  private async stopAll(phase: Phase): Promise<void> {
+    this.stopped.add(phase);
+    await Promise.all([...this.tasks[phase]].map((task) => task.stop()));
+  }
+
+  /** Passes an error to the listener. Without one it becomes a client event, or else a process warning. Never throws. */
+  report(subject: string, cause: unknown, listener?: ErrorListener): void {
+    const error =
+      cause instanceof Error ? cause : new Error(typeof cause === "string" ? cause : inspect(cause));
+    const { emit, hasEventListener } = this.caller.settings;
+    if (listener !== undefined) {
+      try {
+        listener(error);
+      } catch (thrown) {
+        this.report(`onError of ${subject}`, thrown);
+      }
+    } else if (hasEventListener) emit({ type: "callback-failed", callback: subject, error });
+    else {
+      const detail = error instanceof ClientError ? undefined : error.stack;
+      const text = error.message.startsWith(subject) ? error.message : `${subject}: ${error.message}`;
+      process.emitWarning(text, { code: "QUORATE_COORDINATION", detail });
+    }
+  }
+
+  /** Whether the promise settles within the time. */
+  async settlesWithin(promise: Promise<unknown>, timeoutMs: number): Promise<boolean> {
+    const settled = new AbortController();
+    const end = (): void => settled.abort();
+    promise.then(end, end);
+    await pause(this.clock, timeoutMs, settled.signal);
+    return settled.signal.aborted;
+  }
+}
+
+/** Calls the listener when the signal is aborted, or at once if it already is. Returns the function that cancels this. */
+export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+  if (signal?.aborted) listener();
+  else signal?.addEventListener("abort", listener, { once: true });
+  return () => signal?.removeEventListener("abort", listener);
+}

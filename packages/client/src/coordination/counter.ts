@@ -1,0 +1,177 @@
+/**
+ * A durable counter whose concurrent additions share one write.
+ */
+
+import { checkInteger } from "../arguments.ts";
+import { ClientError } from "../client-error.ts";
+import { pause } from "../clock.ts";
+import type { KeyValue } from "../keys/key-value.ts";
+import { get } from "../keys/kv.ts";
+import { op } from "../keys/operation.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import type { Coordinator } from "./coordinator.ts";
+import { busyError, explain } from "./errors.ts";
+
+/** Options of a counter's `next`. */
+export type NextOptions = {
+  /** How many numbers to reserve when this process has none left; default 1,000. */
+  readonly batchSize?: number;
+};
+
+type Addition = { readonly amount: number; readonly result: PromiseWithResolvers<number> };
+
+/** The least time between two writes, which bounds a replica's load on the log. */
+const writeIntervalMs = 10;
+const waitingMax = 1_000_000;
+const stopTimeoutMs = 5_000;
+
+/** An integer that all replicas share. It starts at 0. */
+export class Counter {
+  readonly name: string;
+  private readonly coordinator: Coordinator;
+  private readonly subject: string;
+  private readonly key: string;
+  /** The state that this process saw last. A write from a wrong guess fails, and returns the right one. */
+  private known: Stored = { value: 0, exists: false };
+  private waiting: Addition[] = [];
+  private writing: Promise<void> | null = null;
+  private writtenMs = Number.NEGATIVE_INFINITY;
+  /** The reserved numbers that are left: `(reservedFrom, reservedTo]`. */
+  private reservedFrom = 0;
+  private reservedTo = 0;
+  private reserving: Promise<void> | null = null;
+
+  /** Use `client.counter`. */
+  constructor(coordinator: Coordinator, name: string) {
+    this.key = coordinator.keyOf("counter", name);
+    this.name = name;
+    this.coordinator = coordinator;
+    this.subject = `counter "${name}"`;
+  }
+
+  /**
+   * Adds an integer, which may be negative, and resolves to the value just after this addition once it is durable.
+   * @throws {ClientError} `no-quorum`, whose `outcome` says whether the addition may have happened; `busy`, `invalid`
+   */
+  async add(amount = 1): Promise<number> {
+    checkInteger("the amount", amount, Number.MIN_SAFE_INTEGER);
+    if (this.waiting.length >= waitingMax)
+      throw busyError(`${this.subject} is busy: ${waitingMax} additions are waiting`);
+    if (this.writing === null) {
+      const { coordinator } = this;
+      const remove = coordinator.add("rest", {
+        stop: async () => void (await coordinator.settlesWithin(writing, stopTimeoutMs)),
+      });
+      const writing = this.writeAll(remove);
+      this.writing = writing;
+    }
+    const result = Promise.withResolvers<number>();
+    this.waiting.push({ amount, result });
+    return result.promise;
+  }
+
+  /** Reads the current value. Throws ClientError `no-quorum`. */
+  async get(): Promise<number> {
+    try {
+      return this.read(await get(this.coordinator.caller, this.key, {})).value;
+    } catch (error) {
+      throw explain(error, this.subject);
+    }
+  }
+
+  /**
+   * Returns a number that no other call returns, mostly from memory. The numbers of one process increase. Numbers are
+   * reserved by adding a batch to the counter, so there are gaps, and a counter for `next` must never be lowered.
+   * @throws {ClientError} as `add` does
+   */
+  async next({ batchSize = 1_000 }: NextOptions = {}): Promise<number> {
+    checkInteger("batchSize", batchSize, 1, 1_000_000_000);
+    while (this.reservedFrom === this.reservedTo) {
+      this.reserving ??= this.add(batchSize)
+        .then((last) => {
+          this.reservedFrom = last - batchSize;
+          this.reservedTo = last;
+        })
+        .finally(() => {
+          this.reserving = null;
+        });
+      await this.reserving;
+    }
+    return ++this.reservedFrom;
+  }
+
+  private async writeAll(remove: () => void): Promise<void> {
+    const { clock, caller } = this.coordinator;
+    do {
+      // Even without a wait, this lets the additions of the same task join.
+      const waitMs = this.writtenMs + writeIntervalMs - clock.nowMs();
+      await (waitMs > 0 ? pause(clock, waitMs, caller.lifetime) : Promise.resolve());
+      const additions = this.waiting;
+      this.waiting = [];
+      try {
+        await this.write(additions);
+      } catch (cause) {
+        const error = explain(cause, this.subject);
+        for (const { result } of additions) result.reject(error);
+      }
+      this.writtenMs = clock.nowMs();
+    } while (this.waiting.length > 0);
+    this.writing = null;
+    remove();
+  }
+
+  private async write(additions: readonly Addition[]): Promise<void> {
+    const { caller, clock, random, history } = this.coordinator;
+    const { key } = this;
+    const endMs = clock.nowMs() + caller.settings.requestTimeoutMs;
+    for (let conflicts = 0; ; conflicts++) {
+      const { value, exists } = this.known;
+      // An addition that would leave the safe range fails alone.
+      let total = value;
+      const totals = additions.map(({ amount }) =>
+        Number.isSafeInteger(total + amount) ? (total += amount) : null,
+      );
+      const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
+      const result = await beginTxn(caller)
+        .if(unchanged)
+        .do(op.put(key, String(total)))
+        .else(op.get(key))
+        .commit();
+      if (result.succeeded) {
+        this.known = { value: total, exists: true };
+        history.noteWrite(key, result.revision);
+        for (const [index, addition] of additions.entries()) {
+          const after = totals[index] ?? null;
+          if (after !== null) addition.result.resolve(after);
+          else
+            addition.result.reject(
+              new ClientError(
+                "invalid",
+                `adding ${addition.amount} would take ${this.subject} beyond the safe integers`,
+              ),
+            );
+        }
+        return;
+      }
+      this.known = this.read(result.results[0]);
+      if (clock.nowMs() >= endMs)
+        throw busyError(
+          `${this.subject} is busy: other replicas have changed it ${conflicts + 1} times during one write`,
+        );
+      if (conflicts < 2) continue;
+      await pause(clock, random() * writeIntervalMs * Math.min(conflicts, 20), caller.lifetime);
+      this.known = this.read(await get(caller, key, {}));
+    }
+  }
+
+  private read(keyValue: KeyValue | null): Stored {
+    if (keyValue === null) return { value: 0, exists: false };
+    const value = Number(keyValue.text());
+    if (Number.isSafeInteger(value) && String(value) === keyValue.text()) return { value, exists: true };
+    throw new ClientError("invalid", `the key ${this.key} of ${this.subject} does not hold an integer`, {
+      remedy: "write or delete the key",
+    });
+  }
+}
+
+type Stored = { readonly value: number; readonly exists: boolean };

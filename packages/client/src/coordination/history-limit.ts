@@ -1,0 +1,59 @@
+/**
+ * Keeps the primitives' writes from filling a store unnoticed.
+ *
+ * etcd's data model keeps every version of a key until a compaction, which affects all users of the store. So a client
+ * compacts only if `keepRevisions` tells it to, and otherwise warns when nothing else does.
+ */
+
+import type { Caller } from "../calls/caller.ts";
+import { compact, get } from "../keys/kv.ts";
+
+/** About 100 MB of the primitives' writes. */
+const revisionsBeforeWarning = 1_000_000;
+
+/** Observes the revisions of the primitives' writes. */
+export class HistoryLimit {
+  private readonly caller: Caller;
+  /** The revision at which the history was last compacted or checked; 0 before the first write. */
+  private checkedRevision = 0;
+  private hasWarned = false;
+
+  constructor(caller: Caller) {
+    this.caller = caller;
+  }
+
+  /** Records a write of `key`. */
+  noteWrite(key: string, revision: number): void {
+    const { keepRevisions } = this.caller.settings.coordination;
+    // A short-lived process checks too.
+    if (
+      this.checkedRevision === 0 ||
+      revision - this.checkedRevision >= (keepRevisions ?? revisionsBeforeWarning) / 2
+    ) {
+      this.checkedRevision = revision;
+      // `compacted` is the good result, and any other failure is retried at the next check.
+      this.check(key, revision, keepRevisions).catch(() => undefined);
+    }
+  }
+
+  private async check(key: string, revision: number, keepRevisions: number | null): Promise<void> {
+    const oldest = revision - (keepRevisions ?? revisionsBeforeWarning);
+    if (oldest <= 0 || this.hasWarned) return;
+    if (keepRevisions !== null) {
+      await compact(this.caller, oldest, {}).catch((error: { code?: string }) => {
+        if (error.code === "permission-denied")
+          this.warn("coordination.keepRevisions needs a user that may compact the store");
+      });
+      return;
+    }
+    await get(this.caller, key, { revision: oldest, serializable: true });
+    this.warn(
+      `the store keeps more than ${revisionsBeforeWarning} revisions of history, and is full one day unless it is compacted; start its members with --auto-compaction-retention 1h, or set the client option coordination.keepRevisions`,
+    );
+  }
+
+  private warn(text: string): void {
+    this.hasWarned = true;
+    process.emitWarning(text, { code: "QUORATE_HISTORY_GROWS" });
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * What a singleton, a scheduled run and a permit give to the code that they protect.
+ */
+
+import type { Compare } from "@quorate/etcd-api";
+import type { ClientError } from "../client-error.ts";
+import type { Bytes } from "../keys/selection.ts";
+import { compare } from "../keys/txn.ts";
+import type { Lease } from "../leases/lease.ts";
+import { onAbort } from "./coordinator.ts";
+import { lostError } from "./errors.ts";
+
+/**
+ * The right to do some work. A process can be paused and resume after its right has passed on, so only `fencingToken`
+ * and `held` exclude a former holder with certainty.
+ */
+export type Hold = {
+  /** Aborted when the work must stop. The reason is a ClientError: `lost`, or `closed` after a stop or a release. */
+  readonly signal: AbortSignal;
+  /** Higher than that of every earlier holder of the same name. A resource can reject tokens below the highest it has seen. */
+  readonly fencingToken: number;
+  /** A comparison for `client.txn().if(held)` that is true until the store has ended the hold. */
+  readonly held: Compare;
+  /** Throws the signal's reason if the hold has ended. Reads the clock, so it is correct even if timers are delayed. */
+  readonly throwIfLost: () => void;
+};
+
+/** A hold, and the function that aborts its signal. */
+export type OwnedHold = { readonly hold: Hold; readonly end: (reason: ClientError) => void };
+
+/** Creates the hold that `key` represents. It is lost when `ended` is aborted, by default with the lease. */
+export function createHold(
+  subject: string,
+  key: Bytes,
+  fencingToken: number,
+  lease: Lease,
+  ended = lease.signal,
+): OwnedHold {
+  const controller = new AbortController();
+  const { signal } = controller;
+  onAbort(
+    signal,
+    onAbort(ended, () => controller.abort(lostError(subject, ended.reason))),
+  );
+  const hold: Hold = {
+    signal,
+    fencingToken,
+    held: compare.createRevision(key).equals(fencingToken),
+    throwIfLost() {
+      // Reading the clock aborts the signal of a lease that has expired.
+      lease.isHeld();
+      signal.throwIfAborted();
+    },
+  };
+  return { hold, end: (reason) => controller.abort(reason) };
+}
+
+/** Whether an error is how code reacts to the signal, as `fetch` and Node's timers do, and so not a failure to report. */
+export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
+  if (error === signal.reason) return true;
+  return error instanceof Error && (error.name === "AbortError" || error.cause === signal.reason);
+}

@@ -1,0 +1,265 @@
+/**
+ * A local copy of the keys with a prefix, which knows how current it is.
+ *
+ * The copy always equals the store at one revision. A watch keeps it up to date, but a silent watch proves nothing, so
+ * a periodic linearizable read confirms the copy, and has it loaded again if the watch is stuck.
+ */
+
+import { canceledError } from "../calls/endpoint.ts";
+import { ClientError, closedError, toClientError } from "../client-error.ts";
+import { backOffMs, pause } from "../clock.ts";
+import type { KeyValue } from "../keys/key-value.ts";
+import { range } from "../keys/kv.ts";
+import { op } from "../keys/operation.ts";
+import { type Bytes, keyAfter, prefixEnd, toBytes } from "../keys/selection.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import { Watch } from "../watches/watch.ts";
+import { type Coordinator, onAbort } from "./coordinator.ts";
+
+/** The new state of a key; `keyValue` is null if it was deleted. */
+export type KeyChange = { readonly key: Uint8Array; readonly keyValue: KeyValue | null };
+
+/** Options of a {@link Mirror}. */
+export type MirrorOptions = {
+  readonly probeEveryMs: number;
+  /** Awaited before the changes become visible in the mirror. Must not throw. */
+  readonly beforeChanges?: (changes: readonly KeyChange[]) => Promise<void>;
+  /** Called after changes, confirmations and errors. */
+  readonly onUpdate?: () => void;
+};
+
+const pageSize = 1_000;
+const unconfirmedMax = 16;
+/** How long `sync` waits for the watch before it reads again. */
+const syncRetryMs = 200;
+
+/** See the top of this file. */
+export class Mirror {
+  /** The revision that the copy equals; 0 until it is loaded. */
+  revision = 0;
+  /** The copy has every change that was made before this time of the monotonic clock. */
+  confirmedMs = Number.NEGATIVE_INFINITY;
+  /** Why the latest load or read failed; null after a success. */
+  error: ClientError | null = null;
+  /** Aborted when the mirror or its client is closed. */
+  readonly signal: AbortSignal;
+  private readonly coordinator: Coordinator;
+  private readonly prefix: string;
+  private readonly options: MirrorOptions;
+  private readonly closing = new AbortController();
+  private readonly entries = new Map<string, KeyValue>();
+  private readonly waiters = new Set<() => void>();
+  /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
+  private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
+  private reloading = new AbortController();
+
+  constructor(coordinator: Coordinator, prefix: string, options: MirrorOptions) {
+    this.coordinator = coordinator;
+    this.prefix = prefix;
+    this.options = options;
+    this.signal = this.closing.signal;
+    onAbort(
+      this.signal,
+      onAbort(coordinator.caller.lifetime, () => this.close()),
+    );
+    void this.follow();
+    void this.probeRegularly();
+  }
+
+  get size(): number {
+    return this.entries.size;
+  }
+
+  get(key: Bytes): KeyValue | undefined {
+    return this.entries.get(idOf(toBytes(key)));
+  }
+
+  values(): IterableIterator<KeyValue> {
+    return this.entries.values();
+  }
+
+  /** Resolves to true as soon as the condition holds after an update, and to false at the timeout, the signal or the close. */
+  until(condition: () => boolean, timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
+    if (condition()) return Promise.resolve(true);
+    if (this.signal.aborted || signal?.aborted) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      const finish = (isMet: boolean): void => {
+        this.waiters.delete(check);
+        cancelTimer?.();
+        forget();
+        resolve(isMet);
+      };
+      const check = (): void => {
+        if (this.signal.aborted) finish(false);
+        else if (condition()) finish(true);
+      };
+      const cancelTimer = Number.isFinite(timeoutMs)
+        ? this.coordinator.clock.after(timeoutMs, () => finish(false))
+        : null;
+      const forget = onAbort(signal, () => finish(false));
+      this.waiters.add(check);
+    });
+  }
+
+  /** Resolves when the copy has every change that was made before the call. Throws ClientError. */
+  async sync(timeoutMs: number, signal?: AbortSignal): Promise<void> {
+    const { clock } = this.coordinator;
+    const endMs = clock.nowMs() + timeoutMs;
+    await this.until(() => this.revision > 0 || this.error?.isTransient === false, timeoutMs, signal);
+    let target = Number.POSITIVE_INFINITY;
+    for (;;) {
+      if (this.signal.aborted) throw closedError();
+      if (signal?.aborted) throw canceledError(signal, null);
+      if (this.revision >= target) return;
+      const leftMs = endMs - clock.nowMs();
+      if (leftMs <= 0 || this.revision === 0)
+        throw (
+          this.error ??
+          new ClientError("timeout", `no current data after ${timeoutMs} ms`, { isTransient: true })
+        );
+      const { revision } = this;
+      const storeRevision = await this.probe(leftMs, signal);
+      if (storeRevision === null) return;
+      if (storeRevision >= revision) target = Math.min(target, storeRevision);
+      await this.until(() => this.revision !== revision, Math.min(syncRetryMs, leftMs), signal);
+    }
+  }
+
+  /** Makes the waiters check their conditions again. */
+  notify(): void {
+    this.options.onUpdate?.();
+    for (const check of this.waiters) check();
+  }
+
+  close(): void {
+    if (this.signal.aborted) return;
+    this.closing.abort();
+    this.reloading.abort();
+    this.notify();
+  }
+
+  private async follow(): Promise<void> {
+    const { clock, random, watches } = this.coordinator;
+    for (let failures = 0; !this.signal.aborted; ) {
+      this.reloading = new AbortController();
+      const { signal } = this.reloading;
+      try {
+        await this.load();
+        const startRevision = this.revision + 1;
+        for await (const batch of new Watch(watches, { prefix: this.prefix, startRevision, signal })) {
+          const changes = batch.events.map(({ type, keyValue }) => ({
+            key: keyValue.key,
+            keyValue: type === "put" ? keyValue : null,
+          }));
+          await this.apply(changes, batch.revision);
+          failures = 0;
+        }
+      } catch (cause) {
+        const error = toClientError(cause);
+        if (error.code !== "compacted") this.fail(error);
+        await pause(clock, backOffMs(++failures, random), this.signal);
+      }
+    }
+  }
+
+  private async load(): Promise<void> {
+    const { caller, clock } = this.coordinator;
+    const startMs = clock.nowMs();
+    const changes: KeyChange[] = [];
+    const missing = new Map(this.entries);
+    const to = prefixEnd(toBytes(this.prefix));
+    let revision = 0;
+    for (let from: Bytes | null = this.prefix; from !== null; ) {
+      const page = await range(caller, { from, to }, { revision, limit: pageSize, signal: this.signal });
+      revision ||= page.revision;
+      for (const keyValue of page.keyValues) {
+        const id = idOf(keyValue.key);
+        const known = missing.get(id);
+        missing.delete(id);
+        // After a restore, a revision may have been issued again for another value.
+        if (known?.modRevision !== keyValue.modRevision || Buffer.compare(known.value, keyValue.value) !== 0)
+          changes.push({ key: keyValue.key, keyValue });
+      }
+      const last: KeyValue | undefined = page.keyValues.at(-1);
+      from = page.more && last !== undefined ? keyAfter(last.key) : null;
+    }
+    for (const { key } of missing.values()) changes.push({ key, keyValue: null });
+    this.unconfirmed = [{ revision, startMs }];
+    await this.apply(changes, revision);
+  }
+
+  private async apply(changes: readonly KeyChange[], revision: number): Promise<void> {
+    if (this.signal.aborted) return;
+    if (changes.length > 0 && this.options.beforeChanges !== undefined)
+      await this.options.beforeChanges(changes);
+    for (const { key, keyValue } of changes) {
+      if (keyValue === null) this.entries.delete(idOf(key));
+      else this.entries.set(idOf(key), keyValue);
+    }
+    this.revision = revision;
+    this.confirmReached();
+  }
+
+  private async probeRegularly(): Promise<void> {
+    const { probeEveryMs } = this.options;
+    /** The copy's revision when the previous read found the store ahead. */
+    let behindAt = 0;
+    for (;;) {
+      await pause(this.coordinator.clock, probeEveryMs, this.signal);
+      if (this.signal.aborted) return;
+      const { revision } = this;
+      if (revision === 0) continue;
+      try {
+        const isBehind = (await this.probe(2 * probeEveryMs, this.signal)) !== null;
+        if (isBehind && behindAt === this.revision) this.reloading.abort();
+        behindAt = isBehind ? revision : 0;
+      } catch (error) {
+        this.fail(toClientError(error));
+      }
+    }
+  }
+
+  /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */
+  private async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
+    const { revision, size, prefix } = this;
+    const startMs = this.coordinator.clock.nowMs();
+    // No key was written since, and none is missing.
+    const result = await beginTxn(this.coordinator.caller)
+      .if(compare.modRevision({ prefix }).lessThan(revision + 1))
+      .do(op.range({ prefix }, { countOnly: true }))
+      .commit({ timeoutMs, signal });
+    if (result.revision < revision) {
+      // The store was restored from a backup.
+      this.reloading.abort();
+      return result.revision;
+    }
+    const isEqual = result.succeeded && result.results[0].count === size;
+    this.unconfirmed = [
+      ...this.unconfirmed.slice(-unconfirmedMax),
+      { revision: isEqual ? revision : result.revision, startMs },
+    ];
+    this.confirmReached();
+    return isEqual ? null : result.revision;
+  }
+
+  private confirmReached(): void {
+    this.unconfirmed = this.unconfirmed.filter(({ revision, startMs }) => {
+      if (revision > this.revision) return true;
+      this.confirmedMs = Math.max(this.confirmedMs, startMs);
+      this.error = null;
+      return false;
+    });
+    this.notify();
+  }
+
+  private fail(error: ClientError): void {
+    if (this.signal.aborted) return;
+    this.error = error;
+    this.notify();
+  }
+}
+
+/** Keys need not be valid UTF-8. */
+function idOf(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+}

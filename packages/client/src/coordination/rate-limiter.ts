@@ -1,0 +1,353 @@
+/**
+ * A rate limit with fixed windows, decided in memory from permits that are taken from the store in batches.
+ *
+ * The store has one key per window and limited key, with the number of permits that replicas have taken. A batch grows
+ * with this replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of the limit
+ * and few permits are stranded. One transaction serves many keys, and only one is in flight.
+ */
+
+import { createHash } from "node:crypto";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { checkInteger } from "../arguments.ts";
+import { ClientError, closedError } from "../client-error.ts";
+import { op } from "../keys/operation.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import { Watch } from "../watches/watch.ts";
+import type { Coordinator } from "./coordinator.ts";
+import { busyError, explain } from "./errors.ts";
+import { grantExpiringLease } from "./expiring-lease.ts";
+
+/** Options of `rateLimit`. */
+export type RateLimitOptions = {
+  /** Permits per window and key, for all replicas together. */
+  readonly limit: number;
+  /** The length of a window, at least 100. Windows begin at its multiples since 1970, by each replica's clock. */
+  readonly windowMs: number;
+  /**
+   * The most permits that a replica takes in advance. Requests can be rejected while each other replica still holds one
+   * less than this; 1 makes the limit exact. Default: a tenth of the limit.
+   */
+  readonly batchSize?: number;
+  /** How long a request waits for the store before it fails with `no-quorum`; default 2,000. */
+  readonly timeoutMs?: number;
+};
+
+/** The decision on a request. */
+export type RateLimitResult = {
+  readonly isAllowed: boolean;
+  readonly limit: number;
+  /** At most this many permits are left in the window. Other replicas may have used some since this one asked. */
+  readonly remaining: number;
+  /** The end of the window, in milliseconds since 1970. */
+  readonly resetAtMs: number;
+  /** Milliseconds until the window ends; 0 if the request is allowed. */
+  readonly retryAfterMs: number;
+};
+
+const optionNames: OptionNames<RateLimitOptions> = {
+  limit: true,
+  windowMs: true,
+  batchSize: true,
+  timeoutMs: true,
+};
+
+/** Keys in memory. The oldest is forgotten, which strands its permits but never exceeds the limit. */
+const bucketsMax = 100_000;
+const waitingMax = 100_000;
+/** etcd allows 128 operations in a transaction. */
+const bucketsPerTxnMax = 100;
+/** Longer keys are stored as their hash. */
+const keyLengthMax = 200;
+/** A window's keys outlive it by this much, for replicas whose clocks are behind. */
+const clockSkewMsMax = 30_000;
+/** The expiry of a lease deletes its keys in one revision. */
+const writesPerLeaseMax = 10_000;
+const windowMsMax = 366 * 86_400_000;
+
+type Request = {
+  readonly cost: number;
+  readonly endMs: number;
+  readonly result: PromiseWithResolvers<RateLimitResult>;
+};
+
+/** One key in one window. */
+type Bucket = {
+  readonly key: string;
+  readonly startMs: number;
+  /** Permits that all replicas have taken, as of `revision`. */
+  taken: number;
+  /** When this replica last read or wrote the key; 0 if never. */
+  revision: number;
+  /** Permits of this replica: unused and used. */
+  available: number;
+  used: number;
+  waiting: Request[];
+};
+
+/** A limit that all replicas share. It never allows more than `limit` in a window. */
+export class RateLimiter {
+  readonly name: string;
+  readonly limit: number;
+  readonly windowMs: number;
+  private readonly coordinator: Coordinator;
+  private readonly subject: string;
+  private readonly prefix: string;
+  private readonly batchSize: number;
+  private readonly timeoutMs: number;
+  private startMs = 0;
+  private buckets = new Map<string, Bucket>();
+  /** Buckets with waiting requests, in the order of their next transaction. */
+  private readonly hungry = new Set<Bucket>();
+  private waitingCount = 0;
+  private isRefilling = false;
+  /** The error of the latest transaction. While it is set, requests do not queue behind the next attempt. */
+  private failure: ClientError | null = null;
+  private lease: { readonly id: bigint; readonly endMs: number; writes: number } | null = null;
+  private isWatching = false;
+
+  /** Use `client.rateLimit`. */
+  constructor(coordinator: Coordinator, name: string, options: RateLimitOptions) {
+    this.prefix = `${coordinator.keyOf("rate-limit", name)}/`;
+    this.limit = checkInteger("the option limit", options?.limit, 1);
+    warnOfUnknownOptions("rateLimit", options, optionNames);
+    this.windowMs = checkInteger("windowMs", options.windowMs, 100, windowMsMax);
+    this.batchSize = checkInteger("batchSize", options.batchSize ?? Math.ceil(this.limit / 10), 1);
+    this.timeoutMs = checkInteger("timeoutMs", options.timeoutMs ?? 2_000, 1);
+    this.name = name;
+    this.coordinator = coordinator;
+    this.subject = `rate limit "${name}"`;
+  }
+
+  /**
+   * Asks for `cost` permits of a key, such as a user or an address. A rejected request uses none.
+   * @throws {ClientError} `no-quorum` if the decision needs the store and cannot reach it; `busy`, `invalid`, `closed`
+   */
+  async consume(key = "", cost = 1): Promise<RateLimitResult> {
+    checkInteger("the cost", cost, 1);
+    if (this.coordinator.caller.lifetime.aborted) throw closedError();
+    const bucket = this.bucketOf(storedKey(key));
+    const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
+    if (decision !== null) return decision;
+    if (this.failure !== null && this.isRefilling) throw this.failure;
+    if (this.waitingCount >= waitingMax)
+      throw busyError(`${this.subject} is busy: ${waitingMax} requests are waiting for the store`);
+    const result = Promise.withResolvers<RateLimitResult>();
+    bucket.waiting.push({ cost, endMs: this.coordinator.clock.nowMs() + this.timeoutMs, result });
+    this.waitingCount++;
+    this.hungry.add(bucket);
+    if (!this.isRefilling) void this.refillAll();
+    return result.promise;
+  }
+
+  /** Gives back permits that this replica has used in the current window, for its own later requests. */
+  refund(key = "", cost = 1): void {
+    checkInteger("the cost", cost, 1);
+    const bucket = this.bucketOf(storedKey(key));
+    const permits = Math.min(cost, bucket.used);
+    bucket.used -= permits;
+    bucket.available += permits;
+  }
+
+  /** Starts the current window of a key afresh, here at once and on other replicas shortly. Throws ClientError `no-quorum`. */
+  async reset(key = ""): Promise<void> {
+    const bucket = this.bucketOf(storedKey(key));
+    try {
+      const lease = await this.leaseFor(bucket.startMs, 1, this.timeoutMs);
+      const { revision } = await beginTxn(this.coordinator.caller)
+        .do(op.delete(this.keyOf(bucket)), op.put(`${this.prefix}reset`, bucket.key, { lease }))
+        .commit({ timeoutMs: this.timeoutMs });
+      this.forget(bucket.key, revision);
+    } catch (error) {
+      this.lease = null;
+      throw explain(error, this.subject);
+    }
+  }
+
+  private bucketOf(key: string): Bucket {
+    const nowMs = this.coordinator.wallMs();
+    const startMs = nowMs - (nowMs % this.windowMs);
+    if (startMs !== this.startMs) {
+      this.startMs = startMs;
+      this.buckets = new Map();
+    }
+    let bucket = this.buckets.get(key);
+    if (bucket === undefined) {
+      // Deleting a Map's first key again and again takes ever longer, so a tenth goes at once.
+      if (this.buckets.size >= bucketsMax) this.buckets = new Map([...this.buckets].slice(bucketsMax / 10));
+      bucket = { key, startMs, taken: 0, revision: 0, available: 0, used: 0, waiting: [] };
+      this.buckets.set(key, bucket);
+    }
+    return bucket;
+  }
+
+  /** Returns null if only the store can decide. */
+  private decide(bucket: Bucket, cost: number): RateLimitResult | null {
+    const { limit } = this;
+    const untaken = Math.max(0, limit - bucket.taken);
+    const isAllowed = cost <= bucket.available;
+    if (!isAllowed && cost <= bucket.available + untaken) return null;
+    if (isAllowed) {
+      bucket.available -= cost;
+      bucket.used += cost;
+    }
+    const resetAtMs = bucket.startMs + this.windowMs;
+    const retryAfterMs = isAllowed ? 0 : Math.max(1, resetAtMs - this.coordinator.wallMs());
+    return { isAllowed, limit, remaining: bucket.available + untaken, resetAtMs, retryAfterMs };
+  }
+
+  private async refillAll(): Promise<void> {
+    this.isRefilling = true;
+    // Lets the requests of the same task join.
+    await Promise.resolve();
+    while (this.hungry.size > 0) {
+      const buckets: Bucket[] = [];
+      const keys = new Set<string>();
+      for (const bucket of this.hungry) {
+        if (buckets.length === bucketsPerTxnMax) break;
+        // A transaction may write a key only once, and a forgotten bucket can have a successor.
+        if (keys.has(bucket.key)) continue;
+        keys.add(bucket.key);
+        buckets.push(bucket);
+      }
+      try {
+        await this.refill(buckets);
+        this.failure = null;
+        for (const bucket of buckets) this.serve(bucket);
+      } catch (cause) {
+        this.lease = null;
+        const error = explain(cause, this.subject);
+        if (error.code === "lease-not-found") for (const bucket of buckets) this.serve(bucket);
+        else this.failAll(error);
+      }
+    }
+    this.isRefilling = false;
+  }
+
+  private async refill(buckets: readonly Bucket[]): Promise<void> {
+    const { caller, clock, history } = this.coordinator;
+    const endMs = clock.nowMs() + this.timeoutMs;
+    const lease = await this.leaseFor(
+      Math.max(...buckets.map(({ startMs }) => startMs)),
+      buckets.length,
+      this.timeoutMs,
+    );
+    const plans = buckets.map((bucket) => ({ bucket, before: bucket.taken, permits: this.batchOf(bucket) }));
+    const takes = plans.map(({ bucket, before, permits }) => {
+      const key = this.keyOf(bucket);
+      return beginTxn(caller)
+        .if(before === 0 ? compare.missing(key) : compare.value(key).equals(String(before)))
+        .do(op.put(key, String(before + permits), { lease }))
+        .else(op.get(key))
+        .nested();
+    });
+    // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
+    const result = await beginTxn(caller)
+      .do(...takes)
+      .commit({ timeoutMs: Math.max(1, endMs - clock.nowMs()), repeatable: true });
+    if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
+    for (const [index, { bucket, before, permits }] of plans.entries()) {
+      const take = result.results[index];
+      if (take === undefined || bucket.revision > result.revision) continue;
+      bucket.revision = result.revision;
+      if (take.succeeded) bucket.available += permits;
+      bucket.taken = take.succeeded ? before + permits : this.readTaken(take.results[0]?.text());
+    }
+    history.noteWrite(`${this.prefix}reset`, result.revision);
+    if (!this.isWatching) void this.watchResets(result.revision + 1);
+  }
+
+  /** A value that another program has damaged counts as a used-up window. */
+  private readTaken(text: string | undefined): number {
+    if (text === undefined) return 0;
+    return /^[1-9]\d{0,15}$/.test(text) ? Number(text) : this.limit;
+  }
+
+  private batchOf({ waiting, available, used, taken }: Bucket): number {
+    const untaken = Math.max(0, this.limit - taken);
+    let needed = 0;
+    for (const { cost } of waiting) if (needed + cost <= available + untaken) needed += cost;
+    const inAdvance = Math.min(this.batchSize, used, Math.ceil(untaken / 8));
+    return Math.min(untaken, Math.max(1, needed - available, inAdvance));
+  }
+
+  /** Decides the waiting requests in order. Those of a window that has ended move to the current one. */
+  private serve(previous: Bucket): void {
+    const requests = previous.waiting;
+    previous.waiting = [];
+    this.hungry.delete(previous);
+    const current = this.bucketOf(previous.key);
+    const bucket = current.startMs === previous.startMs ? previous : current;
+    const nowMs = this.coordinator.clock.nowMs();
+    for (const request of requests) {
+      const decision = bucket.waiting.length === 0 ? this.decide(bucket, request.cost) : null;
+      if (decision === null && nowMs < request.endMs) {
+        bucket.waiting.push(request);
+        continue;
+      }
+      this.waitingCount--;
+      if (decision !== null) request.result.resolve(decision);
+      else
+        request.result.reject(busyError(`${this.subject} is busy: no decision within ${this.timeoutMs} ms`));
+    }
+    if (bucket.waiting.length > 0) this.hungry.add(bucket);
+  }
+
+  private failAll(error: ClientError): void {
+    this.failure = error;
+    for (const bucket of this.hungry) for (const { result } of bucket.waiting.splice(0)) result.reject(error);
+    this.hungry.clear();
+    this.waitingCount = 0;
+  }
+
+  private keyOf({ startMs, key }: Bucket): string {
+    return `${this.prefix}${startMs}-${this.windowMs}/${key}`;
+  }
+
+  /** A lease that outlives the window. Short windows share one. */
+  private async leaseFor(startMs: number, writes: number, timeoutMs: number): Promise<bigint> {
+    const { coordinator } = this;
+    const nowMs = coordinator.clock.nowMs();
+    // The leader's clock may run 5 % faster.
+    const neededMs = 1.05 * Math.max(0, startMs + this.windowMs - coordinator.wallMs()) + clockSkewMsMax;
+    if (
+      this.lease === null ||
+      this.lease.endMs < nowMs + neededMs ||
+      this.lease.writes >= writesPerLeaseMax
+    ) {
+      const ttlSeconds = Math.ceil((neededMs + clockSkewMsMax) / 1_000);
+      const id = await grantExpiringLease(coordinator.caller, ttlSeconds, { timeoutMs });
+      this.lease = { id, endMs: nowMs + ttlSeconds * 1_000, writes: 0 };
+    }
+    this.lease.writes += writes;
+    return this.lease.id;
+  }
+
+  private async watchResets(startRevision: number): Promise<void> {
+    this.isWatching = true;
+    try {
+      const options = {
+        key: `${this.prefix}reset`,
+        startRevision,
+        without: "deletes",
+        onCompacted: "restart",
+      } as const;
+      for await (const { keyValue } of new Watch(this.coordinator.watches, options).events())
+        this.forget(keyValue.text(), keyValue.modRevision);
+    } catch {
+      // The next transaction starts another watch. A missed reset only keeps a key limited until its window ends.
+    }
+    this.isWatching = false;
+  }
+
+  private forget(key: string, revision: number): void {
+    const bucket = this.buckets.get(key);
+    if (bucket !== undefined && bucket.revision < revision)
+      Object.assign(bucket, { taken: 0, revision, available: 0, used: 0 });
+  }
+}
+
+function storedKey(key: string): string {
+  if (typeof key !== "string")
+    throw new ClientError("invalid", `the key of a rate limit must be a string, not ${typeof key}`);
+  return key.length <= keyLengthMax ? key.toWellFormed() : createHash("sha256").update(key).digest("hex");
+}

@@ -1,0 +1,197 @@
+/**
+ * The rules of a schedule, as a pure function from its record to the next one. Every replica applies them, and the
+ * store accepts one result.
+ */
+
+import { type ActiveRun, type PastRun, runId, type ScheduleState } from "./schedule-state.ts";
+import type { Slots } from "./slots.ts";
+
+/** The options that decide what runs. `ScheduleOptions` documents them. */
+export type ScheduleRules = {
+  readonly cron: string;
+  readonly timezone: string;
+  readonly slots: Slots;
+  readonly delivery: "at-most-once" | "at-least-once";
+  readonly missed: "skip" | "latest" | "all";
+  readonly overlap: "skip" | "wait" | "allow";
+  readonly graceMs: number;
+  readonly attemptsMax: number;
+};
+
+/** How an attempt on this replica ended. */
+export type RunOutcome = Pick<PastRun, "status" | "detail" | "endedAt">;
+
+/** What one replica knows besides the record. */
+export type ReplicaView = {
+  readonly replica: string;
+  readonly nowMs: number;
+  /** When this replica's program created the schedule. */
+  readonly sinceMs: number;
+  /** Whether the record has had this replica's expression. Until then the replica writes it. */
+  readonly isRegistered: boolean;
+  readonly mayClaim: boolean;
+  /** The lease for a claim. */
+  readonly lease: string;
+  readonly outcomeOf: (run: ActiveRun) => RunOutcome | null;
+  /** Whether the key of an attempt exists. */
+  readonly isAlive: (run: ActiveRun) => boolean;
+};
+
+/** The next record, with what it ends and starts. If `state` is the given one, nothing is due before `wakeAtMs`. */
+export type Step = {
+  readonly state: ScheduleState;
+  readonly ended: readonly ActiveRun[];
+  readonly claimed: ActiveRun | null;
+  readonly wakeAtMs: number | null;
+};
+
+const historyMax = 10;
+/** With `overlap: "allow"`, further slots wait. */
+const activeMax = 64;
+const retryDelayMsMin = 1_000;
+const retryDelayMsMax = 60_000;
+
+/** Computes a replica's next write. `stored` is null if the schedule is new. */
+export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, view: ReplicaView): Step {
+  const { cron, timezone, slots } = rules;
+  let state = stored ?? {
+    version: 1,
+    cron,
+    timezone,
+    cursor: view.sinceMs,
+    next: null,
+    active: [],
+    history: [],
+  };
+  // A new expression has missed nothing before it was deployed.
+  const isOwn = state.cron === cron && state.timezone === timezone;
+  const before = isOwn ? state : { ...state, cron, timezone, cursor: Math.max(state.cursor, view.sinceMs) };
+  state = before;
+  const ended: ActiveRun[] = [];
+  for (const run of before.active) {
+    if (run.lease === null) continue;
+    const outcome = view.outcomeOf(run) ?? (view.isAlive(run) ? null : lost(view.nowMs));
+    if (outcome === null) continue;
+    ended.push(run);
+    state = endRun(state, run, outcome, rules);
+  }
+  let claimed: ActiveRun | null = null;
+  if (view.mayClaim) ({ state, claimed } = claim(state, rules, view));
+  if (stored !== null && state === before && (isOwn || view.isRegistered))
+    return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules) : null };
+  return { state: { ...state, next: slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
+}
+
+function lost(endedAt: number): RunOutcome {
+  return { status: "lost", detail: "", endedAt };
+}
+
+function endRun(
+  state: ScheduleState,
+  run: ActiveRun,
+  outcome: RunOutcome,
+  rules: ScheduleRules,
+): ScheduleState {
+  const { slot, attempt, replica, startedAt } = run;
+  const active = state.active.filter((other) => runId(other) !== runId(run));
+  const recorded = record(state, { slot, attempt, replica, startedAt, ...outcome });
+  if (outcome.status !== "succeeded" && rules.delivery === "at-least-once" && attempt < rules.attemptsMax) {
+    const delayMs =
+      outcome.status === "lost" ? 0 : Math.min(retryDelayMsMax, retryDelayMsMin * 2 ** (attempt - 1));
+    // Zero, not this replica's time, which may be ahead of the others'.
+    return {
+      ...recorded,
+      active: [...active, { ...run, lease: null, retryAt: delayMs === 0 ? 0 : outcome.endedAt + delayMs }],
+    };
+  }
+  // Slots that were due before the run began are missed ones. So are those after a death, whose time nobody knows.
+  const isOverlap =
+    rules.overlap === "skip" &&
+    outcome.status !== "lost" &&
+    (rules.slots.next(state.cursor) ?? 0) > startedAt;
+  const rest = { ...recorded, active };
+  return isOverlap
+    ? skip(
+        rest,
+        rules,
+        outcome.endedAt,
+        { replica, nowMs: outcome.endedAt },
+        "the previous run had not ended",
+      )
+    : rest;
+}
+
+function claim(
+  state: ScheduleState,
+  rules: ScheduleRules,
+  view: ReplicaView,
+): Pick<Step, "state" | "claimed"> {
+  const { replica, nowMs, lease } = view;
+  const start = (slot: number, attempt: number): ActiveRun => ({
+    slot,
+    attempt,
+    replica,
+    startedAt: nowMs,
+    lease,
+    retryAt: null,
+  });
+  const retry = state.active.find(({ retryAt }) => retryAt !== null && retryAt <= nowMs);
+  if (retry !== undefined) {
+    const claimed = start(retry.slot, retry.attempt + 1);
+    return {
+      state: { ...state, active: state.active.map((run) => (run === retry ? claimed : run)) },
+      claimed,
+    };
+  }
+  const first = isBlocked(state, rules) ? null : rules.slots.next(state.cursor);
+  if (first === null || first > nowMs) return { state, claimed: null };
+  const slot = rules.missed === "all" ? first : (rules.slots.last(state.cursor, nowMs) ?? first);
+  const reason = "no replica could run it in time";
+  if (rules.missed === "skip" && nowMs - slot > rules.graceMs)
+    return { state: skip(state, rules, slot, view, reason), claimed: null };
+  const claimed = start(slot, 1);
+  const skipped = slot === first ? state : skip(state, rules, slot - 1, view, reason);
+  return { state: { ...skipped, cursor: slot, active: [...state.active, claimed] }, claimed };
+}
+
+/** Moves the cursor past the slots up to `untilMs`, and records them as one entry. */
+function skip(
+  state: ScheduleState,
+  { slots }: ScheduleRules,
+  untilMs: number,
+  { replica, nowMs }: Pick<ReplicaView, "replica" | "nowMs">,
+  reason: string,
+): ScheduleState {
+  const first = slots.next(state.cursor);
+  const last = slots.last(state.cursor, untilMs);
+  if (first === null || last === null) return state;
+  const detail =
+    last === first ? reason : `${reason}; all slots up to ${new Date(last).toISOString()} were skipped`;
+  const entry = {
+    slot: first,
+    attempt: 0,
+    replica,
+    startedAt: nowMs,
+    endedAt: nowMs,
+    status: "skipped",
+    detail,
+  } as const;
+  return { ...record(state, entry), cursor: last };
+}
+
+function record(state: ScheduleState, run: PastRun): ScheduleState {
+  return { ...state, history: [run, ...state.history].slice(0, historyMax) };
+}
+
+function isBlocked({ active }: ScheduleState, { overlap }: ScheduleRules): boolean {
+  return active.length >= (overlap === "allow" ? activeMax : 1);
+}
+
+function wakeTime(state: ScheduleState, rules: ScheduleRules): number | null {
+  const times = [
+    ...state.active.map(({ retryAt }) => retryAt),
+    isBlocked(state, rules) ? null : rules.slots.next(state.cursor),
+  ];
+  const due = times.filter((time) => time !== null);
+  return due.length === 0 ? null : Math.min(...due);
+}

@@ -1,0 +1,65 @@
+/**
+ * The times at which a cron expression fires. All are milliseconds since 1970.
+ */
+
+import { Cron } from "croner";
+import { checkText } from "../../arguments.ts";
+import { ClientError } from "../../client-error.ts";
+
+/** The slots of a schedule. */
+export class Slots {
+  private readonly cron: Cron;
+  /** The latest question and its answer. A calculation in a time zone takes a quarter of a millisecond. */
+  private cached: readonly [afterMs: number, nextMs: number | null] | null = null;
+
+  /** Throws ClientError `invalid`. */
+  constructor(expression: string, timezone: string, nowMs: number) {
+    checkText("a cron expression", expression, 200);
+    checkText("timezone", timezone, 100);
+    try {
+      if (timezone !== "UTC") new Intl.DateTimeFormat("en", { timeZone: timezone });
+    } catch (cause) {
+      throw new ClientError("invalid", `"${timezone}" is not a time zone`, {
+        remedy: 'use an IANA name such as "Europe/Berlin"',
+        cause,
+      });
+    }
+    const remedy =
+      'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
+    try {
+      // The library would take a text with a colon for a date.
+      if (expression.includes(":")) throw new Error("it has a colon");
+      this.cron = new Cron(expression, timezone === "UTC" ? { utcOffset: 0 } : { timezone });
+    } catch (cause) {
+      throw new ClientError(
+        "invalid",
+        `"${expression}" is not a cron expression: ${(cause as Error).message}`,
+        { remedy, cause },
+      );
+    }
+    // An expression with a year may be over; that must not keep the program from starting.
+    if (this.next(nowMs) === null && this.next(0) === null)
+      throw new ClientError("invalid", `the cron expression "${expression}" matches no date`, { remedy });
+  }
+
+  /** The first slot after `afterMs`; null if there is none. */
+  next(afterMs: number): number | null {
+    if (this.cached?.[0] !== afterMs)
+      this.cached = [afterMs, this.cron.nextRun(new Date(afterMs))?.getTime() ?? null];
+    return this.cached[1];
+  }
+
+  /** The last slot in `(afterMs, untilMs]`; null if there is none. It bisects, because the span may hold millions. */
+  last(afterMs: number, untilMs: number): number | null {
+    let found = this.next(afterMs);
+    if (found === null || found > untilMs) return null;
+    // There is no slot in (high, untilMs]. The first step tries the usual case, in which only one slot is due.
+    let high = untilMs;
+    for (let middle = found; found < high; middle = Math.floor((found + high) / 2)) {
+      const next = this.next(middle);
+      if (next !== null && next <= untilMs && next > middle) found = next;
+      else high = middle;
+    }
+    return found;
+  }
+}

@@ -1,0 +1,381 @@
+/**
+ * A map that every replica reads from its own memory.
+ */
+
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { checkFunction, checkInteger, checkText } from "../arguments.ts";
+import { ClientError } from "../client-error.ts";
+import { backOffMs, pause } from "../clock.ts";
+import type { KeyValue } from "../keys/key-value.ts";
+import { get, put, remove } from "../keys/kv.ts";
+import { op } from "../keys/operation.ts";
+import { toBytes } from "../keys/selection.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import type { Coordinator, ErrorListener } from "./coordinator.ts";
+import { busyError, explain } from "./errors.ts";
+import { grantExpiringLease } from "./expiring-lease.ts";
+import { encodeJson, freeze } from "./json-value.ts";
+import { type KeyChange, Mirror } from "./mirror.ts";
+import { type StandardSchema, validate } from "./standard-schema.ts";
+
+/** Options of `map`. */
+export type SharedMapOptions<Value, Input = Value> = {
+  /** Validates values before they are written and when they arrive. A stored value that fails counts as missing. */
+  readonly schema?: StandardSchema<Input, Value>;
+  /** The lifetime of an entry after its latest write. Default: no limit. */
+  readonly ttlSeconds?: number;
+  /** The map is stale when it may lack changes that are older than this; default 5,000. */
+  readonly staleAfterMs?: number;
+  /** Receives invalid stored values and the errors of listeners. Default: the client's `onEvent`, or a process warning. */
+  readonly onError?: ErrorListener;
+};
+
+/** Options of a map's `set` and `update`. */
+export type MapWriteOptions = {
+  /** The entry's lifetime from now. Default: the map's; without one, `update` keeps the entry's and `set` removes it. */
+  readonly ttlSeconds?: number;
+};
+
+/** A change of one entry. `value` is undefined if it was deleted, and `previous` if it is new. */
+export type MapChange<Value> = {
+  readonly key: string;
+  readonly value: Value | undefined;
+  readonly previous: Value | undefined;
+};
+
+const optionNames: OptionNames<SharedMapOptions<unknown>> = {
+  schema: true,
+  ttlSeconds: true,
+  staleAfterMs: true,
+  onError: true,
+};
+const keyLengthMax = 1_024;
+const entriesMax = 100_000;
+/** Ten years. */
+const ttlSecondsMax = 315_360_000;
+
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/**
+ * A replicated map of JSON values. Reads are synchronous and may lag behind other replicas' writes; values are frozen.
+ * Writes are durable when they resolve, and then visible here unless the map is stale. They throw ClientError `invalid`,
+ * `too-large`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
+ */
+export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]>, AsyncDisposable {
+  readonly name: string;
+  private readonly coordinator: Coordinator;
+  private readonly subject: string;
+  private readonly prefix: string;
+  private readonly options: SharedMapOptions<Value, Input>;
+  private readonly staleAfterMs: number;
+  private readonly mirror: Mirror;
+  private readonly cache = new Map<string, Value>();
+  private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
+  private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
+  /** The latest update of each key that has one in progress. */
+  private readonly updates = new Map<string, Promise<unknown>>();
+  private wasStale = true;
+  private cancelTimer: () => void = () => undefined;
+
+  /** Use `client.map`. */
+  static async open<Value, Input>(
+    coordinator: Coordinator,
+    name: string,
+    options: SharedMapOptions<Value, Input>,
+  ): Promise<SharedMap<Value, Input>> {
+    const map = new SharedMap(coordinator, name, options);
+    try {
+      await map.sync();
+    } catch (error) {
+      map.close();
+      throw error;
+    }
+    return map;
+  }
+
+  private constructor(coordinator: Coordinator, name: string, options: SharedMapOptions<Value, Input>) {
+    warnOfUnknownOptions<SharedMapOptions<unknown>>("map", options, optionNames);
+    this.prefix = `${coordinator.keyOf("map", name)}/`;
+    if (options.schema !== undefined && typeof options.schema?.["~standard"]?.validate !== "function")
+      throw new ClientError(
+        "invalid",
+        "schema must implement Standard Schema, as those of Zod, Valibot and ArkType do",
+      );
+    if (options.ttlSeconds !== undefined) checkInteger("ttlSeconds", options.ttlSeconds, 1, ttlSecondsMax);
+    this.staleAfterMs = checkInteger("staleAfterMs", options.staleAfterMs ?? 5_000, 300);
+    this.name = name;
+    this.coordinator = coordinator;
+    this.subject = `map "${name}"`;
+    this.options = options;
+    this.mirror = new Mirror(coordinator, this.prefix, {
+      probeEveryMs: this.staleAfterMs / 3,
+      beforeChanges: (changes) => this.apply(changes),
+      onUpdate: () => this.checkStaleness(),
+    });
+  }
+
+  /** Whether the map may lack changes that are older than `staleAfterMs`. It still returns the last values that it saw. */
+  get isStale(): boolean {
+    return this.freshMs() <= 0;
+  }
+
+  get size(): number {
+    return this.cache.size;
+  }
+
+  get(key: string): Value | undefined {
+    return this.cache.get(key);
+  }
+
+  has(key: string): boolean {
+    return this.cache.has(key);
+  }
+
+  keys(): IterableIterator<string> {
+    return this.cache.keys();
+  }
+
+  values(): IterableIterator<Value> {
+    return this.cache.values();
+  }
+
+  entries(): IterableIterator<[string, Value]> {
+    return this.cache.entries();
+  }
+
+  [Symbol.iterator](): IterableIterator<[string, Value]> {
+    return this.cache.entries();
+  }
+
+  /** Writes an entry. */
+  set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
+    return this.write(key, async (storeKey) => {
+      const { text } = await this.encode(key, value);
+      const lease = await this.leaseFor(options);
+      return (await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })).revision;
+    });
+  }
+
+  /** Deletes an entry, and resolves to whether it existed. */
+  async delete(key: string): Promise<boolean> {
+    let hasExisted = false;
+    await this.write(key, async (storeKey) => {
+      const { deleted, revision } = await remove(this.coordinator.caller, storeKey, {});
+      hasExisted = deleted > 0;
+      return hasExisted ? revision : null;
+    });
+    return hasExisted;
+  }
+
+  /**
+   * Replaces an entry atomically, and resolves to its new value. `change` gets the store's current value, and returns
+   * undefined to delete the entry. It is called again if another replica wrote in between, so it must have no side effects.
+   * @throws the error of `change`; ClientError `busy` if other writers prevail for the client's `requestTimeoutMs`
+   */
+  async update(
+    key: string,
+    change: (current: Value | undefined) => Input | undefined | Promise<Input | undefined>,
+    options: MapWriteOptions = {},
+  ): Promise<Value | undefined> {
+    checkFunction("the change of an update", change);
+    let result: Value | undefined;
+    await this.write(key, async (storeKey) => {
+      // Updates of one process would only make each other fail. Without a quorum they fail together, not one by one.
+      const start = (): Promise<{ revision: number | null; value: Value | undefined }> =>
+        this.swap(key, storeKey, change, options);
+      const swapping = (this.updates.get(key) ?? Promise.resolve()).then(start, (cause: unknown) => {
+        if (!(cause instanceof ClientError) || explain(cause, this.subject).code !== "no-quorum")
+          return start();
+        throw new ClientError("unavailable", "the update before this one has failed", { cause });
+      });
+      this.updates.set(key, swapping);
+      try {
+        const { revision, value } = await swapping;
+        result = value;
+        return revision;
+      } finally {
+        if (this.updates.get(key) === swapping) this.updates.delete(key);
+      }
+    });
+    return result;
+  }
+
+  /** Resolves when the map has every change that was made before the call. Throws ClientError `no-quorum`. */
+  async sync(): Promise<void> {
+    try {
+      await this.mirror.sync(this.coordinator.caller.settings.requestTimeoutMs);
+    } catch (error) {
+      throw explain(error, this.subject);
+    }
+  }
+
+  /**
+   * Calls the listener after each change, of any replica. After an interruption, only the difference may be reported.
+   * Returns the function that removes the listener.
+   */
+  onChange(listener: (change: MapChange<Value>) => unknown): () => void {
+    checkFunction("the listener", listener);
+    this.changeListeners.add(listener);
+    return () => this.changeListeners.delete(listener);
+  }
+
+  /** Calls the listener whenever `isStale` changes. Returns the function that removes the listener. */
+  onStale(listener: (isStale: boolean) => unknown): () => void {
+    checkFunction("the listener", listener);
+    this.staleListeners.add(listener);
+    return () => this.staleListeners.delete(listener);
+  }
+
+  /** Stops following the store. The map keeps its values and is stale from now on. */
+  close(): void {
+    this.mirror.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close();
+  }
+
+  /** Runs a write, which resolves to its revision or to null if nothing changed, and waits for the cache to follow. */
+  private async write(key: string, perform: (storeKey: string) => Promise<number | null>): Promise<void> {
+    const storeKey = this.prefix + checkText(`a key of ${this.subject}`, key, keyLengthMax);
+    const { mirror } = this;
+    if (mirror.signal.aborted) throw new ClientError("closed", `${this.subject} is closed`);
+    const revision = await perform(storeKey).catch((error: unknown) => {
+      throw error instanceof ClientError ? explain(error, this.subject) : error;
+    });
+    // The write has succeeded, so a cache that cannot follow is no error. It has become stale by then.
+    if (revision === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
+    else {
+      this.coordinator.history.noteWrite(storeKey, revision);
+      await mirror.until(() => mirror.revision >= revision, this.staleAfterMs);
+    }
+  }
+
+  private async swap(
+    key: string,
+    storeKey: string,
+    change: (current: Value | undefined) => Input | undefined | Promise<Input | undefined>,
+    options: MapWriteOptions,
+  ): Promise<{ revision: number | null; value: Value | undefined }> {
+    const { caller, clock, random } = this.coordinator;
+    const { requestTimeoutMs } = caller.settings;
+    const endMs = clock.nowMs() + requestTimeoutMs;
+    let current = await get(caller, storeKey, {});
+    for (let conflicts = 0; ; conflicts++) {
+      const input = await change(await this.decode(key, current).catch(() => undefined));
+      if (input === undefined && current === null) return { revision: null, value: undefined };
+      const next = input === undefined ? null : await this.encode(key, input);
+      const lease = next === null ? null : await this.leaseFor(options);
+      const lifetime = lease === null ? { keepLease: current !== null && current.lease !== 0n } : { lease };
+      const result = await beginTxn(caller)
+        .if(compare.modRevision(storeKey).equals(current?.modRevision ?? 0))
+        .do(next === null ? op.delete(storeKey) : op.put(storeKey, next.text, lifetime))
+        .else(op.get(storeKey))
+        .commit();
+      if (result.succeeded) return { revision: result.revision, value: next?.value };
+      if (clock.nowMs() >= endMs)
+        throw busyError(
+          `${this.subject} is busy: other replicas have changed "${key}" ${conflicts + 1} times during one update`,
+        );
+      current = result.results[0];
+      if (conflicts === 0) continue;
+      await pause(clock, backOffMs(1, random) * random(), caller.lifetime);
+      current = await get(caller, storeKey, {});
+    }
+  }
+
+  private async leaseFor({
+    ttlSeconds = this.options.ttlSeconds,
+  }: {
+    readonly ttlSeconds?: number | undefined;
+  }): Promise<bigint | null> {
+    if (ttlSeconds === undefined) return null;
+    return grantExpiringLease(
+      this.coordinator.caller,
+      checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax),
+      {},
+    );
+  }
+
+  /** The schema checks what readers will parse, which differs from the input if that has a Date. */
+  private async encode(key: string, input: Input): Promise<{ text: string; value: Value }> {
+    if (this.mirror.size >= entriesMax && !this.cache.has(key)) {
+      const remedy = "every replica holds a map in memory; delete entries, or use the client's put and get";
+      throw new ClientError("too-large", `${this.subject} has ${entriesMax} entries`, { remedy });
+    }
+    const text = encodeJson(input, this.subjectOf(key));
+    return { text, value: await this.check(key, JSON.parse(text)) };
+  }
+
+  private async decode(key: string, keyValue: KeyValue | null): Promise<Value | undefined> {
+    if (keyValue === null) return undefined;
+    let parsed: unknown;
+    try {
+      parsed = keyValue.json();
+    } catch {
+      throw new ClientError("invalid", `${this.subjectOf(key)} is not JSON`, {
+        remedy: "write or delete the entry",
+      });
+    }
+    return this.check(key, parsed);
+  }
+
+  private async check(key: string, parsed: unknown): Promise<Value> {
+    const { schema } = this.options;
+    return freeze(
+      schema === undefined ? (parsed as Value) : await validate(schema, parsed, this.subjectOf(key)),
+    );
+  }
+
+  private subjectOf(key: string): string {
+    return `the value of ${JSON.stringify(key)} in ${this.subject}`;
+  }
+
+  /** Readers never see a part of a revision: the cache changes only after all values are validated. */
+  private async apply(changes: readonly KeyChange[]): Promise<void> {
+    const prefixBytes = toBytes(this.prefix).length;
+    const decoded: (readonly [string, Value | undefined])[] = [];
+    for (const change of changes) {
+      const key = decoder.decode(change.key.subarray(prefixBytes));
+      decoded.push([
+        key,
+        await this.decode(key, change.keyValue).catch((error: unknown) => this.report(error)),
+      ]);
+    }
+    const applied = decoded.map(([key, value]): MapChange<Value> => {
+      const previous = this.cache.get(key);
+      if (value === undefined) this.cache.delete(key);
+      else this.cache.set(key, value);
+      return { key, value, previous };
+    });
+    for (const change of applied)
+      if (change.value !== undefined || change.previous !== undefined)
+        this.emit(this.changeListeners, change);
+  }
+
+  private freshMs(): number {
+    return this.mirror.signal.aborted
+      ? 0
+      : this.mirror.confirmedMs + this.staleAfterMs - this.coordinator.clock.nowMs();
+  }
+
+  private checkStaleness(): void {
+    this.cancelTimer();
+    const freshMs = this.freshMs();
+    if (freshMs > 0) this.cancelTimer = this.coordinator.clock.after(freshMs, () => this.checkStaleness());
+    if (this.wasStale === freshMs <= 0) return;
+    this.wasStale = freshMs <= 0;
+    if (!this.mirror.signal.aborted) this.emit(this.staleListeners, this.wasStale);
+  }
+
+  private emit<Event>(listeners: ReadonlySet<(event: Event) => unknown>, event: Event): void {
+    for (const listener of [...listeners]) {
+      const call = async (): Promise<unknown> => listener(event);
+      call().catch((error: unknown) => this.report(error));
+    }
+  }
+
+  private report(error: unknown): undefined {
+    this.coordinator.report(this.subject, error, this.options.onError);
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * A task that runs on one replica at a time.
+ */
+
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { checkFunction, checkInteger } from "../arguments.ts";
+import { ClientError } from "../client-error.ts";
+import { backOffMs, pause } from "../clock.ts";
+import { acquireFirstPosition, type QueuePosition } from "../locks/queue.ts";
+import { type Coordinator, type ErrorListener, onAbort, releaseTimeoutMs } from "./coordinator.ts";
+import { explain, stoppedError } from "./errors.ts";
+import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
+
+/** The work of a singleton. It must stop when the signal is aborted. */
+export type SingletonTask = (hold: Hold) => unknown;
+
+/** Options of `singleton`. */
+export type SingletonOptions = {
+  /** How long a replica that has died blocks the others. Default: the client's `coordination.ttlSeconds`, 10. */
+  readonly ttlSeconds?: number;
+  /** The wait after the task has failed. It doubles with each failure in a row, up to 30 s; default 500. */
+  readonly restartDelayMs?: number;
+  /** How long a stop waits for the task to end before another replica may take over; default 5,000. */
+  readonly stopTimeoutMs?: number;
+  /** Receives the task's errors, `lost` and `no-quorum`. Default: the client's `onEvent`, or a process warning. */
+  readonly onError?: ErrorListener;
+};
+
+const optionNames: OptionNames<SingletonOptions> = {
+  ttlSeconds: true,
+  restartDelayMs: true,
+  stopTimeoutMs: true,
+  onError: true,
+};
+
+/** A task that has run for this long starts again with the shortest delay. */
+const restartDelayMsMax = 30_000;
+
+/**
+ * This replica's candidacy for a task. Replicas take over in the order in which they joined the queue. A task that
+ * returns keeps its replica the holder and is not called again until the role comes back. A task that throws gives up the role.
+ */
+export class Singleton implements AsyncDisposable {
+  readonly name: string;
+  private readonly coordinator: Coordinator;
+  private readonly subject: string;
+  private readonly key: string;
+  private readonly task: SingletonTask;
+  private readonly settings: Required<Omit<SingletonOptions, "onError">>;
+  private readonly onError: ErrorListener | undefined;
+  private readonly stopping = new AbortController();
+  private readonly running: Promise<void>;
+  private position: QueuePosition | null = null;
+
+  /** Use `client.singleton`. */
+  constructor(coordinator: Coordinator, name: string, task: SingletonTask, options: SingletonOptions) {
+    warnOfUnknownOptions("singleton", options, optionNames);
+    this.key = coordinator.keyOf("singleton", name);
+    checkFunction("the task of a singleton", task);
+    this.name = name;
+    this.coordinator = coordinator;
+    this.subject = `singleton "${name}"`;
+    this.task = task;
+    this.settings = {
+      ttlSeconds: coordinator.ttlSeconds(options.ttlSeconds),
+      restartDelayMs: checkInteger("restartDelayMs", options.restartDelayMs ?? 500, 1),
+      stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
+    };
+    this.onError = options.onError;
+    const remove = coordinator.add("jobs", this);
+    this.running = this.run().finally(remove);
+  }
+
+  /** Whether this replica holds the role now. Reads the clock. */
+  get isActive(): boolean {
+    return this.position?.isHeld() ?? false;
+  }
+
+  /** Aborts the task's signal, waits for the task to end, and hands over to the next replica. Never rejects. */
+  stop(): Promise<void> {
+    this.stopping.abort();
+    return this.running;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  private async run(): Promise<void> {
+    const { clock, random, caller } = this.coordinator;
+    const signal = AbortSignal.any([this.stopping.signal, caller.lifetime]);
+    let taskFailures = 0;
+    while (!signal.aborted) {
+      const position = await this.acquire(signal);
+      if (position === null) return;
+      const startMs = clock.nowMs();
+      const hasFailed = await this.serve(position, signal);
+      if (!hasFailed || clock.nowMs() - startMs > restartDelayMsMax) taskFailures = 0;
+      if (!hasFailed) continue;
+      const { restartDelayMs } = this.settings;
+      const delayMs = Math.min(
+        Math.max(restartDelayMs, restartDelayMsMax),
+        restartDelayMs * 2 ** taskFailures++,
+      );
+      await pause(clock, delayMs * (1 + random() / 4), signal);
+    }
+  }
+
+  /** Resolves to null when stopped. */
+  private async acquire(signal: AbortSignal): Promise<QueuePosition | null> {
+    const { coordinator } = this;
+    const value = JSON.stringify({ replica: coordinator.replica });
+    let reported = "";
+    for (let failures = 1; !signal.aborted; failures++) {
+      try {
+        const { ttlSeconds } = this.settings;
+        return (await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal })).turn;
+      } catch (cause) {
+        const error = explain(cause, this.subject);
+        // A replica that only loses its queue position has lost nothing that its program knew of.
+        if (!signal.aborted && error.code !== "lease-lost" && error.code !== reported) {
+          reported = error.code;
+          this.report(error);
+        }
+        await pause(coordinator.clock, backOffMs(failures, coordinator.random), signal);
+      }
+    }
+    return null;
+  }
+
+  /** Runs the task until the role ends, and releases the role. Resolves to whether the task failed. */
+  private async serve(position: QueuePosition, stopped: AbortSignal): Promise<boolean> {
+    const { key, fencingToken, lease } = position;
+    const { hold, end } = createHold(this.subject, key, fencingToken, lease, position.signal);
+    const forget = onAbort(stopped, () => end(stoppedError(this.subject)));
+    let hasFailed = false;
+    this.position = position;
+    const call = async (): Promise<unknown> => position.isHeld() && !hold.signal.aborted && this.task(hold);
+    const finished = call().catch((error: unknown) => {
+      if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;
+      hasFailed = true;
+      end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));
+      this.report(error);
+    });
+    await aborted(hold.signal);
+    this.position = null;
+    forget();
+    if ((hold.signal.reason as ClientError).code === "lost") this.report(hold.signal.reason);
+    await this.awaitEnd(finished, stopped);
+    await lease.revoke({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+    return hasFailed;
+  }
+
+  /** One process never runs the task twice at once, so only a stop gives up waiting for it. */
+  private async awaitEnd(finished: Promise<unknown>, stopped: AbortSignal): Promise<void> {
+    const stop = Promise.withResolvers<void>();
+    const forget = onAbort(stopped, () => stop.resolve());
+    await Promise.race([finished, stop.promise]);
+    forget();
+    const { stopTimeoutMs } = this.settings;
+    if (await this.coordinator.settlesWithin(finished, stopTimeoutMs)) return;
+    const remedy = "make the task stop when its signal is aborted, or raise stopTimeoutMs";
+    this.report(
+      new ClientError("timeout", `${this.subject} still runs ${stopTimeoutMs} ms after its stop`, { remedy }),
+    );
+  }
+
+  private report(error: unknown): void {
+    this.coordinator.report(this.subject, error, this.onError);
+  }
+}
+
+function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => onAbort(signal, () => resolve()));
+}
