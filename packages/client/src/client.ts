@@ -260,6 +260,7 @@ export class Client implements AsyncDisposable {
       options?.limit,
       options?.windowMs,
       options?.batchSize,
+      options?.keysMax,
       options?.timeoutMs,
     ];
     return this.coordinator.share(id.join("/"), () => new RateLimiter(this.coordinator, name, options));

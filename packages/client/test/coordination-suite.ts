@@ -27,6 +27,7 @@ const everySecond = "* * * * * *";
 /** The shortest TTL of etcd. */
 const ttlSeconds = 2;
 const year = 365 * 86_400_000;
+const patient = { windowMs: year, timeoutMs: 30_000 };
 
 /** Registers the tests. They use different names, and mostly wait, so they run concurrently. */
 export function coordinationSuite({ replicas, connect }: CoordinationBackend): void {
@@ -304,6 +305,22 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
       assert.equal(await replicas()[1].counter("hits").add(-500), 1_000);
     });
 
+    test("no replica starves while all of them add to a counter without a break", async () => {
+      const added = [0, 0, 0];
+      await Promise.all(
+        replicas().map(async (client, index) => {
+          while (added.some((count) => count < 5)) {
+            await client.counter("contended").add();
+            added[index] = (added[index] ?? 0) + 1;
+          }
+        }),
+      );
+      assert.equal(
+        await replicas()[0].counter("contended").get(),
+        added.reduce((sum, count) => sum + count),
+      );
+    });
+
     test("a counter hands out unique numbers from batches", async () => {
       const take = async (client: Client): Promise<number[]> => {
         const numbers = [];
@@ -316,7 +333,7 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
     });
 
     test("a rate limit holds across replicas, and rejects without writes", async () => {
-      const limiters = replicas().map((client) => client.rateLimit("api", { limit: 300, windowMs: year }));
+      const limiters = replicas().map((client) => client.rateLimit("api", { limit: 300, ...patient }));
       const flood = async (requests: number): Promise<number> => {
         let allowed = 0;
         await Promise.all(
@@ -328,13 +345,15 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
         return allowed;
       };
       assert.equal(await flood(400), 300);
-      const [before] = await replicas()[0].getAll("/quorate/rate-limit/api/");
-      assert.ok(
-        before !== undefined && before.version < 70 && before.lease !== 0n,
-        `${before?.version} writes`,
-      );
+      const writes = async (): Promise<number> => {
+        const stored = await replicas()[0].getAll("/quorate/rate-limit/api/");
+        assert.ok(stored.every(({ lease }) => lease !== 0n));
+        return stored.reduce((sum, { version }) => sum + version, 0);
+      };
+      const before = await writes();
+      assert.ok(before < 70, `${before} writes`);
       assert.equal(await flood(1_000), 0);
-      assert.equal(await versionOf(before.keyText()), before.version);
+      assert.equal(await writes(), before);
       const { retryAfterMs, resetAtMs, remaining } = (await limiters[0]?.consume("alice")) ?? assert.fail();
       assert.ok(retryAfterMs > 0 && resetAtMs % year === 0 && remaining === 0);
       await limiters[1]?.reset("alice");
@@ -342,20 +361,21 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
     });
 
     test("a rate limit keeps keys apart, serves many in one write, and takes refunds", async () => {
-      const limiter = replicas()[0].rateLimit("many", { limit: 2, windowMs: year });
+      const limiter = replicas()[0].rateLimit("many", { limit: 2, keysMax: 200, ...patient });
       const keys = Array.from({ length: 200 }, (_, index) => `${"long".repeat(index)}/${index}`);
       const results = await Promise.all(keys.map((key) => limiter.consume(key, 2)));
       assert.ok(results.every(({ isAllowed }) => isAllowed));
       const stored = await replicas()[0].getAll("/quorate/rate-limit/many/");
       assert.deepEqual([stored.length, new Set(stored.map(({ modRevision }) => modRevision)).size], [200, 2]);
       assert.equal((await limiter.consume("/0")).isAllowed, false);
+      await assert.rejects(limiter.consume("one too many"), { code: "busy", message: /keysMax/ });
       limiter.refund("/0");
       assert.equal((await limiter.consume("/0", 2)).isAllowed, false);
       assert.equal((await limiter.consume("/0")).isAllowed, true);
     });
 
     test("a rate limit starts afresh in each window", async () => {
-      const limiter = replicas()[1].rateLimit("windows", { limit: 2, windowMs: 500 });
+      const limiter = replicas()[1].rateLimit("windows", { limit: 2, ...patient, windowMs: 500 });
       const allowed = new Map<number, number>();
       await until(async () => {
         const { isAllowed, resetAtMs } = await limiter.consume();

@@ -67,9 +67,7 @@ export class Coordinator {
   keyOf(kind: Kind, name: string): string {
     if (this.caller.lifetime.aborted) throw closedError();
     checkText(`the name of a ${kind}`, name, nameLengthMax);
-    // A slash in a name would put its keys inside those of another name.
-    const escaped = name.replaceAll("%", "%25").replaceAll("/", "%2F");
-    return `${this.caller.settings.coordination.prefix}${kind}/${escaped}`;
+    return `${this.caller.settings.coordination.prefix}${kind}/${escapeName(name)}`;
   }
 
   /** Checks a primitive's `ttlSeconds`, and applies the client's default. */
@@ -145,4 +143,9 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
   if (signal?.aborted) listener();
   else signal?.addEventListener("abort", listener, { once: true });
   return () => signal?.removeEventListener("abort", listener);
+}
+
+/** A slash in a name would put its keys inside those of another name. */
+export function escapeName(name: string): string {
+  return name.replaceAll("%", "%25").replaceAll("/", "%2F");
 }

@@ -22,6 +22,7 @@ type Addition = { readonly amount: number; readonly result: PromiseWithResolvers
 
 /** The least time between two writes, which bounds a replica's load on the log. */
 const writeIntervalMs = 10;
+const writeIntervalMsMax = 200;
 const waitingMax = 1_000_000;
 const stopTimeoutMs = 5_000;
 
@@ -35,7 +36,7 @@ export class Counter {
   private known: Stored = { value: 0, exists: false };
   private waiting: Addition[] = [];
   private writing: Promise<void> | null = null;
-  private writtenMs = Number.NEGATIVE_INFINITY;
+  private nextWriteMs = Number.NEGATIVE_INFINITY;
   /** The reserved numbers that are left: `(reservedFrom, reservedTo]`. */
   private reservedFrom = 0;
   private reservedTo = 0;
@@ -104,7 +105,7 @@ export class Counter {
     const { clock, caller } = this.coordinator;
     do {
       // Even without a wait, this lets the additions of the same task join.
-      const waitMs = this.writtenMs + writeIntervalMs - clock.nowMs();
+      const waitMs = this.nextWriteMs - clock.nowMs();
       await (waitMs > 0 ? pause(clock, waitMs, caller.lifetime) : Promise.resolve());
       const additions = this.waiting;
       this.waiting = [];
@@ -114,7 +115,6 @@ export class Counter {
         const error = explain(cause, this.subject);
         for (const { result } of additions) result.reject(error);
       }
-      this.writtenMs = clock.nowMs();
     } while (this.waiting.length > 0);
     this.writing = null;
     remove();
@@ -132,6 +132,7 @@ export class Counter {
         Number.isSafeInteger(total + amount) ? (total += amount) : null,
       );
       const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
+      const sentMs = clock.nowMs();
       const result = await beginTxn(caller)
         .if(unchanged)
         .do(op.put(key, String(total)))
@@ -139,6 +140,9 @@ export class Counter {
         .commit();
       if (result.succeeded) {
         this.known = { value: total, exists: true };
+        // Without a pause longer than a write, the replica nearest to the leader would win every race.
+        const writeMs = Math.min(clock.nowMs() - sentMs, writeIntervalMsMax);
+        this.nextWriteMs = clock.nowMs() + Math.max(writeIntervalMs, writeMs * (1 + 2 * random()));
         history.noteWrite(key, result.revision);
         for (const [index, addition] of additions.entries()) {
           const after = totals[index] ?? null;
@@ -158,8 +162,8 @@ export class Counter {
         throw busyError(
           `${this.subject} is busy: other replicas have changed it ${conflicts + 1} times during one write`,
         );
-      if (conflicts < 2) continue;
-      await pause(clock, random() * writeIntervalMs * Math.min(conflicts, 20), caller.lifetime);
+      if (conflicts < 4 || random() < 0.5) continue;
+      await pause(clock, random() * writeIntervalMs * 2, caller.lifetime);
       this.known = this.read(await get(caller, key, {}));
     }
   }

@@ -1,8 +1,9 @@
 /**
  * A rate limit with fixed windows, decided in memory from permits that are taken from the store in batches.
  *
- * The store has one key per window and limited key, with the number of permits that replicas have taken. A batch grows
- * with this replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of the limit
+ * Each replica writes the number of permits that it has asked for to a key of its own, and reads all replicas' numbers in
+ * the same transaction. It gets what the others have left of the limit, so no replica can lose a race and starve. A batch
+ * grows with the replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of the limit
  * and few permits are stranded. One transaction serves many keys, and only one is in flight.
  */
 
@@ -13,7 +14,7 @@ import { ClientError, closedError } from "../client-error.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
-import type { Coordinator } from "./coordinator.ts";
+import { type Coordinator, escapeName } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
 import { grantExpiringLease } from "./expiring-lease.ts";
 
@@ -28,6 +29,8 @@ export type RateLimitOptions = {
    * less than this; 1 makes the limit exact. Default: a tenth of the limit.
    */
   readonly batchSize?: number;
+  /** Distinct keys per window on this replica, which bounds memory and the store. A further key fails with `busy`; default 100,000. */
+  readonly keysMax?: number;
   /** How long a request waits for the store before it fails with `no-quorum`; default 2,000. */
   readonly timeoutMs?: number;
 };
@@ -48,11 +51,10 @@ const optionNames: OptionNames<RateLimitOptions> = {
   limit: true,
   windowMs: true,
   batchSize: true,
+  keysMax: true,
   timeoutMs: true,
 };
 
-/** Keys in memory. The oldest is forgotten, which strands its permits but never exceeds the limit. */
-const bucketsMax = 100_000;
 const waitingMax = 100_000;
 /** etcd allows 128 operations in a transaction. */
 const bucketsPerTxnMax = 100;
@@ -74,8 +76,9 @@ type Request = {
 type Bucket = {
   readonly key: string;
   readonly startMs: number;
-  /** Permits that all replicas have taken, as of `revision`. */
+  /** Permits that all replicas have asked for, and this one's part, as of `revision`. */
   taken: number;
+  takenHere: number;
   /** When this replica last read or wrote the key; 0 if never. */
   revision: number;
   /** Permits of this replica: unused and used. */
@@ -93,7 +96,10 @@ export class RateLimiter {
   private readonly subject: string;
   private readonly prefix: string;
   private readonly batchSize: number;
+  private readonly keysMax: number;
   private readonly timeoutMs: number;
+  /** Names this limiter in its keys: the ID of its first lease, which the cluster makes unique. */
+  private taker = "";
   private startMs = 0;
   private buckets = new Map<string, Bucket>();
   /** Buckets with waiting requests, in the order of their next transaction. */
@@ -112,6 +118,7 @@ export class RateLimiter {
     warnOfUnknownOptions("rateLimit", options, optionNames);
     this.windowMs = checkInteger("windowMs", options.windowMs, 100, windowMsMax);
     this.batchSize = checkInteger("batchSize", options.batchSize ?? Math.ceil(this.limit / 10), 1);
+    this.keysMax = checkInteger("keysMax", options.keysMax ?? 100_000, 1, 10_000_000);
     this.timeoutMs = checkInteger("timeoutMs", options.timeoutMs ?? 2_000, 1);
     this.name = name;
     this.coordinator = coordinator;
@@ -125,7 +132,13 @@ export class RateLimiter {
   async consume(key = "", cost = 1): Promise<RateLimitResult> {
     checkInteger("the cost", cost, 1);
     if (this.coordinator.caller.lifetime.aborted) throw closedError();
-    const bucket = this.bucketOf(storedKey(key));
+    const stored = storedKey(key);
+    if (this.current().size >= this.keysMax && !this.buckets.has(stored)) {
+      const remedy = "raise keysMax, or shorten the window";
+      const text = `${this.subject} is busy: it has seen ${this.keysMax} keys in this window`;
+      throw new ClientError("busy", text, { remedy, isTransient: true });
+    }
+    const bucket = this.bucketOf(stored);
     const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;
     if (decision !== null) return decision;
     if (this.failure !== null && this.isRefilling) throw this.failure;
@@ -142,7 +155,8 @@ export class RateLimiter {
   /** Gives back permits that this replica has used in the current window, for its own later requests. */
   refund(key = "", cost = 1): void {
     checkInteger("the cost", cost, 1);
-    const bucket = this.bucketOf(storedKey(key));
+    const bucket = this.current().get(storedKey(key));
+    if (bucket === undefined) return;
     const permits = Math.min(cost, bucket.used);
     bucket.used -= permits;
     bucket.available += permits;
@@ -154,7 +168,10 @@ export class RateLimiter {
     try {
       const lease = await this.leaseFor(bucket.startMs, 1, this.timeoutMs);
       const { revision } = await beginTxn(this.coordinator.caller)
-        .do(op.delete(this.keyOf(bucket)), op.put(`${this.prefix}reset`, bucket.key, { lease }))
+        .do(
+          op.delete({ prefix: this.prefixOf(bucket) }),
+          op.put(`${this.prefix}reset`, bucket.key, { lease }),
+        )
         .commit({ timeoutMs: this.timeoutMs });
       this.forget(bucket.key, revision);
     } catch (error) {
@@ -163,18 +180,30 @@ export class RateLimiter {
     }
   }
 
-  private bucketOf(key: string): Bucket {
+  /** The buckets of the current window. */
+  private current(): Map<string, Bucket> {
     const nowMs = this.coordinator.wallMs();
     const startMs = nowMs - (nowMs % this.windowMs);
     if (startMs !== this.startMs) {
       this.startMs = startMs;
       this.buckets = new Map();
     }
-    let bucket = this.buckets.get(key);
+    return this.buckets;
+  }
+
+  private bucketOf(key: string): Bucket {
+    let bucket = this.current().get(key);
     if (bucket === undefined) {
-      // Deleting a Map's first key again and again takes ever longer, so a tenth goes at once.
-      if (this.buckets.size >= bucketsMax) this.buckets = new Map([...this.buckets].slice(bucketsMax / 10));
-      bucket = { key, startMs, taken: 0, revision: 0, available: 0, used: 0, waiting: [] };
+      bucket = {
+        key,
+        startMs: this.startMs,
+        taken: 0,
+        takenHere: 0,
+        revision: 0,
+        available: 0,
+        used: 0,
+        waiting: [],
+      };
       this.buckets.set(key, bucket);
     }
     return bucket;
@@ -204,7 +233,7 @@ export class RateLimiter {
       const keys = new Set<string>();
       for (const bucket of this.hungry) {
         if (buckets.length === bucketsPerTxnMax) break;
-        // A transaction may write a key only once, and a forgotten bucket can have a successor.
+        // A transaction may write a key only once, and a clock that is set back gives a window a second bucket.
         if (keys.has(bucket.key)) continue;
         keys.add(bucket.key);
         buckets.push(bucket);
@@ -231,13 +260,19 @@ export class RateLimiter {
       buckets.length,
       this.timeoutMs,
     );
-    const plans = buckets.map((bucket) => ({ bucket, before: bucket.taken, permits: this.batchOf(bucket) }));
+    const plans = buckets.map((bucket) => ({
+      bucket,
+      before: bucket.takenHere,
+      permits: this.batchOf(bucket),
+    }));
     const takes = plans.map(({ bucket, before, permits }) => {
-      const key = this.keyOf(bucket);
+      const prefix = this.prefixOf(bucket);
+      const key = prefix + this.taker;
+      // The comparison keeps a late copy of an earlier request from lowering the number.
       return beginTxn(caller)
         .if(before === 0 ? compare.missing(key) : compare.value(key).equals(String(before)))
-        .do(op.put(key, String(before + permits), { lease }))
-        .else(op.get(key))
+        .do(op.put(key, String(before + permits), { lease }), op.range({ prefix }))
+        .else(op.range({ prefix }))
         .nested();
     });
     // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
@@ -245,20 +280,26 @@ export class RateLimiter {
       .do(...takes)
       .commit({ timeoutMs: Math.max(1, endMs - clock.nowMs()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
-    for (const [index, { bucket, before, permits }] of plans.entries()) {
+    for (const [index, { bucket, permits }] of plans.entries()) {
       const take = result.results[index];
       if (take === undefined || bucket.revision > result.revision) continue;
       bucket.revision = result.revision;
-      if (take.succeeded) bucket.available += permits;
-      bucket.taken = take.succeeded ? before + permits : this.readTaken(take.results[0]?.text());
+      const own = this.prefixOf(bucket) + this.taker;
+      bucket.taken = 0;
+      bucket.takenHere = 0;
+      for (const keyValue of (take.succeeded ? take.results[1] : take.results[0]).keyValues) {
+        const taken = this.readTaken(keyValue.text());
+        bucket.taken += taken;
+        if (keyValue.keyText() === own) bucket.takenHere = taken;
+      }
+      if (take.succeeded) bucket.available += Math.max(0, permits - Math.max(0, bucket.taken - this.limit));
     }
     history.noteWrite(`${this.prefix}reset`, result.revision);
     if (!this.isWatching) void this.watchResets(result.revision + 1);
   }
 
   /** A value that another program has damaged counts as a used-up window. */
-  private readTaken(text: string | undefined): number {
-    if (text === undefined) return 0;
+  private readTaken(text: string): number {
     return /^[1-9]\d{0,15}$/.test(text) ? Number(text) : this.limit;
   }
 
@@ -299,8 +340,8 @@ export class RateLimiter {
     this.waitingCount = 0;
   }
 
-  private keyOf({ startMs, key }: Bucket): string {
-    return `${this.prefix}${startMs}-${this.windowMs}/${key}`;
+  private prefixOf({ startMs, key }: Bucket): string {
+    return `${this.prefix}${startMs}-${this.windowMs}/${escapeName(key)}/`;
   }
 
   /** A lease that outlives the window. Short windows share one. */
@@ -316,6 +357,7 @@ export class RateLimiter {
     ) {
       const ttlSeconds = Math.ceil((neededMs + clockSkewMsMax) / 1_000);
       const id = await grantExpiringLease(coordinator.caller, ttlSeconds, { timeoutMs });
+      this.taker ||= id.toString(16);
       this.lease = { id, endMs: nowMs + ttlSeconds * 1_000, writes: 0 };
     }
     this.lease.writes += writes;
@@ -342,7 +384,7 @@ export class RateLimiter {
   private forget(key: string, revision: number): void {
     const bucket = this.buckets.get(key);
     if (bucket !== undefined && bucket.revision < revision)
-      Object.assign(bucket, { taken: 0, revision, available: 0, used: 0 });
+      Object.assign(bucket, { taken: 0, takenHere: 0, revision, available: 0, used: 0 });
   }
 }
 
