@@ -119,6 +119,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
         "server",
         "tracing",
         "consul",
+        "client",
         "doctor",
         "playground",
       ],

@@ -5,6 +5,7 @@
 
 import type { Client, ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
+import type { JoinedCluster, JoinOptions } from "@quorate/daemon/join";
 import type { Member } from "@quorate/member";
 import type { StartSettings } from "@quorate/member/node";
 import type { Server, ServerOptions } from "@quorate/server";
@@ -12,12 +13,25 @@ import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
 
 export type { Client, ClientOptions } from "@quorate/client";
+export type { JoinError, JoinErrorCode, JoinedCluster, JoinOptions } from "@quorate/daemon/join";
 export type { Command, Member, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
 export type { StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
 export type { StartServerSettings };
+
+/**
+ * Makes this process a member of a cluster, and returns a client with singletons, schedules, semaphores, maps, counters and rate
+ * limits. The member runs in a worker thread, finds the other replicas through `peers`, and keeps the process alive until the client
+ * is closed. Resolves when it has caught up with a majority. Without options it is a cluster of its own in a temporary directory,
+ * for development and tests.
+ * @throws JoinError that names the input and the remedy; ClientError for the client's options. Nothing is running then
+ */
+export async function join(options: JoinOptions = {}): Promise<JoinedCluster> {
+  const daemon = await import("@quorate/daemon/join");
+  return daemon.joinCluster(options);
+}
 
 /**
  * Starts a member that replicates a state machine of your own; see `startMember` of `quorate/member/node`.

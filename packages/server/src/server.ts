@@ -4,7 +4,7 @@
 
 import type { MemberTracer, SourcedEvent, StartLimits } from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
-import type { CallTracer, RpcServer } from "@quorate/rpc";
+import type { CallReceiver, CallTracer, CallWire, RpcServer } from "@quorate/rpc";
 import type { StoreEvent } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
 import type { AuditSink } from "./auth/audit.ts";
@@ -77,6 +77,14 @@ export class Server {
   /** Resolves with the cause when the member fails, for example on a write error. The caller must then stop the server. */
   get failed(): Promise<Error> {
     return this.storeMember.member.failed;
+  }
+
+  /**
+   * Starts a gRPC call that comes from this process; see `RpcServer.acceptLocalCall`.
+   * @internal
+   */
+  acceptLocalCall(path: string, rawHeaders: readonly string[], wire: CallWire): CallReceiver | null {
+    return this.deps.rpc.acceptLocalCall(path, rawHeaders, wire);
   }
 
   /** Reloads the certificates for client connections. On failure it logs the cause, keeps the old ones and returns false. */

@@ -3,10 +3,11 @@
  */
 
 import type { Socket } from "node:net";
+import { acceptCall } from "../calls/accept-call.ts";
 import { ByteBudget } from "../calls/byte-budget.ts";
 import { type CallEnvironment, type CallObserver, makeCallEnvironment } from "../calls/call-environment.ts";
 import type { CallTracer } from "../calls/call-tracer.ts";
-import type { CallConnection } from "../calls/call-wire.ts";
+import type { CallConnection, CallReceiver, CallWire } from "../calls/call-wire.ts";
 import { usualContentType } from "../calls/http2-wire.ts";
 import type { AdmissionCheck, Router } from "../calls/router.ts";
 import type { RpcError } from "../calls/rpc-error.ts";
@@ -81,6 +82,8 @@ const onlyGrpc: HttpHandler = (_request, response) => {
   response.writeHead(404, { "content-type": "text/plain; charset=utf-8" });
   response.end("only gRPC is served here; send HTTP requests to --listen-client-http-urls\n");
 };
+
+const localConnection: CallConnection = { peer: "in-process:0", certificateName: null };
 
 const noUpgrades: UpgradeHandler = () => false;
 
@@ -211,6 +214,17 @@ export class RpcServer {
       await Promise.race([isOver, Promise.all(connections.map((one) => one.closed))]);
     }
     cancelGrace();
+  }
+
+  /**
+   * Starts a gRPC call that comes from this process. `rawHeaders` alternates names and values. Returns null if the call was
+   * rejected and its status has been sent.
+   * @internal
+   */
+  acceptLocalCall(path: string, rawHeaders: readonly string[], wire: CallWire): CallReceiver | null {
+    const timeout = rawHeaders.find((_, at) => at % 2 === 1 && rawHeaders[at - 1] === "grpc-timeout") ?? null;
+    const head = { path, timeout, encoding: null, rawHeaders };
+    return acceptCall(this.environment, this.options.router, head, localConnection, wire);
   }
 
   /** Ends all streams with `status`, except those whose method path `goesOn` accepts. */

@@ -1,0 +1,168 @@
+/**
+ * The options of `join`, and the server settings that they stand for.
+ */
+
+import { hostname } from "node:os";
+import { resolve } from "node:path";
+import type { ClientOptions } from "@quorate/client";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import type { ServerLog } from "@quorate/server";
+import type { StartServerSettings } from "../embedded.ts";
+import { JoinError } from "./join-error.ts";
+
+type GivenClientOptions = Pick<
+  ClientOptions,
+  "coordination" | "credentials" | "requestTimeoutMs" | "onEvent"
+>;
+
+/** Options of `join`. Every replica can use the same ones. */
+export type JoinOptions = GivenClientOptions & {
+  /**
+   * Where the replicas are: `HOST` or `HOST:PORT`, as a list or separated by commas. A name stands for all its A, AAAA
+   * or SRV records, and may include this replica. Default: none, which makes this member a cluster of its own.
+   */
+  readonly peers?: string | readonly string[] | undefined;
+  /** The number of replicas that bootstrap the cluster and vote; usually 3. Without it a replica only joins an existing cluster. */
+  readonly expect?: number | undefined;
+  /** This replica's own directory. Required with `peers`; without them the default is a temporary one, removed at the close. */
+  readonly dataDir?: string | undefined;
+  /** A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback. */
+  readonly secret?: string | undefined;
+  /** The port for the other replicas. Default 2380, or a free one without `peers`. */
+  readonly port?: number | undefined;
+  /** The address on which `port` is opened. Default: all IPv4 interfaces with `peers` and a secret, otherwise 127.0.0.1. */
+  readonly host?: string | undefined;
+  /** This member's name, unique in the cluster. Default: the host name, followed by `port` if that is given. */
+  readonly name?: string | undefined;
+  /** A failure domain, such as an availability zone. Voters are spread over zones. Default: none. */
+  readonly zone?: string | undefined;
+  /** Serves the dashboard, the metrics and etcd's API on this port; 0 chooses a free one. Default: no such port. */
+  readonly clientPort?: number | undefined;
+  /** The address on which `clientPort` is opened; default 127.0.0.1. Enable authentication before you widen it. */
+  readonly clientHost?: string | undefined;
+  /** Receives the member's log lines from the level `info`. Default: warnings and errors go to standard error. */
+  readonly log?: ServerLog | undefined;
+  /**
+   * Called if the member fails after its start, for example on a disk error. The client is closed by then, and all its
+   * signals are aborted. Default: the error is thrown as an uncaught exception, so that a supervisor restarts the process.
+   */
+  readonly onError?: ((error: JoinError) => void) | undefined;
+  /** Cancels the start. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long the start may wait for a majority. Default: no limit. */
+  readonly startTimeoutMs?: number | undefined;
+  /** Further settings of the member, as for `startServer`. They override what the other options imply. */
+  readonly server?: Omit<StartServerSettings, "peers" | "join" | "dataDir"> | undefined;
+};
+
+const optionNames: OptionNames<JoinOptions> = {
+  ...{
+    peers: true,
+    expect: true,
+    dataDir: true,
+    secret: true,
+    port: true,
+    host: true,
+    name: true,
+    zone: true,
+  },
+  ...{
+    clientPort: true,
+    clientHost: true,
+    log: true,
+    onError: true,
+    signal: true,
+    startTimeoutMs: true,
+    server: true,
+  },
+  ...{ coordination: true, credentials: true, requestTimeoutMs: true, onEvent: true },
+};
+
+/** The history that a member keeps by default. */
+export const keptRevisions = 10_000;
+const secretLengthMin = 16;
+
+/** The member's settings. `dataDir` is missing if it should be temporary. Throws JoinError `bad-configuration`. */
+export function serverSettingsOf(options: JoinOptions): StartServerSettings {
+  warnOfUnknownOptions("join", options, optionNames);
+  checkTypes(options);
+  const { expect, dataDir, secret, port, zone, clientPort, clientHost = "127.0.0.1", server = {} } = options;
+  const peers = readPeers(options);
+  const hasTls = (server.peerTls ?? null) !== null;
+  const isProtected = secret !== undefined || hasTls;
+  const { host = peers !== null && isProtected ? "0.0.0.0" : "127.0.0.1" } = options;
+  if (
+    !isProtected &&
+    ![host, ...(peers ?? [])].every((place) => /^(?:127\.|localhost\b|\[?::1\b)/.test(place))
+  )
+    reject(
+      "secret is missing: replicas beyond this machine need a shared one. Create it with: openssl rand -hex 32",
+    );
+  const peerUrls = [urlOf(hasTls, host, port ?? (peers === null ? 0 : 2380))];
+  const clientUrls =
+    clientPort === undefined ? [] : [urlOf((server.clientTls ?? null) !== null, clientHost, clientPort)];
+  const ownName = peers === null ? "local" : port === undefined ? hostname() : `${hostname()}-${port}`;
+  return {
+    name: options.name ?? ownName,
+    ...(dataDir === undefined ? {} : { dataDir: resolve(dataDir) }),
+    ...(peers === null ? {} : { join: peers, bootstrapExpect: expect ?? 0, zone: zone ?? "" }),
+    ...(secret === undefined ? {} : { peerSecret: secret.trim() }),
+    listenPeerUrls: peerUrls,
+    advertisePeerUrls: peerUrls,
+    listenClientUrls: clientUrls,
+    autoCompaction: { mode: "revision", retention: keptRevisions },
+    ...server,
+  };
+}
+
+function readPeers({ peers, expect, dataDir }: JoinOptions): readonly string[] | null {
+  if (peers === undefined) {
+    // An unset environment variable must not turn every replica into a cluster of its own.
+    if (expect !== undefined && expect > 1)
+      reject(`expect is ${expect}, but peers is missing; give the replicas' DNS name or addresses`);
+    return null;
+  }
+  const list: readonly unknown[] =
+    typeof peers === "string" ? peers.split(",") : Array.isArray(peers) ? peers : [];
+  const names = list.map((name) => (typeof name === "string" ? name.trim() : ""));
+  if (names.length === 0 || names.some((name) => name === "" || name.includes("/")))
+    reject(
+      `peers must be HOST or HOST:PORT without a scheme, such as "app.internal", not ${JSON.stringify(peers)}`,
+    );
+  if (dataDir === undefined)
+    reject("dataDir is missing: a replica with peers needs a directory that survives its restart");
+  return names;
+}
+
+function checkTypes(options: JoinOptions): void {
+  for (const name of ["dataDir", "secret", "host", "name", "clientHost"] as const) {
+    const value = options[name];
+    if (value !== undefined && (typeof value !== "string" || value === ""))
+      reject(`${name} must be a string that is not empty`);
+  }
+  const ranges = {
+    expect: [1, 9],
+    port: [0, 65_535],
+    clientPort: [0, 65_535],
+    startTimeoutMs: [1, 2 ** 31 - 1],
+  } as const;
+  for (const [name, [least, most]] of Object.entries(ranges)) {
+    const value = options[name as keyof typeof ranges];
+    if (value === undefined || (Number.isInteger(value) && value >= least && value <= most)) continue;
+    reject(
+      `${name} must be an integer from ${least} to ${most}, not ${typeof value === "string" ? `the string "${value}"` : value}`,
+    );
+  }
+  if (options.secret !== undefined && options.secret.trim().length < secretLengthMin)
+    reject(`secret must have at least ${secretLengthMin} characters. Create one with: openssl rand -hex 32`);
+  if (options.log !== undefined && typeof options.log?.write !== "function")
+    reject("log must be an object with a method write(level, message, fields)");
+}
+
+function urlOf(isTls: boolean, host: string, port: number): string {
+  return `${isTls ? "https" : "http"}://${host.includes(":") && !host.startsWith("[") ? `[${host}]` : host}:${port}`;
+}
+
+function reject(text: string): never {
+  throw new JoinError("bad-configuration", text);
+}

@@ -1,0 +1,100 @@
+/**
+ * The application's handle of its member's thread.
+ */
+
+import { Worker } from "node:worker_threads";
+import type { ServerLog } from "@quorate/server";
+import { escapeText } from "../log/escape-text.ts";
+import { JoinError, type JoinErrorCode } from "./join-error.ts";
+import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
+import { ThreadChannel } from "./thread-channel.ts";
+
+/** A graceful stop takes a few seconds at most, unless the disk hangs. */
+const stopTimeoutMs = 20_000;
+
+/** The remedies in terms of `join`'s options. */
+const remedies: Partial<Record<JoinErrorCode, string>> = {
+  "address-in-use": "Each replica on a machine needs its own port and clientPort",
+  "data-locked": "Each replica needs its own dataDir",
+};
+
+const standardError: ServerLog = {
+  write(level, message) {
+    if (level === "warn" || level === "error") process.stderr.write(`quorate: ${escapeText(message)}\n`);
+  },
+};
+
+/** A member in a worker thread. The thread keeps the process alive until it is stopped. */
+export class MemberHandle {
+  readonly channel: ThreadChannel;
+  /** Resolves to the client URLs when the member has caught up with its leader. */
+  readonly ready: Promise<readonly string[]>;
+  /** Resolves as soon as the member has failed or its thread has died. */
+  readonly failed: Promise<JoinError>;
+  /** The latest warning, which says what a start is waiting for. */
+  lastWarning = "";
+  private readonly worker: Worker;
+  private readonly outbox: Outbox<ToThread>;
+  private readonly exited: Promise<unknown>;
+  private stopping: Promise<void> | null = null;
+
+  constructor(workerData: ThreadData, log: ServerLog = standardError) {
+    // The thread must not inherit the process's flags (inspector, loaders, test runners).
+    const worker = new Worker(new URL("./member-thread.ts", import.meta.url), {
+      name: "quorate",
+      workerData,
+      execArgv: [],
+    });
+    const [ready, failed] = [Promise.withResolvers<readonly string[]>(), Promise.withResolvers<JoinError>()];
+    this.worker = worker;
+    this.outbox = new Outbox(worker);
+    this.channel = new ThreadChannel((request) => this.outbox.send(request));
+    this.ready = ready.promise;
+    this.failed = failed.promise;
+    this.exited = new Promise((resolve) => worker.once("exit", resolve));
+    worker.on("message", (messages: readonly FromThread[]) => {
+      for (const message of messages) {
+        if (message.kind === "ready") ready.resolve(message.urls);
+        else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
+        else if (message.kind === "log") this.write(log, message);
+        else this.channel.receive(message);
+      }
+    });
+    worker.on("error", (cause: Error) =>
+      failed.resolve(
+        new JoinError("crashed", `the member's thread has crashed: ${cause.message}`, { cause }),
+      ),
+    );
+    worker.on("exit", (code) => {
+      if (this.stopping === null)
+        failed.resolve(new JoinError("crashed", `the member's thread has exited with code ${code}`));
+    });
+  }
+
+  /** Stops the member gracefully, and resolves when its thread has ended. */
+  stop(): Promise<void> {
+    this.stopping ??= this.stopOnce();
+    return this.stopping;
+  }
+
+  private async stopOnce(): Promise<void> {
+    this.outbox.send({ kind: "stop" });
+    const timer = setTimeout(() => void this.worker.terminate(), stopTimeoutMs);
+    await this.exited;
+    clearTimeout(timer);
+  }
+
+  private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
+    if (level === "warn") this.lastWarning = message;
+    try {
+      log.write(level, message, fields);
+    } catch {
+      // The responses behind this line must still be delivered.
+    }
+  }
+}
+
+function failure(code: JoinErrorCode, message: string): JoinError {
+  const remedy = remedies[code];
+  return new JoinError(code, remedy === undefined ? message : `${message.replace(/\.$/, "")}. ${remedy}`);
+}

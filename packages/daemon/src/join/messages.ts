@@ -1,0 +1,65 @@
+/**
+ * The messages between an application and the thread of its embedded member.
+ */
+
+import type { MessagePort, Worker } from "node:worker_threads";
+import type { FailureReason } from "@quorate/doctor";
+import type { LogLevel } from "@quorate/server";
+import type { StartServerSettings } from "../embedded.ts";
+
+/** What the thread is started with. */
+export type ThreadData = { readonly settings: StartServerSettings & { readonly dataDir: string } };
+
+/** The application's part of a call. `consumed` returns flow-control credit for responses. */
+export type CallRequest = { readonly id: number } & (
+  | { readonly kind: "start"; readonly path: string; readonly headers: readonly string[] }
+  | { readonly kind: "message"; readonly frame: Uint8Array }
+  | { readonly kind: "consumed"; readonly bytes: number }
+  | { readonly kind: "end" | "cancel" }
+);
+
+/** The member's part of a call. */
+export type CallResponse = { readonly id: number } & (
+  | { readonly kind: "message"; readonly frame: Uint8Array }
+  | {
+      readonly kind: "status";
+      readonly frame: Uint8Array | null;
+      readonly code: number;
+      readonly text: string;
+    }
+);
+
+export type ToThread = CallRequest | { readonly kind: "stop" };
+
+export type FromThread =
+  | CallResponse
+  | {
+      readonly kind: "log";
+      readonly level: LogLevel;
+      readonly message: string;
+      readonly fields: Readonly<Record<string, unknown>>;
+    }
+  | { readonly kind: "ready"; readonly urls: readonly string[] }
+  | { readonly kind: "failed"; readonly reason: FailureReason; readonly message: string };
+
+/** Bytes before a gRPC message: a compression flag and the length. */
+export const prefixBytes = 5;
+
+/** Sends the messages of one task as one array, because each transfer between threads wakes the other one. */
+export class Outbox<Message> {
+  private readonly port: MessagePort | Worker;
+  private messages: Message[] = [];
+
+  constructor(port: MessagePort | Worker) {
+    this.port = port;
+  }
+
+  send(message: Message): void {
+    if (this.messages.push(message) === 1) process.nextTick(() => this.flush());
+  }
+
+  flush(): void {
+    if (this.messages.length > 0) this.port.postMessage(this.messages, []);
+    this.messages = [];
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * The member's side of calls from its application. They pass the same admission, limits and metrics as calls from a socket.
+ */
+
+import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
+import type { Server } from "@quorate/server";
+import type { CallRequest, CallResponse } from "./messages.ts";
+
+/** A stream's responses that the application has not taken yet. Beyond this, a watch falls behind and catches up from the store. */
+const windowBytes = 1024 * 1024;
+
+/** The calls in progress. */
+export class ThreadCalls {
+  private readonly send: (response: CallResponse) => void;
+  private readonly wires = new Map<number, ThreadWire>();
+  private server: Server | null = null;
+
+  constructor(send: (response: CallResponse) => void) {
+    this.send = send;
+  }
+
+  open(server: Server): void {
+    this.server = server;
+  }
+
+  /** Ends all calls with an unknown outcome, and rejects new ones until the next `open`. */
+  close(): void {
+    this.server = null;
+    for (const wire of [...this.wires.values()])
+      wire.end(null, RpcCode.unavailable, "etcdserver: server stopped");
+  }
+
+  receive(request: CallRequest): void {
+    const { id } = request;
+    if (request.kind !== "start") {
+      this.wires.get(id)?.receive(request);
+      return;
+    }
+    const wire = new ThreadWire(id, this.send, () => this.wires.delete(id));
+    this.wires.set(id, wire);
+    if (this.server === null) wire.end(null, RpcCode.unavailable, "etcdserver: server is starting");
+    else wire.receiver = this.server.acceptLocalCall(request.path, request.headers, wire);
+  }
+}
+
+class ThreadWire implements CallWire {
+  receiver: CallReceiver | null = null;
+  bufferedBytes = 0;
+  private readonly id: number;
+  private readonly send: (response: CallResponse) => void;
+  private readonly onClosed: () => void;
+  /** Requests that the call has not been given yet; null is the end of the stream. */
+  private readonly inbox: (Uint8Array | null)[] = [];
+  private isPaused = false;
+  private isClosed = false;
+
+  constructor(id: number, send: (response: CallResponse) => void, onClosed: () => void) {
+    this.id = id;
+    this.send = send;
+    this.onClosed = onClosed;
+  }
+
+  write(frame: Uint8Array): boolean {
+    if (this.isClosed) return true;
+    // A view would be sent with the whole buffer behind it.
+    this.send({ kind: "message", id: this.id, frame: new Uint8Array(frame) });
+    this.bufferedBytes += frame.length;
+    return this.bufferedBytes < windowBytes;
+  }
+
+  end(frame: Uint8Array | null, code: RpcCode, text: string): void {
+    if (this.isClosed) return;
+    this.send({
+      kind: "status",
+      id: this.id,
+      frame: frame === null ? null : new Uint8Array(frame),
+      code,
+      text,
+    });
+    this.close();
+  }
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    if (this.inbox.length > 0) queueMicrotask(() => this.deliver());
+  }
+
+  receive(request: Exclude<CallRequest, { kind: "start" }>): void {
+    if (request.kind === "cancel") this.close();
+    else if (request.kind === "consumed") {
+      const wasFull = this.bufferedBytes >= windowBytes;
+      this.bufferedBytes -= request.bytes;
+      if (wasFull && this.bufferedBytes < windowBytes) this.receiver?.onDrain();
+    } else {
+      this.inbox.push(request.kind === "message" ? request.frame : null);
+      this.deliver();
+    }
+  }
+
+  private deliver(): void {
+    while (!this.isPaused && !this.isClosed) {
+      const frame = this.inbox.shift();
+      if (frame === undefined) return;
+      if (frame === null) this.receiver?.onHalfClose();
+      else this.receiver?.onBytes(frame);
+    }
+  }
+
+  private close(): void {
+    this.isClosed = true;
+    this.onClosed();
+    // The call may be ending itself, or may not have been returned yet.
+    queueMicrotask(() => this.receiver?.onClose());
+  }
+}
