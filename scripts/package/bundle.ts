@@ -12,7 +12,7 @@ import { basename, dirname, join, relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type BuildOptions, build, type OnLoadArgs, type OnLoadResult, type Plugin } from "esbuild";
 import { lazyImports } from "./lazy-imports.ts";
-import { readDependencies } from "./workspace.ts";
+import { readDependencies, readPeers } from "./workspace.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 /** The oldest Node that the package runs on. */
@@ -104,6 +104,7 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     external: [
       ...Object.keys(readDependencies(root, "dependencies")),
       ...Object.keys(readDependencies(root, "optionalDependencies")),
+      ...readPeers(root),
     ],
     sourcemap: "linked",
     sourcesContent: false,

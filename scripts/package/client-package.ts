@@ -26,6 +26,9 @@ export const clientPackageName = "quorate-client";
 export const clientSubpaths: ReadonlyMap<string, string> = new Map([
   ["quorate/client", "."],
   ["quorate/discovery", "./discovery"],
+  ["quorate/express-rate-limit", "./express-rate-limit"],
+  ["quorate/nestjs", "./nestjs"],
+  ["quorate/node-cron", "./node-cron"],
 ]);
 
 type Ranges = Readonly<Record<string, string>>;

@@ -39,6 +39,14 @@ export function readDependencies(
   );
 }
 
+/** The names of the published package's optional peers: the adapters' hosts. */
+export function readPeers(root: string): readonly string[] {
+  const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+    readonly peerDependencies: object;
+  };
+  return Object.keys(manifest.peerDependencies);
+}
+
 function readManifests(root: string): { readonly folder: string; readonly manifest: Manifest }[] {
   return globSync("packages/*/package.json", { cwd: root })
     .sort()

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { cpSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
@@ -131,17 +131,18 @@ export function describeClientPackage(context: PackageTestContext): void {
       const { peerDependencies = {} } = readManifest(
         join(cwd, "node_modules", clientPackageName, "package.json"),
       );
-      // An adapter's types also need those of its host, which are not this package's to check.
-      const paths = Object.fromEntries(
-        Object.keys(peerDependencies).map((name) => [name, [join(root, "node_modules", name)]]),
-      );
+      // An adapter's types need those of its host.
+      for (const name of Object.keys(peerDependencies)) {
+        mkdirSync(dirname(join(cwd, "node_modules", name)), { recursive: true });
+        symlinkSync(join(root, "node_modules", name), join(cwd, "node_modules", name));
+      }
       const imports = subpaths.map(
         ({ specifier, names }, index) =>
           `import type { ${names.map(({ name }) => `${name} as ${name}_${index}`).join(", ")} } from "${specifier}";`,
       );
       writeFileSync(join(cwd, "names.ts"), imports.join("\n"));
       const compilerOptions = {
-        ...{ strict: true, noEmit: true, target: "es2024", lib: ["es2024"], module: "nodenext", paths },
+        ...{ strict: true, noEmit: true, target: "es2024", lib: ["es2024"], module: "nodenext" },
         ...{ skipLibCheck: false, types: ["node"], typeRoots: [join(root, "node_modules/@types")] },
       };
       writeFileSync(join(cwd, "tsconfig.json"), JSON.stringify({ compilerOptions, files: ["names.ts"] }));

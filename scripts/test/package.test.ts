@@ -24,7 +24,7 @@ import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { readApiList } from "../package/api-list.ts";
-import { readDependencies } from "../package/workspace.ts";
+import { readDependencies, readPeers } from "../package/workspace.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
 
@@ -221,14 +221,24 @@ async function unpack(folder: string): Promise<void> {
   for (const path of Object.values(bin)) chmodSync(join(own, path), 0o755);
 }
 
+/** Adds the adapters' hosts, which npm must not install by itself. */
+function linkPeers(folder: string): void {
+  for (const name of readPeers(root)) {
+    const path = join(folder, "node_modules", name);
+    mkdirSync(dirname(path), { recursive: true });
+    symlinkSync(join(root, "node_modules", name), path);
+  }
+}
+
 describe("installed from the packed file", () => {
   let folder = "";
   before(async () => {
     folder = project("packed");
-    if (isShort !== false) return unpack(folder);
+    if (isShort !== false) return unpack(folder).then(() => linkPeers(folder));
     const platform = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
     const nodes = majors.map((major) => `node${major}@npm:${platform}@${major}`);
     await exec("npm", ["install", tarball, ...nodes], { cwd: folder, env });
+    linkPeers(folder);
   });
 
   test("the command serves a cluster, and programs embed members, servers and clients", () =>

@@ -28,6 +28,9 @@ const surroundings: Readonly<Record<string, string>> = {
     import type { Leadership, Member } from "quorate/member";
     declare const member: Member<unknown>, stop: AbortSignal;
     declare const worker: { lead(leadership: Leadership): Promise<void> };`,
+  "docs/adapters.md#1": `declare const cluster: import("quorate").Client, sendReport: () => void;`,
+  "docs/adapters.md#2": "declare const consumeQueue: (signal: AbortSignal) => Promise<void>;",
+  "docs/adapters.md#3": `declare const cluster: import("quorate").Client, app: { use(handler: unknown): void };`,
   "docs/discovery.md#1": `
     declare const server: { close(): void };
     declare const ask: (host: string, signal: AbortSignal) => Promise<unknown>;`,
@@ -88,7 +91,12 @@ export async function compileSnippets({ folder, env }: Project): Promise<string>
   mkdirSync(join(place, "node_modules"));
   symlinkSync(join(root, "node_modules/fastify"), join(place, "node_modules/fastify"));
   const typeRoots = [join(root, "node_modules/@types")];
-  const compilerOptions = { noUnusedLocals: false, noUnusedParameters: false, typeRoots };
+  const compilerOptions = {
+    noUnusedLocals: false,
+    noUnusedParameters: false,
+    experimentalDecorators: true,
+    typeRoots,
+  };
   const settings = { extends: join(root, "tsconfig.json"), compilerOptions, include: ["**/*.ts"] };
   writeFileSync(join(place, "tsconfig.json"), JSON.stringify(settings));
   return exec(join(root, "node_modules/.bin/tsc"), ["-p", place], { env }).then(

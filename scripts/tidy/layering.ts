@@ -150,6 +150,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
     "discovery",
     layer(["options", "etcd-api", "registry", "client"], { testImports: ["member", "rpc", "server"] }),
   ],
+  ["adapters", layer(["options", "client"], { testImports: ["member", "daemon"] })],
   [
     "operations",
     layer(["bytes", "etcd-api", "storage", "store-member", "registry", "server", "client", "doctor"], {

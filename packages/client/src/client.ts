@@ -92,6 +92,12 @@ export class Client implements AsyncDisposable {
     return this.caller.balancer.pick().url;
   }
 
+  /** The prefix of the coordination primitives' keys, and the name of this replica in them. */
+  get coordination(): { readonly prefix: string; readonly replica: string } {
+    const { prefix, replica } = this.caller.settings.coordination;
+    return { prefix, replica };
+  }
+
   /** Reads one key. Resolves to null if the key does not exist. */
   get(key: Bytes, options: ReadOptions & CallOptions = {}): Promise<KeyValue | null> {
     return kv.get(this.caller, key, options);

@@ -1,0 +1,200 @@
+/**
+ * A NestJS module that provides the client, and runs decorated methods as schedules and singletons.
+ */
+
+import { type DynamicModule, type FactoryProvider, Logger, type ModuleMetadata } from "@nestjs/common";
+import { ModulesContainer } from "@nestjs/core";
+import {
+  Client,
+  ClientError,
+  type ClientOptions,
+  connect,
+  type Job,
+  type ScheduleOptions,
+  type SingletonOptions,
+  type SingletonTask,
+} from "@quorate/client";
+import { checkFunction, checkText } from "@quorate/client/arguments";
+import { isClient } from "./client-argument.ts";
+
+/** Options of `QuorateModule.forRootAsync`. */
+export type QuorateModuleAsyncOptions = {
+  /** The modules that export what `inject` names. */
+  readonly imports?: ModuleMetadata["imports"];
+  /** The providers that `useFactory` gets as arguments. */
+  readonly inject?: FactoryProvider["inject"];
+  /** Returns the options of `connect`, or a client, such as that of `join`. The module closes the client. */
+  readonly useFactory: (...providers: never[]) => ClientOptions | Client | Promise<ClientOptions | Client>;
+};
+
+type Running = { stop(): Promise<void> };
+
+/** What a decorator records about a method. */
+type Declaration = {
+  /** The kind and the name, such as `schedule "report"`. */
+  readonly subject: string;
+  readonly method: string | symbol;
+  readonly start: (
+    client: Client,
+    call: (context: unknown) => unknown,
+    onError: (error: Error) => void,
+  ) => Running;
+};
+
+type Instance = Record<string | symbol, unknown>;
+
+/** By prototype. Metadata on the method itself would be lost when another decorator wraps it. */
+const declarations = new WeakMap<object, Declaration[]>();
+
+/**
+ * Runs a method of a provider or controller as `client.schedule` does, from the application's bootstrap to its shutdown.
+ * The method gets a `JobContext`. Errors go to Nest's logger unless `onError` is given. Throws ClientError `invalid`.
+ */
+export function Scheduled(name: string, cron: string, options: ScheduleOptions = {}): MethodDecorator {
+  return decorator("schedule", name, (client, job: Job, onError) =>
+    client.schedule(name, cron, job, { onError, ...options }),
+  );
+}
+
+/**
+ * Runs a method of a provider or controller as `client.singleton` does, from the application's bootstrap to its shutdown.
+ * The method gets a `Hold`. Errors go to Nest's logger unless `onError` is given. Throws ClientError `invalid`.
+ */
+export function Singleton(name: string, options: SingletonOptions = {}): MethodDecorator {
+  return decorator("singleton", name, (client, task: SingletonTask, onError) =>
+    client.singleton(name, task, { onError, ...options }),
+  );
+}
+
+function decorator(kind: string, name: string, start: Declaration["start"]): MethodDecorator {
+  const subject = `${kind} "${checkText(`the name of a ${kind}`, name, 200)}"`;
+  return (prototype, method, descriptor) => {
+    if (typeof prototype !== "object" || typeof descriptor?.value !== "function")
+      throw new ClientError("invalid", `${subject} must decorate an instance method`, {
+        remedy: "move the decorator to one, and compile with experimentalDecorators",
+      });
+    declarations.set(prototype, [...(declarations.get(prototype) ?? []), { subject, method, start }]);
+  };
+}
+
+/** A global module whose injection token is the class `Client`. Import it once, in the root module. */
+// oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by its class
+export class QuorateModule {
+  /** Connects with the options of `connect`, or takes over a client. The module closes the client on shutdown. */
+  static forRoot(source: ClientOptions | Client): DynamicModule {
+    return QuorateModule.forRootAsync({ useFactory: () => source });
+  }
+
+  /** Like `forRoot`, with a factory that can use other providers. Throws ClientError `invalid`. */
+  static forRootAsync(options: QuorateModuleAsyncOptions): DynamicModule {
+    checkFunction("the option useFactory", options?.useFactory);
+    const { imports = [], inject = [], useFactory } = options;
+    return {
+      module: QuorateModule,
+      global: true,
+      imports,
+      providers: [
+        {
+          provide: Client,
+          inject,
+          useFactory: async (...providers: never[]) => toClient(await useFactory(...providers)),
+        },
+        {
+          provide: JobRunner,
+          inject: [Client, ModulesContainer],
+          useFactory: (client: Client, modules: ModulesContainer) => new JobRunner(client, modules),
+        },
+      ],
+      exports: [Client],
+    };
+  }
+}
+
+async function toClient(source: ClientOptions | Client): Promise<Client> {
+  if (isClient(source)) return source;
+  if (source?.endpoints !== undefined) return connect(source);
+  throw new ClientError("invalid", "QuorateModule got neither a client nor options with endpoints", {
+    remedy: "to embed a member, use forRootAsync({ useFactory: () => join(options) })",
+  });
+}
+
+/** Starts and stops the decorated methods with the application. */
+class JobRunner {
+  private readonly client: Client;
+  private readonly modules: ModulesContainer;
+  private readonly running: Running[] = [];
+
+  constructor(client: Client, modules: ModulesContainer) {
+    this.client = client;
+    this.modules = modules;
+  }
+
+  async onApplicationBootstrap(): Promise<void> {
+    try {
+      for (const [instance, declared] of findJobs(this.modules)) this.start(instance, declared);
+    } catch (error) {
+      await this.onModuleDestroy();
+      throw error;
+    }
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    await Promise.all(this.running.map((job) => job.stop()));
+  }
+
+  /** Nest calls this after its HTTP server has closed, so the last requests can still use the client. */
+  onApplicationShutdown(): Promise<void> {
+    return this.client.close();
+  }
+
+  private start(instance: Instance, declared: readonly Declaration[]): void {
+    for (const { subject, method, start } of declared) {
+      const logger = new Logger(subject);
+      const call = (context: unknown): unknown => Reflect.apply(instance[method] as Job, instance, [context]);
+      this.running.push(start(this.client, call, (error) => logger.error(error.message, error.stack)));
+    }
+    // Nest destroys a global module last. Jobs must end before their providers, and the providers that those use.
+    const destroy = instance["onModuleDestroy"];
+    Reflect.set(instance, "onModuleDestroy", async () => {
+      await this.onModuleDestroy();
+      if (typeof destroy === "function") await Reflect.apply(destroy, instance, []);
+    });
+  }
+}
+
+function findJobs(modules: ModulesContainer): Map<Instance, readonly Declaration[]> {
+  const found = new Map<Instance, readonly Declaration[]>();
+  const owners = new Map<string, string>();
+  for (const { providers, controllers } of modules.values()) {
+    for (const wrapper of [...providers.values(), ...controllers.values()]) {
+      const instance = wrapper.instance as Instance;
+      const declared = wrapper.isAlias || found.has(instance) ? [] : declarationsOf(instance);
+      for (const { subject, method } of declared) {
+        const owner = `${instance.constructor.name}.${String(method)}`;
+        if (wrapper.isTransient || !wrapper.isDependencyTreeStatic())
+          throw new ClientError(
+            "invalid",
+            `${subject} is on ${owner}, which is request-scoped or transient`,
+            {
+              remedy: "move it to a provider with the default scope",
+            },
+          );
+        if (owners.has(subject))
+          throw new ClientError("invalid", `${subject} is on both ${owners.get(subject)} and ${owner}`, {
+            remedy: "give each its own name, and list each provider in only one module",
+          });
+        owners.set(subject, owner);
+      }
+      if (declared.length > 0) found.set(instance, declared);
+    }
+  }
+  return found;
+}
+
+/** Includes inherited declarations, except for methods that a subclass decorates again. */
+function declarationsOf(value: unknown): Declaration[] {
+  if (typeof value !== "object" || value === null) return [];
+  const own = declarations.get(value) ?? [];
+  const inherited = declarationsOf(Object.getPrototypeOf(value));
+  return [...own, ...inherited.filter(({ method }) => !own.some((other) => other.method === method))];
+}

@@ -1,0 +1,190 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http";
+import { createRequire } from "node:module";
+import type { AddressInfo } from "node:net";
+import { type TestContext, test } from "node:test";
+import type { Client, ClientError } from "@quorate/client";
+import { until } from "@quorate/member/test/until";
+import { type Options, rateLimit } from "express-rate-limit";
+import { QuorateStore, type QuorateStoreOptions } from "../src/express-rate-limit.ts";
+import { startTestServer } from "./test-server.ts";
+
+/** Express has no type declarations of its own. */
+const express = createRequire(import.meta.url)("express") as () => RequestListener & {
+  use(handler: unknown): void;
+};
+
+/** No window ends during a test. */
+const windowMs = 366 * 86_400_000;
+
+type Replica = {
+  /** Resolves to the response, which has `status` unless the limiter intervenes. */
+  readonly get: (user?: string, status?: number) => Promise<Response>;
+  readonly resetKey: (key: string) => unknown;
+  readonly logged: unknown[];
+};
+
+async function startReplica(
+  context: TestContext,
+  client: Client,
+  options: Partial<Options>,
+  storeOptions: Partial<QuorateStoreOptions> = {},
+): Promise<Replica> {
+  const logged: unknown[] = [];
+  const limiter = rateLimit({
+    windowMs,
+    store: new QuorateStore(client, { name: "api", ...storeOptions }),
+    keyGenerator: ({ headers }: IncomingMessage) => String(headers["user"]),
+    logger: { error: (error) => logged.push(error), warn: (error) => logged.push(error) },
+    ...options,
+  }) as Pick<Replica, "resetKey">;
+  const app = express();
+  app.use(limiter);
+  app.use(({ headers }: IncomingMessage, response: ServerResponse) =>
+    response.writeHead(Number(headers["status"])).end(),
+  );
+  app.use((error: Error, _request: unknown, response: ServerResponse, _next: unknown) =>
+    response.writeHead(500, { error: error.message }).end(),
+  );
+  const server = createServer(app).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  context.after(() => server.close().closeAllConnections());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return {
+    get: (user = "ann", status = 200) =>
+      fetch(url, { method: "HEAD", headers: { user, status: `${status}` } }),
+    resetKey: limiter.resetKey,
+    logged,
+  };
+}
+
+async function startReplicas(
+  context: TestContext,
+  options: Partial<Options>,
+  storeOptions: Partial<QuorateStoreOptions> = {},
+): Promise<readonly [Replica, Replica, Replica]> {
+  const server = await startTestServer(context);
+  const start = async (): Promise<Replica> =>
+    startReplica(context, await server.connect(), options, storeOptions);
+  return [await start(), await start(), await start()];
+}
+
+/** Sends requests to the replicas in turn, and counts those that pass. */
+async function passing(
+  replicas: readonly Replica[],
+  rounds: number,
+  user = "ann",
+  status = 200,
+): Promise<number> {
+  let count = 0;
+  for (let round = 0; round < rounds; round++)
+    for (const { get } of replicas) if ((await get(user, status)).status === status) count++;
+  return count;
+}
+
+test("replicas share a limit, and the headers count down", async (context) => {
+  const replicas = await startReplicas(context, { limit: 4 });
+  const seen = [];
+  for (const { get } of [...replicas, ...replicas]) {
+    const { status, headers } = await get();
+    seen.push(`${status} ${headers.get("x-ratelimit-remaining")} ${headers.has("retry-after")}`);
+  }
+  assert.deepEqual(seen, [
+    "200 3 false",
+    "200 2 false",
+    "200 1 false",
+    "200 0 false",
+    "429 0 true",
+    "429 0 true",
+  ]);
+  assert.equal(await passing(replicas, 2, "b".repeat(5_000)), 4);
+  assert.deepEqual(
+    replicas.flatMap(({ logged }) => logged),
+    [],
+  );
+});
+
+test("concurrent requests use the whole limit and no more", async (context) => {
+  const replicas = await startReplicas(context, { limit: 40 });
+  const counts = await Promise.all(Array.from({ length: 5 }, () => passing(replicas, 8)));
+  assert.equal(
+    counts.reduce((sum, count) => sum + count),
+    40,
+  );
+});
+
+test("a limit function gives each key its own limit", async (context) => {
+  const limit = ({ headers }: IncomingMessage): number => (headers["user"] === "paying" ? 20 : 7);
+  const replicas = await startReplicas(context, { limit }, { limitMax: 1_000 });
+  assert.equal(await passing(replicas, 8, "paying"), 20);
+  assert.equal(await passing(replicas, 8, "free"), 7);
+});
+
+test("skipSuccessfulRequests counts only failures", async (context) => {
+  const replicas = await startReplicas(context, { limit: 5, skipSuccessfulRequests: true });
+  assert.equal(await passing(replicas, 5), 15);
+  assert.equal(await passing(replicas, 5, "ann", 401), 5);
+  assert.equal(await passing(replicas, 1), 0);
+});
+
+test("skipFailedRequests gives no permit for a rejected request", async (context) => {
+  const replicas = await startReplicas(context, { limit: 5, skipFailedRequests: true });
+  assert.equal(await passing(replicas, 3, "ann", 404), 9);
+  assert.equal(await passing(replicas, 6), 5);
+});
+
+test("resetKey reaches all replicas, and leaves other keys alone", async (context) => {
+  const replicas = await startReplicas(context, { limit: 3 });
+  for (const user of ["ann", "bob"]) assert.equal(await passing(replicas, 2, user), 3);
+  await replicas[0].resetKey("ann");
+  for (const { get } of replicas) await until(async () => (await get()).ok);
+  assert.equal(await passing(replicas, 1), 0);
+  assert.equal(await passing(replicas, 1, "bob"), 0);
+});
+
+test("stores with other names count separately, and unusual limits and keys work", async (context) => {
+  const client = await (await startTestServer(context)).connect();
+  const cases = [
+    [0, 0],
+    [1, 1],
+    [2.5, 2],
+    ["2", 2],
+    [Number.POSITIVE_INFINITY, 3],
+  ] as const;
+  for (const [index, [limit, expected]] of cases.entries()) {
+    const options = { limit: limit as number, keyGenerator: () => 7 as unknown as string };
+    const replica = await startReplica(context, client, options, { name: `limit-${index}` });
+    assert.equal(await passing([replica], 3), expected, `limit ${limit}`);
+  }
+});
+
+test("without a quorum a request fails, or passes with passOnStoreError", async (context) => {
+  const { client, proxy } = await (await startTestServer(context)).connectByProxy();
+  const closed = await startReplica(context, client, { limit: 1 }, { timeoutMs: 500 });
+  const open = await startReplica(
+    context,
+    client,
+    { passOnStoreError: true },
+    { name: "open", timeoutMs: 50 },
+  );
+  await until(async () => (await closed.get("spent")).status === 429);
+  await proxy.stop();
+  assert.match((await closed.get()).headers.get("error") ?? "", /cannot reach a majority/);
+  assert.equal((await closed.get("spent")).status, 429);
+  assert.equal((await open.get()).status, 200);
+  assert.equal((open.logged[0] as ClientError).code, "no-quorum");
+});
+
+test("a wrong configuration is reported with its remedy", async (context) => {
+  const client = await (await startTestServer(context)).connect();
+  const replica = await startReplica(context, client, { limit: () => 1 });
+  assert.match(String(replica.logged[0]), /limitMax/);
+  assert.match((await replica.get()).headers.get("error") ?? "", /limitMax/);
+  assert.throws(() => new QuorateStore(client, {} as QuorateStoreOptions), /the option name/);
+  assert.throws(() => new QuorateStore(client, { name: "a", limitMax: 0 }), /limitMax/);
+  const store = new QuorateStore(client, { name: "a" });
+  await assert.rejects(store.increment("ann"), /pass it as the option store/);
+  store.init({ limit: 1, windowMs });
+  assert.throws(() => store.init({ limit: 2, windowMs }), /for each limiter/);
+});
