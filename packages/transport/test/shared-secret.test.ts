@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createServer } from "node:tls";
 import { inspect } from "node:util";
+import { MessageType } from "@quorate/raft";
 import { keepSelfSigned } from "../src/certificates/certificate-maker.ts";
 import { makeNodeClock, nodeWallClock } from "../src/node-seams.ts";
 import { Inquirer } from "../src/tcp/inquiry.ts";
@@ -93,4 +94,19 @@ test("a short secret is rejected, and not shown", async (context) => {
     message:
       /^the shared secret must be a text of 16 to 4096 characters; create one with: openssl rand -hex 32$/,
   });
+});
+
+test("without a secret, only a leader is followed to an address that the member list lacks", {
+  timeout: 30_000,
+}, async (context) => {
+  const network = networkFor(context);
+  const [returning, moved] = [await network.add(1), await network.add(2)];
+  returning.transport.setPeers(new Map([[2, ["127.0.0.1:1"]]]));
+  moved.transport.setPeers(new Map([[1, [returning.address]]]));
+  await eventually(() => moved.transport.stats(1)?.connected === true);
+  moved.transport.send([{ ...heartbeat(2, 1, 0), type: MessageType.MsgHeartbeatResp }]);
+  await eventually(() => returning.messages.length === 1);
+  assert.deepEqual(returning.tcp.addressesOf(2), ["127.0.0.1:1"]);
+  moved.transport.send([heartbeat(2, 1, 0)]);
+  await eventually(() => returning.transport.stats(2)?.connected === true);
 });

@@ -62,6 +62,8 @@ export class Peer {
   /** The addresses from the member list, and those that the peer last gave itself. */
   private configured = nobody;
   private located = nobody;
+  /** Addresses from the latest hello that are not dialed. */
+  private announced = nobody;
   private readonly environment: Environment;
   private readonly owner: PeerOwner;
   private readonly links: readonly [Link, Link];
@@ -109,6 +111,22 @@ export class Peer {
     if (valid.length === 0) return;
     this.located = valid;
     this.addresses = valid;
+  }
+
+  /** Remembers the addresses of a hello for {@link followLeader}. */
+  announce(addresses: readonly string[]): void {
+    this.announced = addresses.filter((address) => isAddress(address) && !this.addresses.includes(address));
+  }
+
+  /**
+   * The peer has sent a heartbeat. If it is unreachable, it may have moved while this member was down, which this member can
+   * learn only from it. So its own addresses are tried too, until the member list changes.
+   */
+  followLeader(): void {
+    if (this.announced.length === 0 || this.links[0].connection !== null) return;
+    this.addresses = [...new Set([...this.announced, ...this.addresses])];
+    this.announced = nobody;
+    this.connect();
   }
 
   /** Dials the current addresses, unless they are connected already. */

@@ -99,6 +99,7 @@ export class TcpTransport implements Transport {
       onMessages: (peer, payload) =>
         decodeBatch(payload, (message) => {
           checkInbound(message, environment.self, peer);
+          if (message.type === MessageType.MsgHeartbeat) this.peersById.get(peer)?.followLeader();
           this.handlers?.onMessage(message);
         }),
       acceptSnapshot: (connection) => {
@@ -300,6 +301,7 @@ export class TcpTransport implements Transport {
     const peer = known ?? this.addPeer(hello.from, true);
     if (this.followsMoves) peer.locate(hello.addresses);
     else if (known === undefined) peer.configure(hello.addresses.filter(isAddress));
+    else peer.announce(hello.addresses);
     if (this.followsMoves || known === undefined) peer.connect();
     peer.adopt(connection, rest);
   }
