@@ -65,3 +65,29 @@ export function endOfPrefix(prefix: Uint8Array): Uint8Array {
 export function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
   return prefix.every((byte, at) => bytes[at] === byte);
 }
+
+/**
+ * The bytes as text for an input field; null if the field would hide or change some of them. A text area drops carriage
+ * returns, and the decoder drops a byte order mark.
+ */
+export function editableText(bytes: Uint8Array): string | null {
+  const text = textIn(bytes);
+  if (text === null || text.includes("\r")) return null;
+  const encoded = bytesOf(text);
+  return encoded.length === bytes.length && startsWith(encoded, bytes) ? text : null;
+}
+
+/** Pairs of hexadecimal digits, sixteen in a line. */
+export function hexText(bytes: Uint8Array): string {
+  const separator = (at: number): string => (at % rowBytes === 0 ? "\n" : " ");
+  return Array.from(bytes, (byte, at) => separator(at) + byte.toString(16).padStart(2, "0"))
+    .join("")
+    .trimStart();
+}
+
+/** Parses pairs of hexadecimal digits, and ignores white space; null for anything else. */
+export function fromHex(text: string): Uint8Array | null {
+  const digits = text.replaceAll(/\s/g, "");
+  if (digits.length % 2 !== 0 || /[^\da-f]/i.test(digits)) return null;
+  return Uint8Array.from(digits.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16));
+}

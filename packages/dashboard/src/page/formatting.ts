@@ -8,6 +8,7 @@ import { h, type View } from "./dom.ts";
 
 const time = new Intl.DateTimeFormat("en-GB", { hour: "2-digit", minute: "2-digit", second: "2-digit" });
 const date = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
+const dayAndTime = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 /** `03:12:05`, in the browser's time zone. */
 export function timeText(atMs: number): string {
@@ -17,6 +18,12 @@ export function timeText(atMs: number): string {
 /** `20 Dec 2026, 03:12`. */
 export function dateText(atMs: number): string {
   return date.format(atMs);
+}
+
+/** `20 Dec 2026, 03:12:05`, or only the time if that is today. */
+export function dayAndTimeText(atMs: number): string {
+  const isToday = new Date(atMs).toDateString() === new Date().toDateString();
+  return (isToday ? time : dayAndTime).format(atMs);
 }
 
 /** The CSS class that gives a member the same colour and dash pattern everywhere on the page. */

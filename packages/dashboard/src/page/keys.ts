@@ -7,6 +7,8 @@ import { bytesText } from "../assessment.ts";
 import type { Api } from "./api.ts";
 import { bytesOf, endOfPrefix, fromBase64, hexRows, keyText, startsWith, textIn, toBase64 } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
+import { editableBytesMax, KeyEditor } from "./key-editor.ts";
+import { type KeyJson, leaseOf, type RangeJson, readRange } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
 
 const slash = 0x2f;
@@ -18,17 +20,6 @@ const requestsMax = 30;
 const shortBytes = 4096;
 const longBytes = 256 * 1024;
 
-/** The gateway omits fields that are zero. */
-type KeyJson = {
-  readonly key: string;
-  readonly value?: string;
-  readonly create_revision?: string;
-  readonly mod_revision?: string;
-  readonly version?: string;
-  readonly lease?: string;
-};
-type RangeJson = { readonly kvs?: readonly KeyJson[]; readonly more?: boolean; readonly count?: string };
-
 /** A key, or all keys under a prefix that ends in a slash. */
 type Entry = { readonly bytes: Uint8Array; readonly isFolder: boolean; readonly count: number | null };
 /** `next`: the first key of the next page; null on the last page. */
@@ -37,6 +28,7 @@ type Shown = { readonly key: Uint8Array; readonly found: KeyJson | null; readonl
 
 /** The key browser. */
 export class Keys {
+  readonly editor: KeyEditor;
   private readonly api: Api;
   private readonly redraw: () => void;
   private readonly page: LazyResult<Page>;
@@ -51,11 +43,24 @@ export class Keys {
     this.redraw = redraw;
     this.page = new LazyResult(redraw);
     this.shown = new LazyResult(redraw);
+    this.editor = new KeyEditor(api, redraw, (key) => {
+      this.loadPage();
+      this.show(key);
+    });
   }
 
   /** Reloads the current view. */
   open(): void {
-    void this.page.load(() => this.list(this.prefix, this.prefix, []));
+    this.loadPage();
+    if (this.shown.result !== null) this.show(this.shown.result.key);
+  }
+
+  /** Lists the keys under a prefix. */
+  go(prefix: Uint8Array): void {
+    this.prefix = prefix.slice();
+    this.typed = textIn(prefix) ?? "";
+    this.shown.clear();
+    this.loadPage();
   }
 
   view(): Child {
@@ -66,6 +71,7 @@ export class Keys {
         "div",
         { class: "head" },
         h("h2", { id: "keys-title" }, "Keys"),
+        h("button", { type: "button", onclick: () => this.editor.create(this.prefix) }, "New key…"),
         h("button", { type: "button", onclick: () => this.open() }, "Refresh"),
       ),
       h(
@@ -179,17 +185,18 @@ export class Keys {
     const cut = value.subarray(0, limit);
     const text = textIn(this.isWhole(value, limit) ? value : withoutPartialCharacter(cut));
     const isHex = this.isHex || text === null;
-    const lease = BigInt(found.lease ?? 0);
+    const lease = leaseOf(found);
     const facts = [
       bytesText(value.length),
       `version ${found.version}`,
       `written at revision ${found.mod_revision}`,
       `created at ${found.create_revision}`,
-      ...(lease === 0n ? [] : [`lease ${BigInt.asUintN(64, lease).toString(16)}`]),
+      ...(lease === null ? [] : [`lease ${lease}`]),
     ];
     return [
       h("h3", { class: "key" }, keyText(key)),
       h("p", { class: "quiet" }, facts.join(" · ")),
+      this.changeButtons(found, value.length),
       h(
         "div",
         { class: "choice", role: "group", "aria-label": "Show the value as" },
@@ -234,21 +241,30 @@ export class Keys {
     ];
   }
 
+  private changeButtons(found: KeyJson, valueBytes: number): View {
+    const isTooLarge = valueBytes > editableBytesMax;
+    return h(
+      "div",
+      { class: "changes" },
+      h("button", { type: "button", disabled: isTooLarge, onclick: () => this.editor.edit(found) }, "Edit…"),
+      h("button", { type: "button", onclick: () => this.editor.delete(found) }, "Delete…"),
+      isTooLarge &&
+        h("span", { class: "quiet" }, `Use quorate put for values above ${bytesText(editableBytesMax)}.`),
+    );
+  }
+
   private isWhole(value: Uint8Array, limit: number): boolean {
     return value.length <= limit;
   }
 
-  private go(prefix: Uint8Array): void {
-    this.prefix = prefix.slice();
-    this.typed = textIn(prefix) ?? "";
-    this.shown.clear();
-    this.open();
+  private loadPage(): void {
+    void this.page.load(() => this.list(this.prefix, this.prefix, []));
   }
 
   private show(key: Uint8Array): void {
     this.isLong = false;
     void this.shown.load(async () => {
-      const { kvs = [] } = await this.range({ key: toBase64(key) });
+      const { kvs = [] } = await readRange(this.api, { key: toBase64(key) });
       const found = kvs[0] ?? null;
       return { key, found, value: fromBase64(found?.value ?? "") };
     });
@@ -264,7 +280,7 @@ export class Keys {
       next !== null && entries.length < pageEntries && questions < requestsMax;
       questions++
     ) {
-      const { kvs = [], more = false } = await this.range({
+      const { kvs = [], more = false } = await readRange(this.api, {
         key: toBase64(next),
         range_end: toBase64(end),
         limit: batchKeys,
@@ -314,10 +330,6 @@ export class Keys {
     } catch {
       return entries;
     }
-  }
-
-  private range(request: object): Promise<RangeJson> {
-    return this.api.post<RangeJson>("/v3/kv/range", { serializable: true, ...request });
   }
 }
 

@@ -20,9 +20,18 @@ export class LazyResult<Result> {
 
   /** Sends a request. The previous result stays visible until the response arrives. */
   async load(request: () => Promise<Result>): Promise<void> {
+    this.failure = "";
+    await this.send(request);
+  }
+
+  /** Sends a request unless one is pending. An error also stays visible until the response arrives. */
+  async reload(request: () => Promise<Result>): Promise<void> {
+    if (!this.isWaiting) await this.send(request);
+  }
+
+  private async send(request: () => Promise<Result>): Promise<void> {
     const generation = ++this.generation;
     this.isWaiting = true;
-    this.failure = "";
     this.redraw();
     let failure = "";
     let result: Result | null = null;

@@ -5,6 +5,7 @@
 import { judge, nameOf, spanText } from "../assessment.ts";
 import { Actions } from "./actions.ts";
 import { Api, messageOf } from "./api.ts";
+import { Coordination } from "./coordination.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
 import { Feed, staleAfterMs } from "./feed.ts";
 import { levelSign } from "./formatting.ts";
@@ -13,6 +14,7 @@ import { Overview } from "./overview.ts";
 import { Configurations, Leases, Services } from "./tables.ts";
 import { Timelines } from "./timelines.ts";
 
+const coordinationPollMs = 2000;
 const themeName = "quorate-theme";
 const themes = ["auto", "light", "dark"] as const;
 type Theme = (typeof themes)[number];
@@ -28,14 +30,10 @@ class Page {
   );
   private readonly timelines = new Timelines(this.feed, () => this.redraw());
   private readonly overview = new Overview(this.feed, this.timelines, this.actions, () => this.redraw());
-  private readonly parts = {
-    keys: new Keys(this.api, () => this.redraw()),
-    leases: new Leases(this.api, () => this.redraw()),
-    services: new Services(this.api, () => this.redraw()),
-    configurations: new Configurations(this.api, () => this.redraw()),
-  };
+  private parts = this.createParts();
   private readonly names = {
     overview: "Overview",
+    coordination: "Coordination",
     keys: "Keys",
     leases: "Leases",
     services: "Services",
@@ -51,6 +49,29 @@ class Page {
     addEventListener("hashchange", () => this.goTo(location.hash.slice(1)));
     this.goTo(location.hash.slice(1));
     this.feed.start();
+    setInterval(() => {
+      if (this.place === "coordination" && !document.hidden && this.feed.contact.kind === "live")
+        this.parts.coordination.poll();
+    }, coordinationPollMs);
+  }
+
+  /** The sections that are loaded on demand. Each login gets new ones, without what the previous user has read. */
+  private createParts() {
+    const { api, feed } = this;
+    const redraw = (): void => this.redraw();
+    const keys = new Keys(api, redraw);
+    const browse = (prefix: Uint8Array): void => {
+      keys.go(prefix);
+      location.hash = "keys";
+    };
+    const nowMs = (): number => Date.now() + feed.aheadMs(feed.cluster?.self ?? "");
+    return {
+      coordination: new Coordination({ api, redraw, nowMs, browse }),
+      keys,
+      leases: new Leases(api, redraw),
+      services: new Services(api, redraw),
+      configurations: new Configurations(api, redraw),
+    };
   }
 
   /** Schedules one redraw for all changes in this event-loop iteration. */
@@ -59,7 +80,12 @@ class Page {
     this.isDrawing = true;
     queueMicrotask(() => {
       this.isDrawing = false;
-      draw(document.body, [this.header(), h("main", { key: "main" }, this.content()), this.actions.view()]);
+      draw(document.body, [
+        this.header(),
+        h("main", { key: "main" }, this.content()),
+        this.actions.view(),
+        this.feed.contact.kind !== "login" && this.parts.keys.editor.view(),
+      ]);
     });
   }
 
@@ -247,6 +273,7 @@ class Page {
     try {
       await this.api.logIn(login.name, login.password);
       login.password = "";
+      this.parts = this.createParts();
       this.feed.refresh();
       if (this.place !== "overview") this.parts[this.place].open();
     } catch (error) {

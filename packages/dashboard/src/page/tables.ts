@@ -13,7 +13,12 @@ import { LazyResult } from "./lazy-result.ts";
 const leasesShown = 50;
 
 /** A section that is loaded when it is opened. */
-function section(id: string, title: string, readAgain: () => void, ...content: readonly Child[]): View {
+export function section(
+  id: string,
+  title: string,
+  readAgain: () => void,
+  ...content: readonly Child[]
+): View {
   return h(
     "section",
     { key: id, "aria-labelledby": `${id}-title` },
@@ -28,7 +33,7 @@ function section(id: string, title: string, readAgain: () => void, ...content: r
 }
 
 /** A table whose rows become cards on narrow screens. */
-function table(
+export function table(
   head: readonly string[],
   rows: readonly (readonly [key: string, cells: readonly Child[]])[],
 ): View {

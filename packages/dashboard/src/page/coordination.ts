@@ -1,0 +1,293 @@
+/**
+ * The coordination section: who holds each singleton and semaphore, the runs of each schedule, and a summary of maps, counters
+ * and rate limits.
+ */
+
+import { spanText } from "../assessment.ts";
+import { type Api, ApiError } from "./api.ts";
+import { bytesOf, toBase64 } from "./bytes.ts";
+import {
+  type Claim,
+  counterOf,
+  nameOfGroup,
+  newestWindowOf,
+  type Run,
+  scheduleOf,
+  semaphoreOf,
+  singletonOf,
+} from "./coordination-records.ts";
+import { type Child, h, valueOf } from "./dom.ts";
+import { dayAndTimeText, levelSign, timeText } from "./formatting.ts";
+import { type Group, type Groups, readGroups } from "./key-groups.ts";
+import { LazyResult } from "./lazy-result.ts";
+import { section, table } from "./tables.ts";
+
+const prefixName = "quorate-coordination-prefix";
+const defaultPrefix = "/quorate/";
+const quorumTimeoutMs = 1500;
+/** A slot that nobody has claimed for this long is shown as overdue. */
+const overdueMs = 5000;
+const claimsShown = 8;
+
+type Activity = {
+  /** False if the member could not confirm with a quorum that its data are current. */
+  readonly isCurrent: boolean;
+  readonly singletons: Groups;
+  readonly semaphores: Groups;
+  readonly schedules: Groups;
+};
+
+type Data = { readonly maps: Groups; readonly counters: Groups; readonly rateLimits: Groups };
+
+/** What the section needs from the page. */
+export type CoordinationDeps = {
+  readonly api: Api;
+  readonly redraw: () => void;
+  /** The wall clock of the member that serves the page. */
+  readonly nowMs: () => number;
+  /** Opens the key browser at a prefix. */
+  readonly browse: (prefix: Uint8Array) => void;
+};
+
+/** The section. */
+export class Coordination {
+  private readonly deps: CoordinationDeps;
+  private readonly activity: LazyResult<Activity>;
+  /** Counting the keys of a large map is expensive, so these are read only on request. */
+  private readonly data: LazyResult<Data>;
+  private prefix = localStorage.getItem(prefixName) ?? defaultPrefix;
+  private typed = this.prefix;
+
+  constructor(deps: CoordinationDeps) {
+    this.deps = deps;
+    this.activity = new LazyResult(deps.redraw);
+    this.data = new LazyResult(deps.redraw);
+  }
+
+  /** Reads everything. */
+  open(): void {
+    const { prefix } = this;
+    const { api } = this.deps;
+    void this.activity.load(() => readActivity(api, prefix));
+    void this.data.load(async () => {
+      const [maps, counters, rateLimits] = await Promise.all([
+        readGroups(api, `${prefix}map/`, "count"),
+        readGroups(api, `${prefix}counter/`, "values"),
+        readGroups(api, `${prefix}rate-limit/`, "values"),
+      ]);
+      return { maps, counters, rateLimits };
+    });
+  }
+
+  /** Reads the holders and runs again. */
+  poll(): void {
+    void this.activity.reload(() => readActivity(this.deps.api, this.prefix));
+  }
+
+  view(): Child {
+    return [
+      section(
+        "coordination",
+        "Coordination",
+        () => this.open(),
+        this.prefixForm(),
+        this.activity.view(({ isCurrent, singletons, semaphores, schedules }) => [
+          !isCurrent &&
+            h(
+              "p",
+              { key: "stale", class: "failure", role: "alert" },
+              levelSign("warning"),
+              " This member cannot reach a quorum. The holders and runs below are the last that it knows of, and may have changed.",
+            ),
+          list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], singletonCells),
+          list("Semaphores", semaphores, ["Permits in use", "Holders", "Waiting"], semaphoreCells),
+          list("Schedules", schedules, ["Next run (local time)", "Running", "Last runs"], (group) =>
+            scheduleCells(group, this.deps.nowMs()),
+          ),
+        ]),
+      ),
+      section(
+        "shared-data",
+        "Shared data",
+        () => this.open(),
+        this.data.view(({ maps, counters, rateLimits }) => [
+          list("Maps", maps, ["Entries"], ({ path, count }) => [
+            h(
+              "button",
+              { type: "button", class: "link", onclick: () => this.deps.browse(path) },
+              countText(count, "entry", "entries"),
+            ),
+          ]),
+          list("Counters", counters, ["Value"], (group) => [counterOf(group)]),
+          list("Rate limits", rateLimits, ["Newest window", "Usage"], rateLimitCells),
+        ]),
+      ),
+    ];
+  }
+
+  private prefixForm(): Child {
+    return h(
+      "form",
+      {
+        class: "search",
+        onsubmit: (event) => {
+          event.preventDefault();
+          this.prefix = this.typed;
+          localStorage.setItem(prefixName, this.prefix);
+          this.activity.clear();
+          this.data.clear();
+          this.open();
+        },
+      },
+      h(
+        "label",
+        {},
+        "The clients' coordination.prefix",
+        h("input", {
+          name: "prefix",
+          value: this.typed,
+          maxlength: 1024,
+          autocomplete: "off",
+          spellcheck: "false",
+          oninput: (event) => {
+            this.typed = valueOf(event);
+          },
+        }),
+      ),
+      h("button", { type: "submit" }, "Show"),
+    );
+  }
+}
+
+async function readActivity(api: Api, prefix: string): Promise<Activity> {
+  // After a linearizable read, the member's own data are at least as new.
+  const barrier = { key: toBase64(bytesOf(`${prefix}singleton/`)), count_only: true };
+  const isCurrent = await api.post("/v3/kv/range", barrier, quorumTimeoutMs).then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof ApiError && error.status >= 400 && error.status < 500) throw error;
+      return false;
+    },
+  );
+  const [singletons, semaphores, schedules] = await Promise.all([
+    readGroups(api, `${prefix}singleton/`, "queue"),
+    readGroups(api, `${prefix}semaphore/`, "queue"),
+    readGroups(api, `${prefix}schedule/`, "queue"),
+  ]);
+  return { isCurrent, singletons, semaphores, schedules };
+}
+
+/** A heading and a table with one row for each primitive of a kind. */
+function list(
+  title: string,
+  { groups, hasMore }: Groups,
+  head: readonly string[],
+  cellsOf: (group: Group) => readonly Child[],
+): Child {
+  const rows = groups.map(
+    (group) => [toBase64(group.path), [nameOfGroup(group), ...cellsOf(group)]] as const,
+  );
+  return h(
+    "div",
+    { key: title, class: "primitives", "data-kind": title },
+    h("h3", {}, title),
+    rows.length === 0 ? quiet("None under this prefix.") : table(["Name", ...head], rows),
+    hasMore && quiet(`Only the first ${rows.length} are shown. The key browser has the rest.`),
+  );
+}
+
+function singletonCells(group: Group): readonly Child[] {
+  const { holders, waiters } = singletonOf(group);
+  return [holders[0]?.replica ?? "", holders[0]?.fencingToken ?? "", claimList(waiters, group.count - 1)];
+}
+
+function semaphoreCells(group: Group): readonly Child[] {
+  const { holders, waiters, limit } = semaphoreOf(group);
+  const used = holders.reduce((sum, { weight }) => sum + weight, 0);
+  const usage = `${used}${Number.isFinite(limit) ? ` of ${limit}` : ""}`;
+  const unread = group.count - group.keys.length;
+  if (unread > 0 && waiters.length === 0)
+    return [`at least ${usage}`, claimList(holders, holders.length), `${unread} more hold or wait`];
+  return [usage, claimList(holders, holders.length), claimList(waiters, waiters.length + unread)];
+}
+
+function claimList(claims: readonly Claim[], count: number): Child {
+  if (count === 0) return quiet("none");
+  const shown = claims.slice(0, claimsShown);
+  return h(
+    "ol",
+    {},
+    shown.map(({ replica, weight }) => h("li", {}, replica, weight !== 1 && quiet(` ${weight} permits`))),
+    count > shown.length && h("li", {}, quiet(`and ${count - shown.length} more`)),
+  );
+}
+
+function scheduleCells(group: Group, nowMs: number): readonly Child[] {
+  const schedule = scheduleOf(group);
+  if (schedule === null) return [quiet("The record is damaged, or from a later release."), "", ""];
+  const { cron, timezone, nextMs, active, history } = schedule;
+  const [last, ...earlier] = history.map((run) => runView(run, nowMs));
+  return [
+    [
+      h("p", {}, nextMs === null ? "never" : [dayAndTimeText(nextMs), " ", dueText(nextMs - nowMs, active)]),
+      h("p", { class: "quiet" }, h("code", {}, cron), ` ${timezone}`),
+    ],
+    active.length === 0 ? quiet("none") : active.map((run) => runView(run, nowMs)),
+    [
+      last ?? quiet("none"),
+      earlier.length > 0 &&
+        h("details", { key: "earlier" }, h("summary", {}, `${earlier.length} earlier`), earlier),
+    ],
+  ];
+}
+
+/** A slot in the past is no problem while a run is active: the overlap rule decides about it when that run ends. */
+function dueText(inMs: number, active: readonly Run[]): Child {
+  if (inMs >= -overdueMs)
+    return h("span", { class: "quiet due" }, inMs < 1000 ? "now" : `in ${spanText(inMs)}`);
+  if (active.some(({ status }) => status !== "lost")) return quiet("behind an active run");
+  return h("span", { class: "badge" }, `overdue by ${spanText(-inMs)}`);
+}
+
+function runView(run: Run, nowMs: number): Child {
+  const { slotMs, attempt, replica, startedAtMs, endedAtMs, status, detail } = run;
+  const endMs =
+    status === "running" ? nowMs : status === "succeeded" || status === "failed" ? endedAtMs : null;
+  const facts = [
+    status !== "skipped" && replica,
+    attempt > 1 && `attempt ${attempt}`,
+    startedAtMs !== null && endMs !== null && spanText(Math.max(0, endMs - startedAtMs)),
+    detail,
+  ].filter((fact) => fact !== false && fact !== "");
+  const level = status === "succeeded" ? "good" : status === "failed" ? "critical" : "warning";
+  return h(
+    "div",
+    { class: "run" },
+    h(
+      "p",
+      {},
+      status !== "running" && [levelSign(level), " "],
+      slotMs !== null && dayAndTimeText(slotMs),
+      ` ${status}`,
+    ),
+    h("p", { class: "quiet" }, facts.join(" · ")),
+  );
+}
+
+function rateLimitCells(group: Group): readonly Child[] {
+  const newest = newestWindowOf(group);
+  if (newest === null) return ["", `${countText(group.count, "counter", "counters")} in recent windows`];
+  const { startMs, lengthMs, keys, permits } = newest;
+  return [
+    `${spanText(lengthMs)} from ${timeText(startMs)}`,
+    `${countText(permits, "permit", "permits")} requested for ${countText(keys, "key", "keys")}`,
+  ];
+}
+
+function countText(count: number, one: string, many: string): string {
+  return `${count.toLocaleString("en")} ${count === 1 ? one : many}`;
+}
+
+function quiet(text: string): Child {
+  return h("span", { class: "quiet" }, text);
+}

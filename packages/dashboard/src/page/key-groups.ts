@@ -1,0 +1,90 @@
+/**
+ * Reads the keys under a prefix, grouped by their next path segment, in a bounded number of requests.
+ */
+
+import type { Api } from "./api.ts";
+import { bytesOf, endOfPrefix, fromBase64, toBase64 } from "./bytes.ts";
+import { type KeyJson, readRange } from "./key-store.ts";
+
+const slash = 0x2f;
+const batchKeys = 500;
+const batchesMax = 10;
+const groupsMax = 200;
+
+/** A key, and the part of it after its group's name and the slash. */
+export type GroupKey = KeyJson & { readonly rest: string };
+
+/** The keys `PREFIX NAME/…`, or the one key `PREFIX NAME`. */
+export type Group = {
+  /** The bytes between the prefix and the slash. */
+  readonly name: Uint8Array;
+  /** The name with the prefix, and with the slash if there is one. */
+  readonly path: Uint8Array;
+  /** Up to 500 of them, oldest first. */
+  readonly keys: readonly GroupKey[];
+  readonly count: number;
+};
+
+/** The first groups, and whether there may be more. */
+export type Groups = { readonly groups: readonly Group[]; readonly hasMore: boolean };
+
+/**
+ * Reads up to 200 groups.
+ * @param purpose `queue`: a large group needs its oldest keys, which the member must sort. `values`: any keys will do. `count`: no
+ * values are read.
+ * @throws ApiError
+ */
+export async function readGroups(
+  api: Api,
+  prefixText: string,
+  purpose: "queue" | "values" | "count",
+): Promise<Groups> {
+  const prefix = bytesOf(prefixText);
+  const read = (from: Uint8Array, within: Uint8Array, options: object = {}) =>
+    readRange(api, {
+      key: toBase64(from),
+      range_end: toBase64(endOfPrefix(within)),
+      limit: batchKeys,
+      keys_only: purpose === "count",
+      ...options,
+    });
+  const groups: Group[] = [];
+  let from: Uint8Array | null = prefix;
+  for (let batch = 0; from !== null && batch < batchesMax && groups.length < groupsMax; batch++) {
+    const { kvs = [], more = false } = await read(from, prefix);
+    groups.push(...groupsOf(prefix, kvs));
+    const last = groups.at(-1);
+    if (!more || last === undefined) from = null;
+    else if (last.path.at(-1) !== slash) from = Uint8Array.of(...last.path, 0);
+    else {
+      // The batch may have ended inside its last group.
+      const order = purpose === "queue" ? { sort_target: "CREATE", sort_order: "ASCEND" } : {};
+      const whole = await read(last.path, last.path, order);
+      groups.splice(
+        -1,
+        1,
+        ...groupsOf(prefix, whole.kvs ?? []).map((one) => ({ ...one, count: Number(whole.count) })),
+      );
+      from = endOfPrefix(last.path);
+    }
+  }
+  return { groups: groups.slice(0, groupsMax), hasMore: from !== null || groups.length > groupsMax };
+}
+
+function groupsOf(prefix: Uint8Array, kvs: readonly KeyJson[]): Group[] {
+  const decoder = new TextDecoder();
+  const parsed = kvs.map((json) => {
+    const key = fromBase64(json.key);
+    const end = key.indexOf(slash, prefix.length) + 1 || key.length;
+    return { ...json, path: toBase64(key.subarray(0, end)), rest: decoder.decode(key.subarray(end)) };
+  });
+  return [...Map.groupBy(parsed, ({ path }) => path)].map(([encoded, keys]) => {
+    const path = fromBase64(encoded);
+    return {
+      name: path.subarray(prefix.length, path.at(-1) === slash ? -1 : undefined),
+      path,
+      keys: keys.toSorted((one, other) => Number(one.create_revision) - Number(other.create_revision)),
+      count: keys.length,
+    };
+  });
+}
