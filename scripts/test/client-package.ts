@@ -41,6 +41,8 @@ async function main(endpoints) {
   const { revision } = await client.put("greeting", "hello");
   for await (const _ of client.watch({ key: "greeting", startRevision: revision })) break;
   const value = await client.withLock("lock", async () => (await client.get("greeting")).text());
+  client.schedule("job", "0 2 * * *", () => undefined, { timezone: "Europe/Paris" });
+  await new Promise((resolve) => client.singleton("task", resolve));
   await client.close();
   console.log(value, typeof openRegistry);
 }
