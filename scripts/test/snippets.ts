@@ -22,8 +22,18 @@ export const documents: readonly string[] = globSync(
   { cwd: root },
 );
 
+const cluster = `declare const cluster: import("quorate").Client;`;
+const work = "(options: object) => Promise<void>";
+
 /** What stands around a fragment, by the document and the snippet's number in it. */
 const surroundings: Readonly<Record<string, string>> = {
+  "README.md#1": `declare const secret: string, sendReport: ${work}, consumeQueue: ${work};`,
+  "docs/guide-leader-election.md#1": `${cluster} declare const consumeBatch: ${work};`,
+  "docs/guide-cron.md#1": `${cluster} declare const sendReport: ${work};`,
+  "docs/guide-distributed-lock.md#1": `${cluster} declare const exportOrders: ${work};`,
+  "docs/guide-rate-limit.md#2": cluster,
+  "docs/guide-deploying-replicas.md#1": "// It waits for other replicas.",
+  "docs/guide-deploying-replicas.md#2": `import { join } from "quorate";`,
   "examples/scheduler/README.md#1": `
     import type { Leadership, Member } from "quorate/member";
     declare const member: Member<unknown>, stop: AbortSignal;

@@ -1,0 +1,145 @@
+/**
+ * The rules of a schedule: which slots run, given the options and the time.
+ */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  nextStep,
+  type ReplicaView,
+  type RunOutcome,
+  type ScheduleRules,
+} from "../src/coordination/schedule/schedule-rules.ts";
+import { parseState, type ScheduleState } from "../src/coordination/schedule/schedule-state.ts";
+import { Slots } from "../src/coordination/schedule/slots.ts";
+
+const minute = 60_000;
+
+/** One replica that applies the rules to a record of its own, with times in minutes. */
+function scheduler(
+  options: Partial<ScheduleRules> = {},
+  stored: ScheduleState | null = null,
+  sinceMinute = 0,
+) {
+  const { cron = "*/10 * * * *" } = options;
+  const defaults = {
+    delivery: "at-most-once",
+    missed: "skip",
+    overlap: "skip",
+    graceMs: minute,
+    attemptsMax: 3,
+  } as const;
+  const rules = { ...defaults, cron, timezone: "UTC", slots: new Slots(cron, "UTC", 0), ...options };
+  let state = stored;
+  function step(atMinute: number, view: Partial<ReplicaView>) {
+    const base = {
+      replica: "a",
+      lease: "1",
+      sinceMs: sinceMinute * minute,
+      isRegistered: true,
+      mayClaim: true,
+    };
+    const next = nextStep(state, rules, {
+      ...base,
+      nowMs: atMinute * minute,
+      outcomeOf: () => null,
+      isAlive: () => true,
+      ...view,
+    });
+    state = parseState(JSON.stringify(next.state));
+    return next.claimed === null ? null : `${next.claimed.slot / minute}#${next.claimed.attempt}`;
+  }
+  return {
+    /** The attempt that starts at this time, as `SLOT#ATTEMPT`. */
+    at: (atMinute: number) => step(atMinute, {}),
+    /** The same, when the running attempts end at this time. */
+    end: (atMinute: number, status: RunOutcome["status"] = "succeeded") =>
+      step(
+        atMinute,
+        status === "lost"
+          ? { isAlive: () => false }
+          : { outcomeOf: () => ({ status, detail: "", endedAt: atMinute * minute }) },
+      ),
+    state: () => state ?? assert.fail(),
+  };
+}
+
+test("missed slots are skipped, reduced to the latest, or all run", () => {
+  const late = scheduler({ missed: "skip" });
+  assert.deepEqual([late.at(35), late.at(40)], [null, "40#1"]);
+  assert.match(late.state().history[0]?.detail ?? "", /in time; all slots up to 1970-01-01T00:30/);
+  assert.equal(scheduler({ missed: "skip" }).at(30.5), "30#1");
+  assert.equal(scheduler({ missed: "latest" }).at(35), "30#1");
+  const all = scheduler({ missed: "all" });
+  assert.deepEqual([all.at(35), all.end(35), all.end(35), all.end(35)], ["10#1", "20#1", "30#1", null]);
+});
+
+test("a slot that is due during a run is skipped, waits, or starts beside it", () => {
+  const outcomes = (["skip", "wait", "allow"] as const).map((overlap) => {
+    const { at, end } = scheduler({ overlap, missed: "all" });
+    return [at(10), at(20), end(25)];
+  });
+  assert.deepEqual(outcomes, [
+    ["10#1", null, null],
+    ["10#1", null, "20#1"],
+    ["10#1", "20#1", null],
+  ]);
+});
+
+test("at-least-once repeats a lost slot at once and a failed one later, until the attempts are used up", () => {
+  const { at, end, state } = scheduler({ delivery: "at-least-once", missed: "all", overlap: "wait" });
+  assert.deepEqual(
+    [at(10), end(11, "lost"), end(12, "failed"), at(21), end(22, "failed")],
+    ["10#1", "10#2", null, "10#3", "20#1"],
+  );
+  assert.deepEqual(
+    state().history.map(({ status }) => status),
+    ["failed", "failed", "lost"],
+  );
+});
+
+test("a clock that is set back repeats no slot", () => {
+  const { at, end } = scheduler();
+  assert.deepEqual(
+    [at(10), end(10), at(20), end(20), at(10), at(20), at(30)],
+    ["10#1", null, "20#1", null, null, null, "30#1"],
+  );
+});
+
+test("a changed expression has missed nothing before its deploy", () => {
+  const old = scheduler({ cron: "0 2 * * *" });
+  old.at(0);
+  const changed = scheduler({ missed: "all" }, old.state(), 55);
+  assert.deepEqual([changed.at(56), changed.at(60)], [null, "60#1"]);
+});
+
+test("the latest slot is found among a decade of seconds", () => {
+  const untilMs = Date.parse("2030-06-01T12:00:00.500Z");
+  assert.equal(new Slots("* * * * * *", "UTC", 0).last(Date.parse("2020-01-01"), untilMs), untilMs - 500);
+});
+
+for (const [what, cron, from, expected] of [
+  ["a skipped time runs at the change", "30 2 * * *", "2026-03-28T12:00Z", ["03-29T01:00", "03-30T00:30"]],
+  ["a repeated time runs once", "30 2 * * *", "2026-10-24T12:00Z", ["10-25T00:30", "10-26T01:30"]],
+  [
+    "an interval stays real",
+    "*/30 * * * *",
+    "2026-10-25T00:15Z",
+    ["10-25T00:30", "10-25T01:00", "10-25T01:30", "10-25T02:00"],
+  ],
+] as const) {
+  test(`daylight saving time: ${what}`, () => {
+    const slots = new Slots(cron, "Europe/Berlin", 0);
+    let atMs = Date.parse(from);
+    const found = expected.map(() => new Date((atMs = slots.next(atMs) ?? 0)).toISOString().slice(5, 16));
+    assert.deepEqual(found, expected);
+  });
+}
+
+test("a damaged record, or one of a later format, is not read", () => {
+  const { at, state } = scheduler();
+  at(10);
+  const changes = [{ version: 2 }, { cursor: "1" }, { cursor: 9e15 }, { active: null }, { history: [null] }];
+  for (const change of changes) assert.equal(parseState(JSON.stringify({ ...state(), ...change })), null);
+  assert.equal(parseState("null"), null);
+});
