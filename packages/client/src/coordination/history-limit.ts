@@ -6,6 +6,7 @@
  */
 
 import type { Caller } from "../calls/caller.ts";
+import { toClientError } from "../client-error.ts";
 import { compact, get } from "../keys/kv.ts";
 
 /** About 100 MB of the primitives' writes. */
@@ -40,8 +41,8 @@ export class HistoryLimit {
     const oldest = revision - (keepRevisions ?? revisionsBeforeWarning);
     if (oldest <= 0 || this.hasWarned) return;
     if (keepRevisions !== null) {
-      await compact(this.caller, oldest, {}).catch((error: { code?: string }) => {
-        if (error.code === "permission-denied")
+      await compact(this.caller, oldest, {}).catch((error: unknown) => {
+        if (toClientError(error).code === "permission-denied")
           this.warn("coordination.keepRevisions needs a user that may compact the store");
       });
       return;

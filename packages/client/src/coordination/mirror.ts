@@ -52,6 +52,9 @@ export class Mirror {
   /** Reads that found the store ahead. Each confirms the copy once it has reached their revision. */
   private unconfirmed: { readonly revision: number; readonly startMs: number }[] = [];
   private reloading = new AbortController();
+  /** Whether a load or a change is in progress, and how many have ended. */
+  private isUpdating = false;
+  private updates = 0;
 
   constructor(coordinator: Coordinator, prefix: string, options: MirrorOptions) {
     this.coordinator = coordinator;
@@ -144,21 +147,32 @@ export class Mirror {
       this.reloading = new AbortController();
       const { signal } = this.reloading;
       try {
-        await this.load();
+        await this.update(() => this.load());
         const startRevision = this.revision + 1;
         for await (const batch of new Watch(watches, { prefix: this.prefix, startRevision, signal })) {
-          const changes = batch.events.map(({ type, keyValue }) => ({
-            key: keyValue.key,
-            keyValue: type === "put" ? keyValue : null,
-          }));
-          await this.apply(changes, batch.revision);
           failures = 0;
+          // A read may have overtaken the watch. The changes in between cancel out, and would bring back deleted keys.
+          if (batch.revision <= this.revision) continue;
+          const changes = batch.events
+            .filter(({ keyValue }) => keyValue.modRevision > this.revision)
+            .map(({ type, keyValue }) => ({ key: keyValue.key, keyValue: type === "put" ? keyValue : null }));
+          await this.update(() => this.apply(changes, batch.revision));
         }
       } catch (cause) {
         const error = toClientError(cause);
         if (error.code !== "compacted") this.fail(error);
         await pause(clock, backOffMs(++failures, random), this.signal);
       }
+    }
+  }
+
+  private async update(work: () => Promise<void>): Promise<void> {
+    this.isUpdating = true;
+    try {
+      await work();
+    } finally {
+      this.isUpdating = false;
+      this.updates++;
     }
   }
 
@@ -211,7 +225,7 @@ export class Mirror {
       if (revision === 0) continue;
       try {
         const isBehind = (await this.probe(2 * probeEveryMs, this.signal)) !== null;
-        if (isBehind && behindAt === this.revision) this.reloading.abort();
+        if (isBehind && behindAt === this.revision && !this.isUpdating) this.reloading.abort();
         behindAt = isBehind ? revision : 0;
       } catch (error) {
         this.fail(toClientError(error));
@@ -221,7 +235,7 @@ export class Mirror {
 
   /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */
   private async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
-    const { revision, size, prefix } = this;
+    const { revision, size, prefix, updates } = this;
     const startMs = this.coordinator.clock.nowMs();
     // No key was written since, and none is missing.
     const result = await beginTxn(this.coordinator.caller)
@@ -233,11 +247,11 @@ export class Mirror {
       this.reloading.abort();
       return result.revision;
     }
-    const isEqual = result.succeeded && result.results[0].count === size;
-    this.unconfirmed = [
-      ...this.unconfirmed.slice(-unconfirmedMax),
-      { revision: isEqual ? revision : result.revision, startMs },
-    ];
+    // The result says nothing about a copy that has changed meanwhile.
+    const isUnchanged = this.updates === updates && !this.isUpdating;
+    const isEqual = isUnchanged && result.succeeded && result.results[0].count === size;
+    if (isEqual) this.revision = Math.max(this.revision, result.revision);
+    this.unconfirmed = [...this.unconfirmed.slice(-unconfirmedMax), { revision: result.revision, startMs }];
     this.confirmReached();
     return isEqual ? null : result.revision;
   }

@@ -26,7 +26,8 @@ export type RateLimitOptions = {
   readonly windowMs: number;
   /**
    * The most permits that a replica takes in advance. Requests can be rejected while each other replica still holds one
-   * less than this; 1 makes the limit exact. Default: a tenth of the limit.
+   * less than this, and one replica less than the cost of a request that it rejected. So 1 makes the limit exact for
+   * requests that cost 1. Default: a tenth of the limit.
    */
   readonly batchSize?: number;
   /** Distinct keys per window on this replica, which bounds memory and the store. A further key fails with `busy`; default 100,000. */

@@ -210,8 +210,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /**
-   * Calls the listener after each change, of any replica. After an interruption, only the difference may be reported.
-   * Returns the function that removes the listener.
+   * Calls the listener after each change, of any replica. After an interruption or a delay, only the difference may be
+   * reported. Returns the function that removes the listener.
    */
   onChange(listener: (change: MapChange<Value>) => unknown): () => void {
     checkFunction("the listener", listener);

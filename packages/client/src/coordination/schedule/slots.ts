@@ -6,18 +6,20 @@ import { Cron } from "croner";
 import { checkText } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
 
+const cachedMax = 8;
+
 /** The slots of a schedule. */
 export class Slots {
   private readonly cron: Cron;
-  /** The latest question and its answer. A calculation in a time zone takes a quarter of a millisecond. */
-  private cached: readonly [afterMs: number, nextMs: number | null] | null = null;
+  /** The latest results, each of which holds for `[afterMs, nextMs)`. A calculation in a time zone takes a quarter of a millisecond. */
+  private cached: readonly { readonly afterMs: number; readonly nextMs: number | null }[] = [];
 
   /** Throws ClientError `invalid`. */
   constructor(expression: string, timezone: string, nowMs: number) {
     checkText("a cron expression", expression, 200);
     checkText("timezone", timezone, 100);
     try {
-      if (timezone !== "UTC") new Intl.DateTimeFormat("en", { timeZone: timezone });
+      if (timezone !== "UTC") Intl.DateTimeFormat("en", { timeZone: timezone });
     } catch (cause) {
       throw new ClientError("invalid", `"${timezone}" is not a time zone`, {
         remedy: 'use an IANA name such as "Europe/Berlin"',
@@ -44,9 +46,13 @@ export class Slots {
 
   /** The first slot after `afterMs`; null if there is none. */
   next(afterMs: number): number | null {
-    if (this.cached?.[0] !== afterMs)
-      this.cached = [afterMs, this.cron.nextRun(new Date(afterMs))?.getTime() ?? null];
-    return this.cached[1];
+    const known = this.cached.find(
+      (one) => one.afterMs <= afterMs && (one.nextMs === null || afterMs < one.nextMs),
+    );
+    if (known !== undefined) return known.nextMs;
+    const nextMs = this.cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+    this.cached = [{ afterMs, nextMs }, ...this.cached.slice(0, cachedMax - 1)];
+    return nextMs;
   }
 
   /** The last slot in `(afterMs, untilMs]`; null if there is none. It bisects, because the span may hold millions. */
