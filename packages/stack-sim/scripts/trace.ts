@@ -4,11 +4,12 @@
 
 import { parseArgs } from "node:util";
 import { describeVerdict, type Plan } from "@quorate/sim";
-import { StackSimulation, stackPlan } from "../src/index.ts";
+import { coordinationPlan, StackSimulation, stackPlan } from "../src/index.ts";
 
 const { values } = parseArgs({
   options: {
     seeds: { type: "string", default: "1" },
+    coordination: { type: "boolean" },
     only: { type: "string" },
     with: { type: "string" },
     auth: { type: "string" },
@@ -20,12 +21,13 @@ const { values } = parseArgs({
 });
 
 function planOf(seed: number): Plan {
-  const plan = stackPlan(seed, { hasFaults: values["no-faults"] !== true });
+  const draw = values.coordination === true ? coordinationPlan : stackPlan;
+  const plan = draw(seed, { hasFaults: values["no-faults"] !== true });
   const { authMode, encryptionMode, ...drawn } = plan.workload.parameters;
   const named = (values.only ?? values.with)?.split(",") ?? [];
   const parameters = {
-    authMode: values.auth ?? authMode,
-    encryptionMode: values.encryption ?? encryptionMode,
+    authMode: values.auth ?? authMode ?? "off",
+    encryptionMode: values.encryption ?? encryptionMode ?? "off",
     ...(values.only === undefined ? drawn : {}),
     ...Object.fromEntries(named.map((name) => [name, true])),
   };

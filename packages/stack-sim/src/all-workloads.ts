@@ -13,6 +13,7 @@ import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
 import { runInvariants } from "./run/cluster-run.ts";
 import type { Workload } from "./run/round.ts";
 import { consulKvWorkload } from "./workloads/consul-kv/consul-kv.ts";
+import { coordinationWorkload } from "./workloads/coordination/coordination.ts";
 import { bulkKeysWorkload, keysWorkload } from "./workloads/keys/keys.ts";
 import { restartReadsWorkload } from "./workloads/keys/restart-reads.ts";
 import { leasesWorkload } from "./workloads/leases/leases.ts";
@@ -33,6 +34,7 @@ export const allWorkloads: readonly Workload[] = [
   bulkKeysWorkload,
   restartReadsWorkload,
   leasesWorkload,
+  coordinationWorkload,
   membershipOperator,
   maintenanceOperator,
   encryptionOperator,

@@ -4,15 +4,15 @@
 
 import { type Experiment, type Plan, type RunOptions, type Scenario, ScenarioError } from "@quorate/sim";
 import { stackInvariants } from "./all-workloads.ts";
-import { stackPlan, workloadsOf } from "./plan.ts";
+import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
 import { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
 
 /** Of this many consecutive seeds, one is a whole-stack run. */
 const stackEverySeeds = 4;
 
 /**
- * Extends the store's experiment: every fourth seed, and every seed of the flavour `stack`, runs the whole stack. `trace` receives
- * only the first whole-stack run, and so neither its repetition nor the runs that shrink it.
+ * Extends the store's experiment: every fourth seed, and every seed of the flavours `stack` and `coordination`, runs the whole stack.
+ * `trace` receives only the first whole-stack run, and so neither its repetition nor the runs that shrink it.
  */
 export function withWholeStack(core: Experiment, trace: Trace | null = null): Experiment {
   let runs = 0;
@@ -28,6 +28,7 @@ export function withWholeStack(core: Experiment, trace: Trace | null = null): Ex
       scenario.plan.workload.kind === "stack" ? checked(scenario) : core.scenario(scenario),
     titles: new Map([...core.titles, ...stackInvariants]),
     plan(seed, options = {}) {
+      if (options.flavour === "coordination") return coordinationPlan(seed, options);
       const isDrawn =
         options.flavour === undefined && options.hasFaults !== false && seed % stackEverySeeds === 0;
       return isDrawn || options.flavour === "stack" ? stackPlan(seed, options) : core.plan(seed, options);

@@ -4,7 +4,7 @@
 
 export { allWorkloads, stackInvariants } from "./all-workloads.ts";
 export { withWholeStack } from "./experiment.ts";
-export { stackPlan } from "./plan.ts";
+export { coordinationPlan, stackPlan } from "./plan.ts";
 export { ClusterRun, RunAborted } from "./run/cluster-run.ts";
 export { type FeatureMode, type Features, type Recorder, users, type Workload } from "./run/round.ts";
 export { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";

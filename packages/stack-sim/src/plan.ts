@@ -128,6 +128,21 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   };
 }
 
+/** The plan of a seed in the flavour `coordination`: a short run of only that workload, without authentication or encryption. */
+export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "workloads"> = {}): Plan {
+  const random = new RandomStreams(seed).stream("coordination");
+  const members = random.chance(40_000) ? 5 : random.pick([1, 3, 3, 3]);
+  const safetyMs = random.between(5, 9) * 1000;
+  const plan = stackPlan(seed, { members, ...options, workloads: [] });
+  return {
+    ...plan,
+    name: `seed ${seed}, coordination`,
+    workload: { ...plan.workload, parameters: { coordination: true } },
+    safetyMs,
+    faults: options.hasFaults === false ? [] : drawFaults(random, safetyMs),
+  };
+}
+
 /** Like the core's plans, each uses only some kinds of faults (swarm testing, Groce et al. 2012). */
 function drawFaults(random: RandomStream, safetyMs: number): readonly Fault[] {
   const kinds = random.sample(faultKinds, random.between(2, 8));

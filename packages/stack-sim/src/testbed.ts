@@ -78,6 +78,11 @@ export type Infrastructure = {
   assignIp(machine: ServerMachine, ip: string): void;
   /** Partitions these machines from the others, until the returned function is called. */
   partition(machines: readonly ServerMachine[]): () => void;
+  /** Drops all packets from and to an application, until the returned function is called. */
+  disconnect(application: Application): () => void;
+  /** Makes an application's monotonic clock run fast by this many parts per million, until a fault changes that. */
+  setDrift(application: Application, ppm: number): void;
+  isPaused(application: Application): boolean;
   /** Whether a machine's data directory belongs to a member. */
   hasData(machine: ServerMachine): boolean;
   /** The member of a server that has started; null if there is none. */

@@ -24,9 +24,10 @@ describe("mutants", () => {
       const text = readFileSync(resolve(root, mutant.file), "utf8");
       assert.notEqual(mutate(mutant, text), text);
       const { flavour } = mutant;
-      const titles = flavour === "stack" ? stackInvariants : checkerTitles;
+      const isWholeStack = flavour === "stack" || flavour === "coordination";
+      const titles = isWholeStack ? stackInvariants : checkerTitles;
       for (const id of mutant.expected) assert.ok(titles.has(id) || otherVerdicts.has(id), id);
-      if (flavour !== null && flavour !== "stack")
+      if (flavour !== null && !isWholeStack)
         assert.ok(flavourNames.includes(flavour) || pairNamed(flavour) !== null, flavour);
     });
   }

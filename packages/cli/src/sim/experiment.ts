@@ -23,7 +23,7 @@ import { isStandardInput } from "../file-arguments.ts";
 import { packagedBuild } from "../packaged-build.ts";
 import { encodeLines } from "../terminal-text.ts";
 import { logFiles } from "./member-logs.ts";
-import type { SimOptions } from "./sim-options.ts";
+import { isWholeStack, type SimOptions } from "./sim-options.ts";
 
 /** What is run, and how. */
 export type SimTask = {
@@ -51,10 +51,10 @@ export async function loadExperiment(options: SimOptions): Promise<Experiment> {
       ...(workload === undefined ? {} : { workload: readWorkloadModule(await load(workload), workload) }),
     });
     if (stateMachine !== undefined || plugins.length > 0) {
-      if (flavour !== "stack") return experiment;
-      throw usageError("--flavour stack runs Quorate's own servers: leave out --state-machine and --plugin");
+      if (!isWholeStack(flavour)) return experiment;
+      throw usageError(`--flavour ${flavour} runs Quorate's own servers: leave out --state-machine and --plugin`);
     }
-    const drawsStack = flavour === undefined ? faults : flavour === "stack";
+    const drawsStack = flavour === undefined ? faults : isWholeStack(flavour);
     const mayBeFile = scenario !== undefined && (isStandardInput(scenario) || existsSync(scenario));
     // Loading the servers takes time.
     if (!(scenario === undefined ? drawsStack : mayBeFile)) return experiment;

@@ -20,15 +20,15 @@ import { failure, usageError } from "../command-error.ts";
 import { writeText } from "../file-arguments.ts";
 import { loadExperiment, makeCampaignOptions } from "./experiment.ts";
 import { loadScenarios } from "./run-scenarios.ts";
-import { moduleFlags, type SimOptions } from "./sim-options.ts";
+import { isWholeStack, moduleFlags, type SimOptions } from "./sim-options.ts";
 import { print } from "./sim-session.ts";
 
 /** Writes and opens the page, and returns the exit code. */
 export async function openRun(source: string, options: SimOptions): Promise<number> {
   if (moduleFlags(options) !== "")
     throw usageError("--open shows Quorate's store: leave out --state-machine, --workload and --plugin");
-  if (options.flavour === "stack")
-    throw usageError("--open cannot show whole-stack runs; use --seed N --flavour stack --trace");
+  if (isWholeStack(options.flavour))
+    throw usageError(`--open cannot show whole-stack runs; use --seed N --flavour ${options.flavour} --trace`);
   const scenario = await find(source, options);
   const path = resolve(options.out, `run-${scenario.plan.name.replaceAll(/[^\w-]+/g, "-")}.html`);
   const page = await playgroundWith(writeScenario(scenario));

@@ -12,8 +12,9 @@ The same seed always produces the same run.
 
 Every fourth seed runs the whole stack: real servers, clients and operator tools, with
 a random mix of features. The other seeds run only the core, which is much faster.
---flavour stack and --flavour core choose one kind. Only core-only runs are measured
-for --report and can be viewed with --open.
+--flavour stack and --flavour core choose one kind, and --flavour coordination runs the
+whole stack with only the client's coordination primitives. Only core-only runs are
+measured for --report and can be viewed with --open.
 
 A failure report names the invariant, the member and the virtual time. The failure is
 then shrunk, and the smallest plan that still fails is saved as a scenario file.
@@ -67,7 +68,7 @@ results.`,
     .option("--run-timeout <s>", "wall-clock time limit for each run of a campaign", positive, 300)
     .option("--members <n>", "number of members in every run (default: derived from the seed)", memberCount)
     .option("--no-faults", "inject no faults")
-    .option("--flavour <name>", "stack, core, one situation for every plan, or none (default: random)")
+    .option("--flavour <name>", "stack, coordination, core, one situation for every plan, or none (default: random)")
     .option("--twice", "run every seed twice to check determinism (default: one in 21)")
     .option("--search", "check every core-only history for linearizability (default: one in 15)")
     .option("--keep-going", "continue after a failure")

@@ -19,7 +19,7 @@ import { loadExperiment, UnhandledRejections } from "./experiment.ts";
 import { openRun } from "./open-run.ts";
 import { runCampaign } from "./run-campaign.ts";
 import { runScenarios } from "./run-scenarios.ts";
-import { countsLines, type SimOptions } from "./sim-options.ts";
+import { countsLines, type SimOptions, wholeStackFlavours } from "./sim-options.ts";
 
 /** Runs the simulator. Rejects only if the command is invalid, or a file cannot be read or written. */
 export async function runSim(options: SimOptions): Promise<number> {
@@ -81,7 +81,7 @@ function checkReach(options: SimOptions): void {
     throw usageError("--uncovered needs a checkout of Quorate, --coverage, and --seed, --seeds or --minutes");
   if (options.trace === true && (electionStudy === true || (options.seed ?? scenario) === undefined))
     throw usageError("--trace applies to one run: use it with --seed N or --scenario FILE");
-  const known = ["none", "core", "stack", ...flavourNames];
+  const known = ["none", "core", ...wholeStackFlavours, ...flavourNames];
   if (flavour === undefined || known.includes(flavour) || pairNamed(flavour) !== null) return;
   const meant = nearest(flavour, known);
   const hint = meant === null ? "" : `; did you mean ${meant}?`;

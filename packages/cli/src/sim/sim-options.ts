@@ -25,7 +25,7 @@ export type SimOptions = {
   readonly jobs?: number;
   /** A run of a campaign that has not ended after so many seconds of real time is a crash. */
   readonly runTimeout: number;
-  /** The situation that plans focus on, `none`, `core` or `stack`. By default each seed draws its own. */
+  /** The situation that plans focus on, `none`, `core`, `stack` or `coordination`. By default each seed draws its own. */
   readonly flavour?: string;
   /** Where reports are written; default: nowhere. */
   readonly report?: string;
@@ -79,4 +79,11 @@ export function replayFlags(options: SimOptions): string {
     search === true ? " --search" : "",
     moduleFlags(options),
   ].join("");
+}
+
+/** The flavours in which every seed runs the whole stack. */
+export const wholeStackFlavours: readonly string[] = ["stack", "coordination"];
+
+export function isWholeStack(flavour: string | undefined): boolean {
+  return flavour !== undefined && wholeStackFlavours.includes(flavour);
 }

@@ -20,7 +20,7 @@ import { encodeLines } from "../terminal-text.ts";
 import { CampaignTally } from "./campaign-tally.ts";
 import { commit } from "./commit.ts";
 import type { SimTask } from "./experiment.ts";
-import { commandText } from "./sim-options.ts";
+import { commandText, isWholeStack } from "./sim-options.ts";
 
 /** The state of one command, from its construction until {@link end}. */
 export class SimSession {
@@ -41,7 +41,7 @@ export class SimSession {
     const expected = options.flavour === "registry" ? registryMarks : experiment.expectedMarks;
     // Only core-only runs observe situations and pairs.
     this.tally =
-      options.flavour === "stack" ? new CampaignTally([], []) : new CampaignTally(expected, experiment.pairs);
+      isWholeStack(options.flavour) ? new CampaignTally([], []) : new CampaignTally(expected, experiment.pairs);
     this.recordStore = new RunRecordStore(keepsAll);
   }
 

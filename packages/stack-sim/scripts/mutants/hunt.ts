@@ -17,7 +17,7 @@ import {
   writeScenario,
 } from "@quorate/sim";
 import { withWholeStack } from "../../src/experiment.ts";
-import { stackPlan } from "../../src/plan.ts";
+import { coordinationPlan, stackPlan } from "../../src/plan.ts";
 
 /** Selects the plans of a hunt. */
 export type PlanChoice = {
@@ -41,7 +41,14 @@ export type HuntOptions = PlanChoice & {
 
 /** The plan of a seed. */
 export function huntPlan(seed: number, { flavour, workloads }: PlanChoice): Plan {
-  if (flavour === "stack") return stackPlan(seed, workloads === undefined ? {} : { workloads });
+  if (flavour === "coordination") return coordinationPlan(seed);
+  if (flavour === "stack" && workloads !== undefined) return stackPlan(seed, { workloads });
+  if (flavour === "stack") {
+    // The primitives have mutants of their own. Their traffic would change the seeds that are known to kill the others.
+    const plan = stackPlan(seed);
+    const { coordination: _, ...parameters } = plan.workload.parameters;
+    return { ...plan, workload: { ...plan.workload, parameters } };
+  }
   return swarmPlan(seed, flavour === null ? {} : { flavour });
 }
 

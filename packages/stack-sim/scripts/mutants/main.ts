@@ -20,8 +20,8 @@ const root = resolve(import.meta.dirname, "../../../..");
 const help = `Usage: npm run mutants -- [options]
 
 Applies one known bug at a time to a scratch copy of the code. A mutant passes if the simulator
-detects it at a seed that the unchanged code passes. A mutant with "flavour": "stack" gets
-whole-stack runs. The exit code is 0 if all mutants pass.
+detects it at a seed that the unchanged code passes. A mutant with "flavour": "stack" or
+"coordination" gets whole-stack runs. The exit code is 0 if all mutants pass.
 
   --only ID,…         only these mutants
   --flavour NAME      only the mutants of this flavour, such as stack

@@ -18,7 +18,7 @@ export type Mutant = {
   readonly expected: readonly string[];
   /** Seeds to be tried; by default as many as the budget allows, from the first on. */
   readonly seeds: { readonly from: number; readonly count: number } | null;
-  /** The flavour of its plans: `stack` for whole-stack runs, or a flavour of core-only runs; null lets each seed draw one. */
+  /** The flavour of its plans: `stack` or `coordination` for whole-stack runs, or a flavour of core-only runs; null lets each seed draw one. */
   readonly flavour: string | null;
   /** How the bug comes to show, or why it cannot. */
   readonly note: string;

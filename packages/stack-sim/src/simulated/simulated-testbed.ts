@@ -69,6 +69,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   /** The `host:port` addresses of each name. Any other name is an IP address. */
   private readonly dns = new Map<string, readonly string[]>();
   private readonly byIp = new Map<string, Machine>();
+  private readonly disconnectedIps = new Set<string>();
   private readonly random: RandomStream;
   private processes = 0;
 
@@ -173,6 +174,19 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     };
   }
 
+  disconnect({ ip }: Application): () => void {
+    this.disconnectedIps.add(ip);
+    return () => void this.disconnectedIps.delete(ip);
+  }
+
+  setDrift({ machineClock }: SimulatedApplication, ppm: number): void {
+    machineClock.setDrift(ppm);
+  }
+
+  isPaused({ gate }: SimulatedApplication): boolean {
+    return gate.isPaused;
+  }
+
   hasData(machine: SimulatedMachine): boolean {
     return machine.hasData(machine.flags.get("data-dir") as string);
   }
@@ -219,7 +233,8 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   }
 
   private route(fromIp: string, toIp: string): number | null {
-    const { random, world } = this;
+    const { random, world, disconnectedIps } = this;
+    if (disconnectedIps.has(fromIp) || disconnectedIps.has(toIp)) return null;
     const from = this.byIp.get(fromIp);
     const to = this.byIp.get(toIp);
     if (from !== undefined && to !== undefined && from !== to) {

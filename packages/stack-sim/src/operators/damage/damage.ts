@@ -4,9 +4,9 @@
  */
 
 import type { Round, Workload } from "../../run/round.ts";
+import { untilHealed } from "../../run/until-healed.ts";
 import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { OperatorSession, onlyAt } from "../operator-session.ts";
-import { untilHealed } from "../until-healed.ts";
 import { damageDatabase, damageLog, damageSnapshot } from "./injection.ts";
 import type { Batch } from "./log-batches.ts";
 

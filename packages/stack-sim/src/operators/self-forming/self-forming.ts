@@ -6,10 +6,10 @@
 import type { Member } from "@quorate/etcd-api";
 import { setAutopilot } from "@quorate/operations/operator-requests";
 import type { Round, Workload } from "../../run/round.ts";
+import { untilHealed } from "../../run/until-healed.ts";
 import type { ServerMachine } from "../../testbed.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { memberOn, removedExit, wipe } from "../provisioning.ts";
-import { untilHealed } from "../until-healed.ts";
 import { assignAddresses, peerUrlOf, publish } from "./addresses.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { HistoryCheck } from "./history-check.ts";

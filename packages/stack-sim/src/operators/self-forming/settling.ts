@@ -4,9 +4,9 @@
 
 import type { Member } from "@quorate/etcd-api";
 import { readAutopilot } from "@quorate/operations/operator-requests";
+import { untilHealed } from "../../run/until-healed.ts";
 import type { ServerMachine } from "../../testbed.ts";
 import { type OperatorSession, onlyAt } from "../operator-session.ts";
-import { untilHealed } from "../until-healed.ts";
 import { peerUrlOf } from "./addresses.ts";
 
 /**

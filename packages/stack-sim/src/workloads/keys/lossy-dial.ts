@@ -22,13 +22,14 @@ const statuses = [
   [RpcCode.internal, "Received RST_STREAM with code 2"],
 ] as const;
 
-export function lossyDial(round: Round, dial: Dial | undefined): Dial {
+/** `mayRepeat`: the client sends writes that are marked as repeatable. */
+export function lossyDial(round: Round, dial: Dial | undefined, { mayRepeat = false } = {}): Dial {
   const { random } = round;
   /** The client encodes a request once for all its attempts. */
   const applied = new WeakSet<Buffer>();
   return wrapDial(dial, (connection) => ({
     async unary(method, message, ...rest) {
-      if (applied.has(message))
+      if (!mayRepeat && applied.has(message))
         round.fail("XK3", `the client sent a ${method.name} again, whose outcome it did not know`);
       const response = await connection.unary(method, message, ...rest);
       if (!hasWritten(method.path, response) || !random.chance(method.path === txn.path ? 250_000 : 80_000))

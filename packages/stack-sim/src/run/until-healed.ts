@@ -2,7 +2,7 @@
  * Waits for something that a cluster promises to do by itself.
  */
 
-import type { Round } from "../run/round.ts";
+import type { Round } from "./round.ts";
 
 /** The time that the cluster has once the faults have ended. */
 const healingMsMax = 40_000;

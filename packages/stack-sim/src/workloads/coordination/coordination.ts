@@ -1,0 +1,97 @@
+/**
+ * The replicas of an application that uses all coordination primitives. Replicas are paused, disconnected, closed and killed, and
+ * their clocks drift and jump. A replica that has ended is replaced.
+ */
+
+import type { Round, Workload } from "../../run/round.ts";
+import { noteCompaction } from "../keys/retention.ts";
+import { drawCalendar } from "./calendar.ts";
+import { CounterUsers } from "./counters.ts";
+import { MapUsers } from "./maps.ts";
+import { RateLimitUsers } from "./rate-limits.ts";
+import { type PrimitiveUsers, Replica, type WallTime } from "./replica.ts";
+import { ScheduleUsers } from "./schedules.ts";
+import { SemaphoreUsers } from "./semaphores.ts";
+import { SingletonUsers } from "./singletons.ts";
+
+export const coordinationWorkload: Workload = {
+  name: "coordination",
+  percent: 25,
+  needsInfrastructure: true,
+  invariants: {
+    XP1: "a singleton runs on one replica at a time",
+    XP2: "the fencing tokens of holds only rise",
+    XP3: "singletons, schedules and permits resume on a healed cluster",
+    XP4: "an attempt of a slot runs once",
+    XP5: "only real slots run, and none early",
+    XP6: "at-least-once misses no slot",
+    XP7: "scheduled runs do not overlap",
+    XP8: "a semaphore's permits are not exceeded",
+    XP9: "permits are granted in order of request",
+    XP10: "a map is current unless it is stale",
+    XP11: "a map's updates are atomic",
+    XP12: "a counter loses and repeats nothing",
+    XP13: "a rate limit is not exceeded",
+    XP14: "a rate limit rejects early only within its slack",
+    XP15: "a rate limit's writes are bounded",
+    XP16: "primitives report only documented errors",
+    XP17: "a closed client leaves nothing running",
+  },
+  async run(round) {
+    const { random } = round;
+    const calendar = drawCalendar(random);
+    const wall: WallTime = {
+      originMs: calendar.focusMs - random.between(1000, Math.max(1000, round.activeMs - 1000)) - round.nowMs,
+      skewMsMax: random.pick([0, 0, 5, 5, 100, 100, 700, 700, 3000, 14_000]),
+    };
+    const primitives: readonly PrimitiveUsers[] = [
+      new SingletonUsers(round),
+      new ScheduleUsers(round, "frequent", calendar.frequent),
+      new ScheduleUsers(round, "daily", calendar.daily),
+      new SemaphoreUsers(round),
+      new MapUsers(round),
+      new CounterUsers(round),
+      new RateLimitUsers(round, wall),
+    ];
+    const live = new Set<Replica>();
+    const checked = Promise.withResolvers<void>();
+    let started = 0;
+    const supervise = async (): Promise<void> => {
+      for (let survives = false; !survives; ) {
+        const replica = new Replica(round, `r${++started}`, wall);
+        const endReplica = async (): Promise<void> => {
+          survives = await replica.sufferFaults();
+          if (survives) await checked.promise;
+          live.delete(replica);
+          await replica.end();
+        };
+        live.add(replica);
+        await Promise.all([endReplica(), ...primitives.map((users) => users.use(replica))]);
+        await replica.checkEnded();
+      }
+    };
+    const check = async (): Promise<void> => {
+      await round.healed;
+      // After a rollback, watches may wait for revisions that never come. The next round checks the new cluster.
+      if (!round.isRolledBack) {
+        while (live.size < replicas || ![...live].every(({ hasSurvived }) => hasSurvived)) await round.sleep(100);
+        await Promise.all(primitives.map((users) => users.checkHealed([...live])));
+      }
+      checked.resolve();
+    };
+    const replicas = random.pick([2, 3, 3]);
+    await Promise.all([...Array.from({ length: replicas }, supervise), compact(round), check()]);
+  },
+};
+
+/** Compacts all history now and then, so that watches that lag cannot resume. */
+async function compact(round: Round): Promise<void> {
+  if (round.random.chance(500_000)) return;
+  const client = round.client(round.startApplication("compactor"), "root");
+  for (await round.think(round.random.below(4000)); round.isActive; await round.think(2500)) {
+    const current = await round.attempt(client.range({ key: round.prefix }));
+    if (current.kind !== "ok") continue;
+    noteCompaction(round, current.value.revision);
+    await round.attempt(client.compact(current.value.revision));
+  }
+}

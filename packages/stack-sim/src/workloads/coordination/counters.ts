@@ -1,0 +1,48 @@
+/**
+ * One counter that replicas add to, and one from which they take unique numbers.
+ */
+
+import type { Round } from "../../run/round.ts";
+import { AdditionLedger } from "./addition-ledger.ts";
+import type { PrimitiveUsers, Replica } from "./replica.ts";
+
+export class CounterUsers implements PrimitiveUsers {
+  private readonly round: Round;
+  private readonly total: AdditionLedger;
+  /** The replica that got each number. */
+  private readonly numbers = new Map<number, string>();
+
+  constructor(round: Round) {
+    this.round = round;
+    this.total = new AdditionLedger(round, "the counter", "XP12");
+  }
+
+  use(replica: Replica): Promise<void> {
+    const { round, numbers } = this;
+    const { random } = round;
+    const [total, ids] = [replica.client.counter("total"), replica.client.counter("ids")];
+    let latest = 0;
+    const add = async (): Promise<void> => {
+      const amount = random.between(1, 5);
+      await replica.think(random.pick([0, 0, 3]));
+      await this.total.add(amount, () => replica.attempt("counter", total.add(amount), ["busy"]));
+    };
+    const next = async (): Promise<void> => {
+      const outcome = await replica.attempt("counter", ids.next({ batchSize: random.between(1, 6) }), ["busy"]);
+      if (outcome.kind !== "ok") return;
+      const { value } = outcome;
+      if (numbers.has(value) || value <= latest) {
+        const reason = numbers.has(value) ? `which ${numbers.get(value)} has` : `after ${latest}`;
+        round.failUnlessRolledBack("XP12", `${replica.name} got the number ${value}, ${reason}`);
+      }
+      numbers.set(value, replica.name);
+      latest = value;
+    };
+    return replica.repeat(2500, () => Promise.all(Array.from({ length: random.between(1, 4) }, random.pick([add, next]))));
+  }
+
+  checkHealed(replicas: readonly Replica[]): Promise<void> {
+    const { client } = this.round.random.pick(replicas);
+    return this.total.read(() => this.round.insist(() => client.counter("total").get()));
+  }
+}

@@ -1,0 +1,140 @@
+/**
+ * Bursts of requests against one rate limit, with refunds and resets. The replicas' clocks differ by less than 30 s.
+ */
+
+import type { RateLimiter, RateLimitOptions } from "@quorate/client";
+import type { Round } from "../../run/round.ts";
+import type { PrimitiveUsers, Replica, WallTime } from "./replica.ts";
+
+/** What happened to one key in one window. Times are true times. */
+class Usage {
+  readonly allowed: { readonly startMs: number; readonly cost: number }[] = [];
+  readonly rejected: { readonly endMs: number; readonly cost: number }[] = [];
+  /** Each may keep a batch: a replica, counted anew after each jump of its clock. */
+  readonly takers = new Set<string>();
+  /** Allowed and not refunded. */
+  used = 0;
+  resets = 0;
+  /** Whether permits may be stranded beyond the slack: by a failed call, or by a request that outlasted the window. */
+  hasStranded = false;
+}
+
+const settings: readonly Required<Pick<RateLimitOptions, "limit" | "windowMs" | "batchSize">>[] = [
+  { limit: 3, windowMs: 2000, batchSize: 1 },
+  { limit: 12, windowMs: 4000, batchSize: 3 },
+  { limit: 30, windowMs: 60_000, batchSize: 3 },
+  { limit: 200, windowMs: 3_600_000, batchSize: 20 },
+];
+
+export class RateLimitUsers implements PrimitiveUsers {
+  private readonly round: Round;
+  private readonly wall: WallTime;
+  private readonly options: (typeof settings)[number];
+  /** By their part of the keys in the store. */
+  private readonly usages = new Map<string, Usage>();
+  private pending = 0;
+
+  constructor(round: Round, wall: WallTime) {
+    this.round = round;
+    this.wall = wall;
+    this.options = round.random.pick(settings);
+  }
+
+  use(replica: Replica): Promise<void> {
+    const { random } = this.round;
+    const limiter = replica.client.rateLimit("api", this.options);
+    const burst = async (key: string): Promise<void> => {
+      for (let left = random.between(1, Math.ceil(this.options.limit / 3)); left > 0 && replica.isBusy; left--)
+        if (!(await this.consume(replica, limiter, key, random.pick([1, 1, 1, 3])))) return;
+    };
+    return replica.repeat(3000, async () => {
+      this.pending++;
+      if (random.chance(50_000)) {
+        this.usageOf("b", replica.wallMs()).resets++;
+        await replica.attempt("rate limit reset", limiter.reset("b"));
+      } else await Promise.all(random.pick([["a"], ["a", "a"], ["a", "b"]]).map(burst));
+      this.pending--;
+    });
+  }
+
+  async checkHealed(replicas: readonly Replica[]): Promise<void> {
+    const { round } = this;
+    const { limit, batchSize } = this.options;
+    while (this.pending > 0) await round.sleep(100);
+    const { client } = round.random.pick(replicas);
+    const prefix = `${round.prefix}rate-limit/api/`;
+    const stored = await round.insist(() => client.getAll(prefix));
+    for (const [id, { allowed, rejected, takers, hasStranded }] of this.usages) {
+      // A reset of one window also empties the batches of replicas whose clocks are in another.
+      if (hasStranded || id.endsWith("/b")) continue;
+      // The request that reaches the limit may get only a part of its cost, which stays with its replica.
+      const slack = (takers.size - 1) * (batchSize - 1) + Math.max(...rejected.map(({ cost }) => cost)) - 1;
+      for (const { endMs, cost } of rejected) {
+        round.mark("rejection checked");
+        const used = allowed.reduce((sum, one) => (one.startMs <= endMs ? sum + one.cost : sum), 0);
+        if (used + slack + cost <= limit)
+          round.fail("XP14", `${id} rejected ${cost} permits when ${used} of ${limit} were used; the slack is ${slack}`);
+      }
+      // A taker's batches double up to `batchSize`, and shrink again to an eighth of what is left.
+      const writesMax = takers.size * (Math.log2(batchSize) + 4) + limit / batchSize + 8 * (Math.log(batchSize) + 1);
+      const writes = stored.filter((one) => one.keyText().startsWith(`${prefix}${id}/`)).reduce((sum, { version }) => sum + version, 0);
+      if (writes > writesMax) round.fail("XP15", `${id} was written ${writes} times for a limit of ${limit}`);
+    }
+  }
+
+  private usageOf(key: string, wallMs: number): Usage {
+    const { windowMs } = this.options;
+    const id = `${Math.floor(wallMs / windowMs) * windowMs}-${windowMs}/${key}`;
+    const usage = this.usages.get(id) ?? new Usage();
+    this.usages.set(id, usage);
+    return usage;
+  }
+
+  /** Resolves to whether the request was allowed. */
+  private async consume(replica: Replica, limiter: RateLimiter, key: string, cost: number): Promise<boolean> {
+    const { round, wall } = this;
+    const { limit, windowMs } = this.options;
+    const startMs = round.nowMs;
+    const first = this.usageOf(key, replica.wallMs());
+    const troubles = (): number => replica.wallSteps + replica.connections.failedRefills;
+    const troublesBefore = troubles();
+    const outcome = await replica.attempt("rate limit", limiter.consume(key, cost), ["busy"]);
+    const current = this.usageOf(key, replica.wallMs());
+    if (outcome.kind !== "ok" || current !== first || troubles() !== troublesBefore) {
+      const untilMs = wall.originMs + round.nowMs + wall.skewMsMax + windowMs;
+      for (let atMs = wall.originMs + startMs - wall.skewMsMax; atMs < untilMs; atMs += windowMs)
+        this.usageOf(key, atMs).hasStranded = true;
+    }
+    if (outcome.kind !== "ok") return false;
+    const { isAllowed, remaining, resetAtMs } = outcome.value;
+    const usage = this.usageOf(key, resetAtMs - 1);
+    const subject = `the key ${key} in the window before ${new Date(resetAtMs).toISOString()}`;
+    if (usage !== first && usage !== current)
+      round.fail("XP13", `${replica.name} decided on ${subject}, which its clock is not in`);
+    usage.takers.add(`${replica.name} ${replica.wallSteps}`);
+    if (!isAllowed) {
+      usage.rejected.push({ endMs: round.nowMs, cost });
+      if (remaining === 0 && key === "a" && usage === current) await this.checkFromMemory(replica, limiter, key);
+      return false;
+    }
+    usage.allowed.push({ startMs, cost });
+    usage.used += cost;
+    if (usage.used > limit * (1 + usage.resets))
+      round.failUnlessRolledBack("XP13", `${subject} has used ${usage.used} permits of ${limit}`);
+    if (usage === current && round.random.chance(50_000)) {
+      limiter.refund(key, cost);
+      usage.used -= cost;
+    }
+    return true;
+  }
+
+  /** A replica that knows that a window is used up must not ask the store, which would take time. */
+  private async checkFromMemory(replica: Replica, limiter: RateLimiter, key: string): Promise<void> {
+    const { round } = this;
+    const startMs = round.nowMs;
+    const outcome = await replica.attempt("rate limit", limiter.consume(key));
+    if (round.nowMs > startMs) round.fail("XP15", `${replica.name} asked the store about a window that is used up`);
+    // A concurrent request may have refunded a permit.
+    if (outcome.kind === "ok" && outcome.value.isAllowed) limiter.refund(key);
+  }
+}

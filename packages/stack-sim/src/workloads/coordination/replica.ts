@@ -1,0 +1,224 @@
+/**
+ * One process of an application that uses the coordination primitives, with the faults that it suffers.
+ */
+
+import { type Client, ClientError, type ClientErrorCode, type Clock, createClient, pause } from "@quorate/client";
+import type { Outcome, Round } from "../../run/round.ts";
+import { type Application, type Infrastructure, infrastructureOf } from "../../testbed.ts";
+import { lossyDial } from "../keys/lossy-dial.ts";
+import { ReplicaConnections } from "./replica-connections.ts";
+
+/** The users of one primitive on all replicas, with their invariants. */
+export type PrimitiveUsers = {
+  /** Uses the primitive on a new replica. It must resolve once the replica has ended, and may do so earlier. */
+  use(replica: Replica): Promise<void>;
+  /** Checks the final state on a healed cluster, with the replicas that still run. */
+  checkHealed(replicas: readonly Replica[]): Promise<void>;
+};
+
+/** The true wall-clock time is `originMs + round.nowMs`. A replica's is off by up to `skewMsMax`. */
+export type WallTime = { readonly originMs: number; readonly skewMsMax: number };
+
+/** The error that tasks and jobs throw on purpose. */
+export class TaskFailure extends Error {}
+
+/** Errors about the state of the cluster, which every primitive passes on. */
+const clusterCodes: readonly ClientErrorCode[] = [
+  "no-quorum",
+  "no-space",
+  "corrupt",
+  "cluster-changed",
+  "too-many-requests",
+  "unauthenticated",
+  "permission-denied",
+];
+
+/** With a leader whose clock is 2 % fast, this is just within the 5 % that holders allow for. */
+const driftPpmMax = 29_000;
+
+export class Replica {
+  readonly name: string;
+  readonly client: Client;
+  readonly connections: ReplicaConnections;
+  /** Whether the faults are over for this replica, so that it runs until the final checks are done. */
+  hasSurvived = false;
+  /** The number of jumps of its wall clock. */
+  wallSteps = 0;
+  /** The latest time that the client has read from the wall clock. */
+  highestWallMs = 0;
+  private readonly round: Round;
+  private readonly wall: WallTime;
+  private readonly application: Application;
+  private readonly infrastructure: Infrastructure;
+  private readonly ending = new AbortController();
+  private readonly tasks = new Set<Promise<unknown>>();
+  /** The delays of the client's pending timers. */
+  private readonly timers = new Set<{ readonly delayMs: number }>();
+  private skewMs: number;
+
+  constructor(round: Round, name: string, wall: WallTime) {
+    const { random } = round;
+    this.round = round;
+    this.name = name;
+    this.wall = wall;
+    this.skewMs = random.between(-wall.skewMsMax, wall.skewMsMax);
+    this.application = round.startApplication(name);
+    this.infrastructure = infrastructureOf(round.testbed);
+    this.infrastructure.setDrift(this.application, random.pick([-driftPpmMax, -driftPpmMax, 0, driftPpmMax]));
+    const options = round.clientOptions(this.application);
+    const dial = random.chance(200_000) ? lossyDial(round, options.dial, { mayRepeat: true }) : options.dial;
+    this.connections = new ReplicaConnections(dial, this.application.clock, random);
+    this.client = createClient({
+      ...options,
+      clock: this.countingClock(),
+      dial: this.connections.dial,
+      coordination: { prefix: round.prefix, replica: name, ttlSeconds: random.pick([2, 2, 3]) },
+    });
+  }
+
+  /** Whether the replica has begun to close. */
+  get hasEnded(): boolean {
+    return this.ending.signal.aborted;
+  }
+
+  /** Whether its users should start more work. */
+  get isBusy(): boolean {
+    return this.round.isActive && !this.hasEnded;
+  }
+
+  get isPaused(): boolean {
+    return this.infrastructure.isPaused(this.application);
+  }
+
+  wallMs(): number {
+    return Math.floor(this.wall.originMs + this.round.nowMs + this.skewMs);
+  }
+
+  /** Waits on the process's clock. Returns early at the signal, by default when the replica ends. */
+  think(delayMs: number, signal = this.ending.signal): Promise<void> {
+    return pause(this.application.clock, delayMs, signal);
+  }
+
+  /** Waits on the process's clock, whatever happens. */
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => void this.application.clock.after(delayMs, resolve));
+  }
+
+  /** Repeats an action, after waits of up to `waitMsMax`, while the replica is busy. */
+  async repeat(waitMsMax: number, action: () => Promise<unknown>): Promise<void> {
+    for (;;) {
+      await this.think(this.round.random.below(waitMsMax));
+      if (!this.isBusy) return;
+      await action();
+    }
+  }
+
+  /** Registers a task or a job that the client has started. */
+  track(task: Promise<void>): Promise<void> {
+    const tracked = task.finally(() => this.tasks.delete(tracked));
+    this.tasks.add(tracked);
+    return tracked;
+  }
+
+  /** Classifies the end of a call, which may fail with `codes` besides the errors of every primitive. */
+  async attempt<Value>(
+    subject: string,
+    call: Promise<Value>,
+    codes: readonly ClientErrorCode[] = [],
+  ): Promise<Outcome<Value>> {
+    const outcome = await this.round.attempt(call);
+    if (outcome.kind !== "ok") this.checkError(subject, outcome.error, codes);
+    return outcome;
+  }
+
+  /** Fails the run unless the error is one that `subject` documents. */
+  checkError(subject: string, error: Error, codes: readonly ClientErrorCode[]): void {
+    if (error instanceof TaskFailure) return;
+    const code = error instanceof ClientError ? error.code : null;
+    this.note(`${subject}: ${error.message}`);
+    this.round.mark(`error ${code}`);
+    if (code === "closed" && this.hasEnded) return;
+    if (code === null || ![...clusterCodes, ...codes].includes(code))
+      this.round.failUnlessRolledBack("XP16", `${subject} on ${this.name} failed with ${code}: ${error.message}`);
+  }
+
+  note(text: string): void {
+    this.round.note(`${this.name} ${text}`);
+  }
+
+  /** Injects faults until the replica is to end, or to survive because the active phase is over. Resolves to whether it survives. */
+  async sufferFaults(): Promise<boolean> {
+    const { round, application, infrastructure, connections, wall } = this;
+    const { random } = round;
+    const faults: Readonly<Record<string, () => () => void>> = {
+      pause: () => application.pause(),
+      disconnection: () => infrastructure.disconnect(application),
+      "slow watches": () => connections.delayWatches(random.pick([30, 300, 3000])),
+      "clock step": () => {
+        this.skewMs = random.between(-wall.skewMsMax, wall.skewMsMax);
+        this.wallSteps++;
+        return () => undefined;
+      },
+    };
+    for (await round.think(random.below(4000)); round.isActive; await round.think(random.below(3000))) {
+      if (random.chance(200_000)) return false;
+      const [name, begin] = random.pick(Object.entries(faults));
+      this.note(`${name} begins`);
+      round.mark(name);
+      const undo = begin();
+      await round.think(random.pick([random.below(1000), random.between(2000, 4000)]));
+      undo();
+      this.note(`${name} ends`);
+    }
+    this.hasSurvived = true;
+    return true;
+  }
+
+  /** Closes the client gracefully or at once. */
+  async end(): Promise<void> {
+    // A paused process does nothing.
+    await this.sleep(0);
+    const how = this.round.random.pick(["close", "close", "destroy", "crash"] as const);
+    this.note(how);
+    this.round.mark(how);
+    this.ending.abort();
+    if (how === "close") await this.client.close();
+    else this.client.destroy(how === "crash" ? new Error("killed") : undefined);
+  }
+
+  /** Once the application's own work has ended, the client must have no timer and no connection. */
+  async checkEnded(): Promise<void> {
+    await Promise.allSettled(this.tasks);
+    await this.sleep(1);
+    const left = [
+      ...[...this.timers].map(({ delayMs }) => `a timer of ${Math.round(delayMs)} ms`),
+      ...(this.connections.open > 0 ? [`${this.connections.open} connections`] : []),
+      ...(this.tasks.size > 0 ? ["a new task"] : []),
+    ];
+    if (left.length > 0) this.round.fail("XP17", `the closed client of ${this.name} has ${left.join(", ")}`);
+    this.application.kill();
+  }
+
+  private countingClock(): Clock {
+    const { clock } = this.application;
+    return {
+      nowMs: () => clock.nowMs(),
+      wallMs: () => {
+        this.highestWallMs = Math.max(this.highestWallMs, this.wallMs());
+        return this.wallMs();
+      },
+      after: (delayMs, callback) => {
+        const timer = { delayMs };
+        this.timers.add(timer);
+        const cancel = clock.after(delayMs, () => {
+          this.timers.delete(timer);
+          callback();
+        });
+        return () => {
+          this.timers.delete(timer);
+          cancel();
+        };
+      },
+    };
+  }
+}

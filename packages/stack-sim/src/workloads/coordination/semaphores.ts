@@ -1,0 +1,73 @@
+/**
+ * Requests of different weights for one semaphore. Some wait without limit, some briefly, and some are canceled.
+ */
+
+import type { Permit } from "@quorate/client";
+import type { Round } from "../../run/round.ts";
+import { untilHealed } from "../../run/until-healed.ts";
+import { HoldLedger } from "./hold-ledger.ts";
+import type { PrimitiveUsers, Replica } from "./replica.ts";
+
+export class SemaphoreUsers implements PrimitiveUsers {
+  private readonly round: Round;
+  private readonly limit: number;
+  private readonly holds: HoldLedger;
+
+  constructor(round: Round) {
+    this.round = round;
+    this.limit = round.random.pick([1, 2, 3, 4]);
+    this.holds = new HoldLedger(round, "the semaphore", this.limit, { exclusion: "XP8", order: "XP9" });
+  }
+
+  async use(replica: Replica): Promise<void> {
+    const tasks = this.round.random.pick([1, 1, 2]);
+    await Promise.all(
+      Array.from({ length: tasks }, () => replica.repeat(1500 * tasks, () => this.request(replica))),
+    );
+  }
+
+  /** All permits must return, whoever has died with them. */
+  checkHealed(replicas: readonly Replica[]): Promise<void> {
+    const { round, limit, holds } = this;
+    const replica = round.random.pick(replicas);
+    const semaphore = replica.client.semaphore("pool", { limit });
+    return untilHealed(round, "XP3", async () => {
+      const all = semaphore.run((permit) => holds.work(replica, permit, 0, limit), {
+        weight: limit,
+        waitMs: 10_000,
+      });
+      const outcome = await replica.attempt("semaphore", all, ["busy", "lost"]);
+      return outcome.kind === "ok" ? null : outcome.error.message;
+    });
+  }
+
+  private async request(replica: Replica): Promise<void> {
+    const { round, limit, holds } = this;
+    const { random } = round;
+    const semaphore = replica.client.semaphore("pool", { limit });
+    const weight = random.pick([1, random.between(1, limit)]);
+    const waitMs = random.pick([0, 500, Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]);
+    const canceling = new AbortController();
+    if (random.chance(150_000)) void replica.sleep(random.pick([2, 20, 500])).then(() => canceling.abort());
+    const options = { weight, waitMs, signal: canceling.signal };
+    const { highestToken } = holds;
+    const work = (permit: Permit): Promise<void> => {
+      round.mark("permit granted");
+      if (permit.fencingToken <= highestToken)
+        round.failUnlessRolledBack(
+          "XP2",
+          `a permit has the token ${permit.fencingToken}, but was requested after ${highestToken} was granted`,
+        );
+      return holds.work(replica, permit, round.isActive ? random.below(random.pick([300, 2500])) : 0, weight);
+    };
+    const codes = Number.isFinite(waitMs) ? (["canceled", "busy"] as const) : (["canceled"] as const);
+    if (random.chance(500_000)) {
+      await replica.attempt("semaphore", semaphore.run(work, options), [...codes, "lost"]);
+      return;
+    }
+    const acquired = await replica.attempt("semaphore", semaphore.acquire(options), codes);
+    if (acquired.kind !== "ok") return;
+    await using permit = acquired.value;
+    await work(permit);
+  }
+}

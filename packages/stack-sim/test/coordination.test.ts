@@ -1,0 +1,31 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { coordinationPlan } from "../src/plan.ts";
+import { StackSimulation } from "../src/simulated/stack-simulation.ts";
+
+const options = { timeout: 60_000 };
+
+test(
+  "the coordination primitives keep their invariants under faults, and a run repeats exactly",
+  options,
+  async () => {
+    const marks = new Set<string>();
+    let lastHash: unknown;
+    for (const seed of [1, 2, 3]) {
+      const { verdict, coverage, hash } = await new StackSimulation(coordinationPlan(seed)).run();
+      assert.deepEqual(verdict, { kind: "pass" }, `seed ${seed}`);
+      for (const mark of coverage.keys()) marks.add(mark);
+      lastHash = hash;
+    }
+    for (const mark of [
+      "singleton started",
+      "frequent slot started",
+      "permit granted",
+      "map stale",
+      "error lost",
+      "pause",
+    ])
+      assert.ok(marks.has(`coordination: ${mark}`), mark);
+    assert.equal((await new StackSimulation(coordinationPlan(3)).run()).hash, lastHash);
+  },
+);
