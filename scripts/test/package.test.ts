@@ -372,6 +372,8 @@ describe("installed from the packed file", () => {
       const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
       assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
       assert.equal(stderr, "");
+      const imports = readApiList(root).map(({ specifier }) => `await import("${specifier}");`);
+      await exec(node, ["--input-type=module", "--eval", imports.join("")], { cwd, env });
     }
   });
 
