@@ -95,7 +95,7 @@ export class Replica {
   }
 
   /** Waits on the process's clock. Returns early at the signal, by default when the replica ends. */
-  think(delayMs: number, signal = this.ending.signal): Promise<void> {
+  think(delayMs: number, signal: AbortSignal = this.ending.signal): Promise<void> {
     return pause(this.application.clock, delayMs, signal);
   }
 
