@@ -62,6 +62,17 @@ startServer({
 }).then((server) => server.stop()).then(() => console.log("stopped"));
 `;
 
+const bunServerProgram = `
+import { connect, startServer } from "quorate";
+
+const urls = ["http://127.0.0.1:0"];
+await using server = await startServer({ listenClientUrls: urls, listenPeerUrls: urls });
+await using client = await connect({ endpoints: server.urls });
+await client.put("greeting", "hello");
+const { health } = await (await fetch(server.urls[0] + "/health")).json();
+console.log((await client.get("greeting")).text(), health);
+`;
+
 /** Registers the tests. */
 export function describeClientPackage(context: PackageTestContext): void {
   const { project, isShort, freePorts } = context;
@@ -165,6 +176,13 @@ export function describeClientPackage(context: PackageTestContext): void {
         exec(join(tools, "pnpm"), ["add", "--store-dir", join(tools, "../../store"), file], { cwd, env });
 
       test("Bun runs the program", () => runClient(join(tools, "bun"), "program.js", folder));
+
+      test("a server under Bun serves gRPC and HTTP", async () => {
+        const cwd = project("server-bun", { "program.js": bunServerProgram });
+        await exec("npm", ["install", context.fullTarball()], { cwd, env });
+        const { stdout } = await exec(join(tools, "bun"), ["program.js"], { cwd, env, timeout: 60_000 });
+        assert.equal(stdout, "hello true\n");
+      });
 
       test("pnpm installs the client without any setting", async () => {
         const cwd = project("client-pnpm", { "program.js": clientProgram });

@@ -51,6 +51,10 @@ export async function startNodeServer(
     signal: true,
     startTimeoutMs: true,
   });
+  if (settings.pprof && process.versions["bun"] !== undefined)
+    throw new Error(
+      "profiles need V8's inspector, which Bun lacks; turn off pprof (--enable-pprof), or use Node",
+    );
   const host = makeNodeStoreHost();
   return assembleServer({ ...(await withOwnHost(settings)), consul }, options, {
     ...host,

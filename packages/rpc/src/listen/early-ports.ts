@@ -6,6 +6,7 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import { type ListenUrl, listenAt, parseListenUrl } from "./address.ts";
+import { bunVersion } from "./bun.ts";
 
 /** A listening socket, and the connections that it has accepted. Their input has not been consumed. */
 export type EarlyPort = { readonly server: Server; readonly connections: ReadonlySet<Socket> };
@@ -21,6 +22,8 @@ export class EarlyPorts {
    * Listens on the URL, unless it is a socket file or has port 0. A failure is ignored: the listener tries again and reports it.
    */
   async open(url: string): Promise<void> {
+    // Bun cannot pass a port from one server to another.
+    if (bunVersion !== null) return;
     const connections = new Set<Socket>();
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       connections.add(socket);

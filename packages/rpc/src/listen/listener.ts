@@ -18,6 +18,7 @@ import { clientPreface } from "../http2/frame.ts";
 import { nodeRpcClock, type RpcClock } from "../rpc-clock.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
+import { bunVersion, checkBunVersion } from "./bun.ts";
 import { admitConnection, connectionBudget } from "./descriptor-budget.ts";
 import type { EarlyPort } from "./early-ports.ts";
 import { closeWithConnection, isResponding } from "./pipelined-responses.ts";
@@ -60,12 +61,12 @@ export class Listener {
   private readonly target: ListenerTarget;
   private readonly credentials: TlsCredentials | null;
   private readonly server: HttpServer | HttpsServer;
-  /** Owns the listening socket: `server` itself, except in a simulation. */
+  /** Owns the listening socket: `server` itself, except in a simulation and under Bun. */
   private readonly acceptor: Server;
   private readonly clock: RpcClock;
   private readonly serveHttp1: Serve;
-  /** The connections that were handed to HTTP/1.1 in a simulation. */
-  private readonly simulatedHttp1 = new WeakSet<Socket>();
+  /** The connections that were handed to HTTP/1.1, if `server` does not listen itself. */
+  private readonly forwardedHttp1 = new WeakSet<Socket>();
   private readonly sockets = new Set<Socket>();
   private readonly resolveClosed: () => void;
   /** Handles admitted connections. */
@@ -106,11 +107,20 @@ export class Listener {
     const event = credentials === null ? "connection" : "secureConnection";
     const [serve] = this.server.listeners(event);
     this.serveHttp1 = (socket) => {
-      if (seams !== null) this.simulatedHttp1.add(socket);
+      if (this.acceptor !== this.server) this.forwardedHttp1.add(socket);
       serve?.call(this.server, socket);
     };
-    this.acceptor = seams?.sockets.createServer({ allowHalfOpen: true, noDelay: true }) ?? this.server;
-    if (seams !== null) this.acceptor.on("connection", (socket) => this.server.emit("connection", socket));
+    this.acceptor =
+      seams?.sockets.createServer({ allowHalfOpen: true, noDelay: true }) ??
+      acceptorForBun(credentials !== null) ??
+      this.server;
+    if (this.acceptor !== this.server)
+      this.acceptor.on("connection", (socket) => this.server.emit("connection", socket));
+    if (seams === null && this.acceptor !== this.server) {
+      // An HTTP server enforces its timeouts from this event until it is closed.
+      this.acceptor.once("listening", () => this.server.emit("listening"));
+      this.acceptor.once("close", () => this.server.close());
+    }
     this.server.removeAllListeners(event);
     this.server.on(event, (socket: Socket) => this.accept(socket));
     if (credentials !== null) this.holdHandshakes(credentials);
@@ -164,7 +174,7 @@ export class Listener {
     this.acceptor.close();
     // Node closes idle connections only for a server that listens itself.
     for (const socket of this.sockets)
-      if (this.simulatedHttp1.has(socket) && !isResponding(socket)) socket.destroy();
+      if (this.forwardedHttp1.has(socket) && !isResponding(socket)) socket.destroy();
     this.noteEnd();
   }
 
@@ -222,12 +232,13 @@ export class Listener {
 
   private watch(): void {
     const { server, target } = this;
-    server.maxConnections = target.limits.connectionsMax;
+    const limited = target.seams === null ? this.acceptor : server;
+    limited.maxConnections = target.limits.connectionsMax;
     let isFull = false;
-    server.on("drop", () => {
+    limited.on("drop", () => {
       // Report once until a connection is accepted again, so that an attack cannot flood the log.
       if (!isFull)
-        target.emit({ kind: "connections-full", url: this.url, connectionsMax: server.maxConnections });
+        target.emit({ kind: "connections-full", url: this.url, connectionsMax: limited.maxConnections });
       isFull = true;
     });
     server.on(this.credentials === null ? "connection" : "secureConnection", () => {
@@ -375,6 +386,23 @@ export class Listener {
   private reportRejection(peer: string, what: string): void {
     this.target.emit({ kind: "client-refused", peer, what });
   }
+}
+
+/**
+ * Bun's HTTP server parses the connections that it accepts natively, so HTTP/2 would never arrive here. It also serves sockets that
+ * another server accepted, which this returns. Null on Node.
+ * @throws Error if this release of Bun is too old
+ */
+function acceptorForBun(isTls: boolean): Server | null {
+  if (bunVersion === null) return null;
+  checkBunVersion();
+  const options = {
+    allowHalfOpen: !isTls,
+    noDelay: true,
+    keepAlive: true,
+    keepAliveInitialDelay: keepAliveMs,
+  };
+  return process.getBuiltinModule("node:net").createServer(options);
 }
 
 /** Returns the peer's `address:port`, or `@` for a Unix socket, as Go does. */
