@@ -285,7 +285,7 @@ describe("installed from the packed file", () => {
     timeout: 120_000,
   }, async () => {
     const cwd = project("machine", {
-      "my-machine.ts": snippetText("docs/guide-simulating-your-machine.md#1"),
+      "my-machine.ts": snippetText("docs/guide-simulating-your-machine.md#2"),
     });
     const args = [
       "sim",
@@ -299,6 +299,27 @@ describe("installed from the packed file", () => {
     ];
     const { stdout } = await exec(join(folder, "node_modules/.bin/quorate"), args, { cwd, env });
     assert.match(stdout, /1 run, all passed/);
+  });
+
+  test("the simulator's workers load a project that only tsc accepts", {
+    skip: isShort,
+    timeout: 180_000,
+  }, async () => {
+    const cwd = project("typescript", {
+      "tickets.ts": snippetText("docs/guide-simulating-your-machine.md#1"),
+      "parts.ts":
+        "export enum Kind { One } export namespace Parts { export class Limit { constructor(readonly most: number) {} } }",
+      "main.ts": 'export { machine, workload } from "./tickets.js"; export { Kind, Parts } from "./parts";',
+    });
+    const flags = "--state-machine main.ts --members 1 --no-faults --seeds 1..2 --jobs 2".split(" ");
+    const args = [join(folder, "node_modules/.bin/quorate"), "sim", ...flags];
+    for (const major of majors) {
+      const { stdout } = await exec(join(folder, "node_modules", `node${major}`, "bin", "node"), args, {
+        cwd,
+        env,
+      });
+      assert.match(stdout, /2 runs, all passed/);
+    }
   });
 
   for (const [module, moduleResolution] of [

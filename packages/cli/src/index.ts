@@ -6,16 +6,27 @@
 import type { Client, ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import type { JoinedCluster, JoinOptions } from "@quorate/daemon/join";
-import type { Member } from "@quorate/member";
-import type { StartSettings } from "@quorate/member/node";
+import type { MachineMember, Member } from "@quorate/member";
+import type { StartMachineSettings, StartSettings } from "@quorate/member/node";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
 
 export type { Client, ClientOptions } from "@quorate/client";
 export type { JoinError, JoinErrorCode, JoinedCluster, JoinOptions } from "@quorate/daemon/join";
-export type { Command, Member, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
-export type { StartSettings } from "@quorate/member/node";
+export type {
+  Command,
+  CommandContext,
+  Machine,
+  MachineMember,
+  MachineSession,
+  Member,
+  SnapshotReader,
+  SnapshotWriter,
+  StateMachine,
+} from "@quorate/member";
+export { defineMachine } from "@quorate/member/define-machine";
+export type { StartMachineSettings, StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
@@ -34,12 +45,18 @@ export async function join(options: JoinOptions = {}): Promise<JoinedCluster> {
 }
 
 /**
- * Starts a member that replicates a state machine of your own; see `startMember` of `quorate/member/node`.
+ * Starts a member that replicates a state machine of your own, usually from `defineMachine`; see `startMember` of `quorate/member/node`.
  * @throws MemberError, StorageError, TransportError: nothing is running then
  */
-export async function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>> {
+export function startMember<State, Commands>(
+  settings: StartMachineSettings<State, Commands>,
+): Promise<MachineMember<State, Commands>>;
+export function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>>;
+export async function startMember(
+  settings: StartSettings<unknown> | StartMachineSettings<unknown, unknown>,
+): Promise<unknown> {
   const member = await import("@quorate/member/node");
-  return member.startMember(settings);
+  return member.startMember(settings as StartSettings<unknown>);
 }
 
 /**

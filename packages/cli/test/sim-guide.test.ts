@@ -43,7 +43,7 @@ for (const [, name = "", source = ""] of guide.matchAll(/^```ts\n\/\/ (\S+)\n(.*
 const steps = [...guide.matchAll(/^```sh\n(.*?)\n```\n```text\n(.*?)\n```$/gms)];
 
 test("every command of the guide prints what it says", () => {
-  assert.equal(steps.length, 7);
+  assert.equal(steps.length, 8);
   for (const [, command = "", expected = ""] of steps) {
     // Of the campaigns that pass, and of the failures that are found, one is enough for every day.
     if (!isDrill && /--seeds 1\.\.2|--no-shrink/.test(command)) continue;

@@ -54,6 +54,22 @@ export type { WriteReport } from "./loop/log-writer.ts";
 export type { PendingRead, Proposed, Waiter } from "./loop/waiters.ts";
 export type { WriteTimesReport } from "./loop/write-times.ts";
 export {
+  type CommandContext,
+  type CommandInput,
+  type CommandResult,
+  defineMachine,
+  isMachine,
+  type Machine,
+  type MachineCommands,
+  type MachineSpec,
+  type MachineVersion,
+  versionsOf,
+} from "./machine/define-machine.ts";
+export { decodeEntry, encodeEntry } from "./machine/machine-format.ts";
+export { MachineMember, type MachineSession, type ProposeArguments } from "./machine/machine-member.ts";
+export { createStateMachine, type MachineOutcome, MachineRunner } from "./machine/machine-runner.ts";
+export { VersionSwitch } from "./machine/version-switch.ts";
+export {
   type AddOptions,
   type CallOptions,
   type ChangeOptions,

@@ -23,6 +23,8 @@
  * - `change-pending`: another membership change is in progress.
  * - `rolled-back`: the membership change timed out and was undone.
  * - `invalid`: a parameter is invalid.
+ * - `command-failed`: a typed machine's command threw, and changed nothing.
+ * - `version-inactive`: the cluster has not switched to this member's version of a typed machine.
  *
  * Membership errors, which etcd's clients expect to be specific:
  *
@@ -57,6 +59,8 @@ export type MemberErrorCode =
   | "change-pending"
   | "rolled-back"
   | "invalid"
+  | "command-failed"
+  | "version-inactive"
   | "member-exists"
   | "address-exists"
   | "name-exists"

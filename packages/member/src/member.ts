@@ -198,6 +198,11 @@ export class Member<Result> {
     return conditions.isIsolated ? 0 : node.lead;
   }
 
+  /** False once this member is stopping or has failed. @internal */
+  get isRunning(): boolean {
+    return this.engine.isRunning;
+  }
+
   /** Whether an operator has isolated this member. */
   get isIsolated(): boolean {
     return this.engine.conditions.isIsolated;
@@ -472,7 +477,10 @@ export class Member<Result> {
 }
 
 /** Rejects when the signal is aborted. The call's outcome is then unknown, unless it had not started. */
-function untilAborted<Value>(call: () => Promise<Value>, signal: AbortSignal | undefined): Promise<Value> {
+export function untilAborted<Value>(
+  call: () => Promise<Value>,
+  signal: AbortSignal | undefined,
+): Promise<Value> {
   if (signal === undefined) return call();
   if (signal.aborted)
     return Promise.reject(definiteError("aborted", "the signal was aborted before the call"));

@@ -43,6 +43,8 @@ import { readForming } from "./forming/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
 import { clusterIdOf, memberIdOf } from "./identity.ts";
 import { LinkErrors } from "./loop/link-errors.ts";
+import { isMachine, type Machine } from "./machine/define-machine.ts";
+import type { MachineMember } from "./machine/machine-member.ts";
 import type { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
 import { memberLimitsDefault } from "./options.ts";
@@ -127,19 +129,52 @@ export type StartSettings<Result> = MemberSettings<Result> & {
   readonly autoRepair?: boolean;
 };
 
+/** Settings of {@link startMember} for a machine from `defineMachine`. */
+export type StartMachineSettings<State, Commands> = NodeSettings & {
+  readonly machine: Machine<State, Commands>;
+};
+
 /**
  * Starts a member of a new or running cluster, or restarts one from its data. Resolves when the member participates;
  * the members of a new cluster wait for each other.
  *
+ * It replicates either `machine`, from `defineMachine`, or a `stateMachine` that handles bytes and snapshots itself.
  * The data directory records the member's ID, so `id` is needed only at the first start.
  * @throws MemberError, StorageError, TransportError; nothing is left running
  */
-export async function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>> {
+export function startMember<State, Commands>(
+  settings: StartMachineSettings<State, Commands>,
+): Promise<MachineMember<State, Commands>>;
+export function startMember<Result>(settings: StartSettings<Result>): Promise<Member<Result>>;
+export async function startMember(
+  settings: StartSettings<unknown> | StartMachineSettings<unknown, unknown>,
+): Promise<Member<unknown> | MachineMember<unknown, unknown>> {
+  const host = makeNodeHost();
+  if ("machine" in settings === "stateMachine" in settings)
+    throw definiteError("invalid", "give either machine, from defineMachine(), or stateMachine");
+  if ("stateMachine" in settings) return startStateMachine(host, settings);
+  const { machine, ...rest } = settings;
+  // Servers load this file too, and have no use for typed machines.
+  const { MachineRunner } = await import("./machine/machine-runner.ts");
+  const { MachineMember } = await import("./machine/machine-member.ts");
+  const runner = new MachineRunner(machine);
+  return new MachineMember(
+    await startStateMachine(host, { ...rest, stateMachine: runner }),
+    runner,
+    host.clock,
+  );
+}
+
+async function startStateMachine<Result>(
+  host: Host,
+  settings: StartSettings<Result>,
+): Promise<Member<Result>> {
+  if (isMachine(settings.stateMachine))
+    throw definiteError("invalid", "pass the result of defineMachine() as machine, not as stateMachine");
   warnOfUnknownOptions<StartSettings<Result>>("startMember", settings, {
     ...nodeSettingNames,
     stateMachine: true,
   });
-  const host = makeNodeHost();
   await makeWayForNewMember(host, settings);
   const { durable = null } = settings.stateMachine;
   const state = durable && { isDamage: () => false, place: async () => placeOfState(durable) };

@@ -86,6 +86,7 @@ export {
   type SimulatedMachine,
   type SimulatedWorkload,
 } from "./plugin/simulated-machine.ts";
+export { defineMachineWorkload, type MachineCall } from "./plugin/typed-machine.ts";
 export { type RandomStream, RandomStreams } from "./random-streams.ts";
 export { historyPage } from "./report/history-page.ts";
 export { junitText, reportFormat, reportJson } from "./report/report-data.ts";

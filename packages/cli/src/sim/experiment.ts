@@ -4,9 +4,6 @@
  */
 
 import { existsSync } from "node:fs";
-import { type ResolveHookSync, registerHooks } from "node:module";
-import { resolve } from "node:path";
-import { pathToFileURL } from "node:url";
 import {
   type CampaignOptions,
   type Experiment,
@@ -18,12 +15,12 @@ import {
   readWorkloadModule,
   type SwarmOptions,
 } from "@quorate/sim";
-import { failure, usageError } from "../command-error.ts";
+import { usageError } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
-import { packagedBuild } from "../packaged-build.ts";
 import { encodeLines } from "../terminal-text.ts";
 import { logFiles } from "./member-logs.ts";
 import { isWholeStack, type SimOptions } from "./sim-options.ts";
+import { type Exports, loadUserModules } from "./user-modules.ts";
 
 /** What is run, and how. */
 export type SimTask = {
@@ -33,26 +30,27 @@ export type SimTask = {
   readonly takeStrays: () => readonly string[];
 };
 
-type Exports = Readonly<Record<string, unknown>>;
-
 /** Loads the modules that were named, or else the store; the promise is rejected if a module cannot be loaded, or does not export what it should. */
 export async function loadExperiment(options: SimOptions): Promise<Experiment> {
   const { stateMachine, workload, plugin = [], flavour, faults, scenario, trace } = options;
   if (workload !== undefined && stateMachine === undefined)
     throw usageError("--workload needs a state machine; name it with --state-machine FILE");
+  const modules = await loadUserModules(
+    [stateMachine, workload, ...plugin].filter((path) => path !== undefined),
+  );
+  const load = (path: string): Exports => modules.get(path) ?? {};
   try {
-    const plugins = [];
-    for (const path of plugin) plugins.push(readPluginModule(await load(path), path));
+    const plugins = plugin.map((path) => readPluginModule(load(path), path));
     const experiment = makeExperiment({
       plugins,
-      ...(stateMachine === undefined
-        ? {}
-        : { machine: readMachineModule(await load(stateMachine), stateMachine) }),
-      ...(workload === undefined ? {} : { workload: readWorkloadModule(await load(workload), workload) }),
+      ...(stateMachine === undefined ? {} : { machine: readMachineModule(load(stateMachine), stateMachine) }),
+      ...(workload === undefined ? {} : { workload: readWorkloadModule(load(workload), workload) }),
     });
     if (stateMachine !== undefined || plugins.length > 0) {
       if (!isWholeStack(flavour)) return experiment;
-      throw usageError(`--flavour ${flavour} runs Quorate's own servers: leave out --state-machine and --plugin`);
+      throw usageError(
+        `--flavour ${flavour} runs Quorate's own servers: leave out --state-machine and --plugin`,
+      );
     }
     const drawsStack = flavour === undefined ? faults : isWholeStack(flavour);
     const mayBeFile = scenario !== undefined && (isStandardInput(scenario) || existsSync(scenario));
@@ -80,30 +78,6 @@ export function missingTrace({ trace }: SimOptions, { workload }: Plan): readonl
     ? ["no trace: this is a core-only run; use --logs or --open"]
     : [];
 }
-
-async function load(path: string): Promise<Exports> {
-  if (!existsSync(path)) throw usageError(`there is no file ${path}`);
-  const hooks = registerHooks({ resolve: resolveOwnPackage });
-  try {
-    return (await import(pathToFileURL(resolve(path)).href)) as Exports;
-  } catch (error) {
-    throw failure(`${path} cannot be loaded: ${error instanceof Error ? error.message : String(error)}`, {
-      cause: error,
-    });
-  } finally {
-    hooks.deregister();
-  }
-}
-
-/**
- * Gives a module that imports `quorate` or a subpath the copy that is running. So it also works with a global installation, with
- * npx, and in a checkout, whose packages have other names.
- */
-const resolveOwnPackage: ResolveHookSync = (specifier, context, next) => {
-  if (specifier !== "quorate" && !specifier.startsWith("quorate/")) return next(specifier, context);
-  const inCheckout = specifier === "quorate" ? "@quorate/cli" : `@${specifier}`;
-  return next(packagedBuild === null ? inCheckout : specifier, { ...context, parentURL: import.meta.url });
-};
 
 /** One in this many seeds is run twice. It is odd, so that both core-only and whole-stack runs are among them. */
 const repeatsEveryDefault = 21;

@@ -216,6 +216,9 @@ const memberErrors: Readonly<
   "not-leader": "notLeader",
   "bad-transferee": "badLeaderTransferee",
   unreachable: unavailable,
+  // Only typed machines have these two.
+  "command-failed": unavailable,
+  "version-inactive": unavailable,
   "wrong-cluster": "clusterIdMismatch",
 };
 

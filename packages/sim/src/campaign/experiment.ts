@@ -88,7 +88,7 @@ function subjectOf(
     throw new ModuleShapeError(
       `the machine ${machine.name}`,
       "it has no workload",
-      "give it a workload, or name a module that exports one with --workload FILE",
+      `${machine.typed === undefined ? "give it a workload" : "export const workload = defineMachineWorkload(machine, next), with that function from quorate/sim"}, or name a module that exports one with --workload FILE`,
     );
   return { makeSubject: () => makeMachineSubject(machine, workload) };
 }

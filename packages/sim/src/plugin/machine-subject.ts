@@ -2,7 +2,15 @@
  * A custom state machine as the subject of a run.
  */
 
-import { assembleMember, type SourcedEvent, type StateMachine } from "@quorate/member";
+import {
+  assembleMember,
+  type MachineOutcome,
+  MachineRunner,
+  type Member,
+  type SourcedEvent,
+  type StateMachine,
+  VersionSwitch,
+} from "@quorate/member";
 import { ChurnClient } from "../clients/maintenance-clients.ts";
 import {
   type ResultProblem,
@@ -21,6 +29,7 @@ import { operationBurst, operationClient } from "./operation-clients.ts";
 import { type OperationCall, OperationLedger } from "./operation-ledger.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
 import { TestedMachine } from "./tested-machine.ts";
+import { RollingDeploy } from "./typed-machine.ts";
 
 /** The workload kind of plans for a custom state machine. */
 const machineWorkloadKind = "machine";
@@ -33,11 +42,15 @@ export function makeMachineSubject(definition: SimulatedMachine, workload: Simul
     if (machine === undefined) throw new TypeError("this member runs a different state machine");
     return machine;
   };
+  const deploy = definition.typed === undefined ? null : new RollingDeploy(definition.typed);
   return {
     async start(settings, { see, monotonicNowMs, ...seams }) {
       const { wallNow, random } = seams;
       const next32 = (): number => random.below(0x1_0000_0000);
-      const machine = new TestedMachine(definition, see, { wallNowMs: wallNow, monotonicNowMs, next32 });
+      const code = deploy?.codeOf(settings.name);
+      const deployed =
+        code === undefined ? definition : { ...definition, create: () => new MachineRunner(code) };
+      const machine = new TestedMachine(deployed, see, { wallNowMs: wallNow, monotonicNowMs, next32 });
       const onEvent = (sourced: SourcedEvent): void => {
         settings.onEvent?.(sourced);
         const { source, event } = sourced;
@@ -46,17 +59,21 @@ export function makeMachineSubject(definition: SimulatedMachine, workload: Simul
       const { stateMachine } = machine;
       const member = await assembleMember({ ...settings, stateMachine, onEvent }, seams);
       tested.set(member, machine);
+      if (machine.machine instanceof MachineRunner)
+        new VersionSwitch(member as Member<MachineOutcome>, machine.machine, seams.clock).start();
       return { member, storeMember: null };
     },
     makeWorkload(world, plan) {
       if (plan.kind !== machineWorkloadKind)
         throw new RangeError(`a custom state machine has no workload of kind ${plan.kind}`);
-      return new OperationWorkload(world, plan, {
+      const operations = new OperationWorkload(world, plan, {
         definition,
         workload,
         codec: definition.create(),
         testedOf,
       });
+      if (deploy !== null) operations.users.push(deploy.user(world));
+      return operations;
     },
     // Goes through the log and needs no command of the workload.
     probe: async ({ member }, _name, _nowUs, timeoutMs) => {

@@ -2,8 +2,10 @@
  * Checks the exports of a machine, workload or plugin module that is named on the command line. Errors show what to write.
  */
 
+import { isMachine } from "@quorate/member";
 import type { SimulationPlugin } from "./plugin.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
+import { simulateTyped } from "./typed-machine.ts";
 
 /** A module does not export what it should. */
 export class ModuleShapeError extends Error {
@@ -16,7 +18,7 @@ export class ModuleShapeError extends Error {
 type Fields = Readonly<Record<string, unknown>>;
 
 const machineRemedy =
-  "export const machine = defineSimulatedMachine({ name, create, workload }), with that function from quorate/sim";
+  "export const machine = defineSimulatedMachine({ name, create, workload }), with that function from quorate/sim, or the result of defineMachine()";
 const workloadRemedy =
   "export const workload = defineWorkload({ next(turn) { … } }), with that function from quorate/sim";
 const pluginRemedy =
@@ -26,7 +28,14 @@ const machineMethods = ["apply", "snapshot", "restore"] as const;
 
 /** The machine that a module exports. One instance is created to check its methods. @throws ModuleShapeError */
 export function readMachineModule(exported: Fields, path: string): SimulatedMachine {
-  const found = exportOf(exported, "machine", path, machineRemedy);
+  const given = exportOf(exported, "machine", path, machineRemedy);
+  const found: Fields = isMachine(given)
+    ? simulateTyped(
+        given,
+        path.split(/[\\/]/).at(-1) ?? path,
+        exported["workload"] as SimulatedWorkload | undefined,
+      )
+    : given;
   const fail = (problem: string, remedy = machineRemedy): never => {
     throw new ModuleShapeError(path, problem, remedy);
   };

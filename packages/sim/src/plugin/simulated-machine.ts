@@ -3,7 +3,7 @@
  * behaviour.
  */
 
-import type { StateMachine } from "@quorate/member";
+import type { MachineVersion, StateMachine } from "@quorate/member";
 import type { Model } from "../linearizability/history.ts";
 import type { RandomStream } from "../random-streams.ts";
 
@@ -66,6 +66,8 @@ export type SimulatedMachine<
    * against it.
    */
   readonly model?: Model<State, Input, Output>;
+  /** Set for a machine from `defineMachine`, whose versions are deployed during each run. @internal */
+  readonly typed?: MachineVersion;
 };
 
 /** Returns its argument, type-checked: `export const machine = defineSimulatedMachine({ … })`. */

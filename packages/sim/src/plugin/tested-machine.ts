@@ -6,7 +6,13 @@
  * immediately restored into a new machine.
  */
 
-import type { Command, SnapshotReader, SnapshotWriter, StateMachine } from "@quorate/member";
+import {
+  type Command,
+  decodeEntry,
+  type SnapshotReader,
+  type SnapshotWriter,
+  type StateMachine,
+} from "@quorate/member";
 import type { MachineSeen } from "../observe/observation.ts";
 import { RunningHash } from "../observe/observation-hash.ts";
 import type { See } from "../observe/witness.ts";
@@ -23,7 +29,7 @@ export class TestedMachine {
   /** What the member gets. */
   readonly stateMachine: StateMachine;
   private readonly definition: SimulatedMachine;
-  private readonly machine: StateMachine;
+  readonly machine: StateMachine;
   private readonly see: See;
   private readonly stray: StrayInputs;
   /** The last command; 0: none in this life. */
@@ -76,6 +82,8 @@ export class TestedMachine {
       this.see({ kind: "applied", entry, digest: index === last.index ? digest : "" });
     }
     for (const [position, { index, data }] of commands.entries()) {
+      // The members propose a switch themselves, so no client expects its result.
+      if (this.definition.typed !== undefined && decodeEntry(data).request.kind === "switch") continue;
       const output = results[position];
       const result = this.guard("results.encode", () => resultText(this.machine, output), index);
       this.see({ kind: "machine-result", index, data, result, output });

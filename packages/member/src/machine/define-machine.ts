@@ -1,0 +1,147 @@
+/**
+ * `defineMachine`: a replicated state machine as an initial state and named commands. The root entry of `quorate` exports it, so this
+ * file imports almost nothing.
+ */
+
+import { definiteError } from "../member-error.ts";
+
+/** What a command knows besides the state and its input. It is the same on every member. */
+export type CommandContext = {
+  /** The command's position in the log. It is unique and rises, so it can serve as an ID or a fencing token. */
+  readonly index: number;
+};
+
+/**
+ * Commands by name. A command changes the state in place and returns its result. It must be synchronous and deterministic: pass times
+ * and random numbers in its input. If it throws, its changes are undone.
+ */
+export type MachineCommands<State> = {
+  readonly [name: string]: (state: State, input: never, context: CommandContext) => unknown;
+};
+
+/** The input of a command; `undefined` if it takes none. */
+export type CommandInput<Command> = Command extends (...values: infer Values) => unknown
+  ? Values extends [unknown?]
+    ? undefined
+    : Values[1]
+  : never;
+
+/** The result of a command. */
+export type CommandResult<Command> = Command extends (...values: never) => infer Result ? Result : never;
+
+type Signature<Command> = [CommandInput<Command>, CommandResult<Command>];
+
+/** The commands that keep their name, but not their input and result types. */
+type ChangedSignatures<Before, After> = {
+  [Name in keyof Before & keyof After]: [Signature<Before[Name]>, Signature<After[Name]>] extends [
+    Signature<After[Name]>,
+    Signature<Before[Name]>,
+  ]
+    ? never
+    : Name;
+}[keyof Before & keyof After];
+
+/** Either version may run a command during a rolling deploy, so its types must be the same in both. Otherwise this is an error message. */
+type Upgraded<State, Before, After> = [ChangedSignatures<Before, After>] extends [never]
+  ? Machine<State, After>
+  : `the command ${ChangedSignatures<Before, After> & string} has another input or result type than before, and needs a new name`;
+
+/** One version of a machine's code, without its types. */
+export type MachineVersion = {
+  readonly version: number;
+  readonly commands: object;
+  /** Where this version's state comes from: the initial state, or the previous version and the migration from it. */
+  readonly origin:
+    | { readonly initial: object }
+    | { readonly previous: MachineVersion; readonly migrate: ((state: never) => unknown) | null };
+};
+
+/** A state machine and its earlier versions. Pass it to `startMember` as `machine`. It holds no state, so members can share it. */
+export type Machine<State, Commands> = MachineVersion & {
+  readonly commands: Commands;
+  /**
+   * Returns the next version. The cluster switches to it through the log once every member has it, and `migrate` converts the state at
+   * that log position. `commands` is the complete new set; write `...previous.commands` to keep the former ones.
+   * @throws MemberError `invalid`
+   */
+  upgrade<NextCommands extends object, Next = State>(next: {
+    readonly migrate?: (state: State) => Next;
+    readonly commands: NextCommands & MachineCommands<NoInfer<Next>>;
+  }): Upgraded<Next, Commands, NextCommands>;
+};
+
+/** The argument of {@link defineMachine}. */
+export type MachineSpec<State, Commands> = {
+  /** The state of a new cluster, at most 64 KiB when encoded. It is copied, and ignored once the cluster has applied a command. */
+  readonly initial: State;
+  readonly commands: Commands;
+  /** Default 1. Set it to remove the code of earlier versions, after the cluster has switched to this one. */
+  readonly version?: number;
+};
+
+const versionMax = 1_000_000;
+
+/**
+ * Defines a replicated state machine whose encoding, snapshots and types are derived from its initial state and commands. States, inputs
+ * and results consist of primitives (bigint included), plain objects, arrays, `Map`, `Set`, `Date` and `Uint8Array`.
+ * @throws MemberError `invalid`
+ */
+export function defineMachine<State extends object, Commands extends MachineCommands<State>>(
+  spec: MachineSpec<State, Commands>,
+): Machine<State, Commands> {
+  checkNames("defineMachine", spec, ["initial", "commands", "version"]);
+  const { initial, commands, version = 1 } = spec;
+  require(typeof initial === "object" &&
+    initial !== null, "initial must be an object that commands can change, such as { count: 0 }");
+  require(Number.isInteger(version) &&
+    version >= 1 &&
+    version <= versionMax, `version must be a whole number from 1 to ${versionMax}, not ${String(version)}`);
+  return makeMachine(version, commands, { initial });
+}
+
+function makeMachine<State, Commands extends MachineCommands<never>>(
+  version: number,
+  commands: Commands,
+  origin: MachineVersion["origin"],
+): Machine<State, Commands> {
+  require(typeof commands === "object" &&
+    commands !== null, "commands must be an object of functions, such as { add(state, amount) { … } }");
+  for (const [name, command] of Object.entries(commands)) checkFunction(`the command ${name}`, command);
+  const machine: Machine<State, Commands> = {
+    version,
+    commands: Object.freeze({ ...commands }),
+    origin,
+    upgrade(next) {
+      checkNames("upgrade", next, ["migrate", "commands"]);
+      const { migrate = null } = next;
+      if (migrate !== null) checkFunction("migrate", migrate);
+      return makeMachine(version + 1, next.commands, { previous: machine, migrate }) as never;
+    },
+  };
+  return Object.freeze(machine);
+}
+
+/** Whether a value was returned by {@link defineMachine} or `upgrade`, also by another copy of this package. */
+export function isMachine(value: unknown): value is MachineVersion {
+  return typeof value === "object" && value !== null && "origin" in value && "upgrade" in value;
+}
+
+/** The versions that a machine's code has, oldest first. */
+export function versionsOf(machine: MachineVersion): readonly [MachineVersion, ...MachineVersion[]] {
+  return "previous" in machine.origin ? [...versionsOf(machine.origin.previous), machine] : [machine];
+}
+
+function checkNames(caller: string, given: unknown, names: readonly string[]): void {
+  require(typeof given === "object" && given !== null, `${caller} takes an object with ${names.join(", ")}`);
+  for (const name of Object.keys(given as object))
+    require(names.includes(name), `${caller} has no option ${name}; there are ${names.join(", ")}`);
+}
+
+function checkFunction(what: string, value: unknown): void {
+  require(Object.prototype.toString.call(value) ===
+    "[object Function]", `${what} must be a synchronous function; do asynchronous work before you propose, and pass its outcome as input`);
+}
+
+function require(holds: boolean, message: string): void {
+  if (!holds) throw definiteError("invalid", message);
+}

@@ -1,0 +1,97 @@
+/**
+ * The log entries and snapshots of a typed machine. Values are encoded by `value-codec.ts`; numbers are varints.
+ *
+ * ```
+ *  entry     format, flag [, initial state as a block], kind, then for kind 0: name, input; for kind 1: version
+ *  state     version, value
+ *  snapshot  "QMCH", format, flag: whether an entry was applied, state
+ * ```
+ *
+ * Entries carry their proposer's initial state until it has applied one. The first entry in the log thus decides the initial state, even
+ * if the founders' definitions differ, as with `initial: { createdAt: new Date() }`.
+ */
+
+import { ByteWriter, encodeText, startsWith } from "@quorate/bytes";
+import { ByteReader, FormatError } from "../format.ts";
+import { readValue, writeValue } from "./value-codec.ts";
+
+const format = 1;
+const magic = encodeText("QMCH");
+const commandKind = 0;
+const switchKind = 1;
+
+/** A state, and the version of the code that it belongs to. */
+export type VersionedState = { readonly version: number; readonly value: object };
+
+/** What an entry asks for. */
+export type MachineRequest =
+  | { readonly kind: "command"; readonly name: string; readonly input: unknown }
+  | { readonly kind: "switch"; readonly version: number };
+
+/** `initial` is from {@link encodeState}. @throws UnsupportedValueError */
+export function encodeEntry(request: MachineRequest, initial: Uint8Array | null = null): Uint8Array {
+  const writer = new ByteWriter().varint(format).flag(initial !== null);
+  if (initial !== null) writer.block(initial);
+  if (request.kind === "switch") return writer.varint(switchKind).varint(request.version).copy();
+  return writeValue(writer.varint(commandKind).text(request.name), "the input", request.input).copy();
+}
+
+/** @throws FormatError */
+export function decodeEntry(bytes: Uint8Array): {
+  readonly request: MachineRequest;
+  readonly initial: VersionedState | null;
+} {
+  const reader = new ByteReader(bytes);
+  checkFormat(reader, "entry");
+  const initial = reader.flag() ? readState(new ByteReader(reader.block())) : null;
+  const kind = reader.varint();
+  if (kind !== commandKind && kind !== switchKind)
+    throw new FormatError(`the entry has the unknown kind ${kind}`);
+  const request: MachineRequest =
+    kind === switchKind
+      ? { kind: "switch", version: reader.varint() }
+      : { kind: "command", name: reader.exactText(), input: readValue(reader) };
+  reader.finish();
+  return { request, initial };
+}
+
+/** @throws UnsupportedValueError */
+export function encodeState(state: VersionedState, name: string, writer = new ByteWriter()): Uint8Array {
+  return writeValue(writer.varint(state.version), name, state.value).detach();
+}
+
+export function encodeSnapshot(state: VersionedState, hasApplied: boolean): Uint8Array {
+  return encodeState(state, "the state", new ByteWriter().raw(magic).varint(format).flag(hasApplied));
+}
+
+/** @throws FormatError */
+export function decodeSnapshot(bytes: Uint8Array): {
+  readonly state: VersionedState;
+  readonly hasApplied: boolean;
+} {
+  if (!startsWith(bytes, magic))
+    throw new FormatError(
+      "the data were not written by a machine from defineMachine; use another data directory",
+    );
+  const reader = new ByteReader(bytes, magic.length);
+  checkFormat(reader, "snapshot");
+  const hasApplied = reader.flag();
+  return { state: readState(reader), hasApplied };
+}
+
+function readState(reader: ByteReader): VersionedState {
+  const version = reader.varint();
+  const value = readValue(reader);
+  reader.finish();
+  if (typeof value !== "object" || value === null)
+    throw new FormatError("a machine's state is not an object");
+  return { version, value };
+}
+
+function checkFormat(reader: ByteReader, what: string): void {
+  const found = reader.varint();
+  if (found !== format)
+    throw new FormatError(
+      `the machine's ${what} has format ${found}, but this release of Quorate supports only ${format}`,
+    );
+}

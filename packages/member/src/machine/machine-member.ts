@@ -1,0 +1,161 @@
+/**
+ * MachineMember: a running member of a typed machine.
+ */
+
+import type { MemberClock } from "../clock.ts";
+import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
+import { definiteError, MemberError } from "../member-error.ts";
+import type { CommandInput, CommandResult } from "./define-machine.ts";
+import type { MachineOutcome, MachineRunner } from "./machine-runner.ts";
+import { VersionSwitch } from "./version-switch.ts";
+
+/** A command's input, which may be omitted if it takes none, and the options of the call. */
+export type ProposeArguments<Command, Options = CallOptions> =
+  undefined extends CommandInput<Command>
+    ? [input?: CommandInput<Command>, options?: Options]
+    : [input: CommandInput<Command>, options?: Options];
+
+/** A session of a typed machine. Its commands are retried until their outcome is known, and take effect once. */
+export type MachineSession<Commands> = AsyncDisposable & {
+  /** Like {@link MachineMember.propose}. @throws MemberError also `session-expired` */
+  propose<Name extends keyof Commands & string>(
+    name: Name,
+    ...rest: ProposeArguments<Commands[Name], Pick<CallOptions, "timeoutMs">>
+  ): Promise<CommandResult<Commands[Name]>>;
+  /** Closes the session. Later commands are rejected. */
+  close(): Promise<void>;
+};
+
+const waitPollMs = 100;
+
+/** A running member of a machine from `defineMachine`, created by `startMember({ machine })`. */
+export class MachineMember<State, Commands> {
+  /** Status, leadership and membership changes. Its commands and application requests are reserved for the machine. */
+  readonly member: Member<unknown>;
+  private readonly typed: Member<MachineOutcome>;
+  private readonly runner: MachineRunner;
+  private readonly clock: MemberClock;
+  private readonly versionSwitch: VersionSwitch;
+
+  /** Use `startMember`. @internal */
+  constructor(member: Member<MachineOutcome>, runner: MachineRunner, clock: MemberClock) {
+    this.member = member;
+    this.typed = member;
+    this.runner = runner;
+    this.clock = clock;
+    this.versionSwitch = new VersionSwitch(member, runner, clock);
+    this.versionSwitch.start();
+  }
+
+  /** The active version of the machine, as far as this member has applied the log. */
+  get version(): number {
+    return this.runner.activeVersion;
+  }
+
+  /**
+   * Runs a command on every member, under the active version, and resolves with a copy of its result.
+   * @throws MemberError `command-failed` if the command threw, with that error as `cause`; `version-inactive` if only a version that is
+   * not active yet has it; `invalid`; and the errors of `Member.propose`, whose `definite` shows whether a retry is safe
+   */
+  propose<Name extends keyof Commands & string>(
+    name: Name,
+    ...[input, options = {}]: ProposeArguments<Commands[Name]>
+  ): Promise<CommandResult<Commands[Name]>> {
+    return this.send(name, input, options, (entry) => this.typed.propose(entry, options));
+  }
+
+  /**
+   * Runs a synchronous query on the state, linearizably by default, and resolves with a copy of its result. Changes to the state are
+   * undone. Until this member's version is active, the query sees a migrated copy.
+   * @throws what the query or that migration throws; MemberError
+   */
+  read<Value>(query: (state: State) => Value, options: ReadOptions = {}): Promise<Value> {
+    return this.member.read(() => this.runner.query(query), options);
+  }
+
+  /** Opens a session, whose commands take effect exactly once. */
+  async openSession(options: CallOptions = {}): Promise<MachineSession<Commands>> {
+    const session = await this.typed.openSession(options);
+    return {
+      propose: (name, ...[input, callOptions = {}]) =>
+        this.send(name, input, callOptions, (entry) => session.propose(entry, callOptions)),
+      close: () => session.close(),
+      // A session that cannot be closed is evicted later.
+      [Symbol.asyncDispose]: () => session.close().catch(() => undefined),
+    };
+  }
+
+  /**
+   * Resolves when this member's version is active. The default timeout is `requestTimeoutMs`.
+   * @throws MemberError `version-inactive`, whose `reasons` name the members that lack the version or the migration that fails;
+   * `aborted`, `stopped`, `no-quorum`, …
+   */
+  async waitForVersion({
+    timeoutMs = this.member.limits.requestTimeoutMs,
+    signal,
+  }: CallOptions = {}): Promise<void> {
+    const { clock, runner } = this;
+    const deadlineMs = clock.now() + timeoutMs;
+    while (this.version < runner.machine.version) {
+      const isLast = clock.now() >= deadlineMs;
+      try {
+        await this.requireSwitch(`version ${runner.machine.version} of the machine is not active`, signal);
+      } catch (error) {
+        const mayPass = error instanceof MemberError && error.code !== "aborted" && this.member.isRunning;
+        if (isLast || !mayPass) throw error;
+        await new Promise<void>((resolve) => clock.setTimer(resolve, waitPollMs));
+      }
+    }
+  }
+
+  /** Stops the member; see `Member.stop`. Safe to call twice. */
+  async stop(): Promise<void> {
+    // Without the snapshot, the next start replays the switch.
+    if (this.member.isRunning) await this.versionSwitch.saveSwitch().catch(() => undefined);
+    await this.member.stop();
+  }
+
+  /** Calls {@link stop}, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  private async send<Result>(
+    name: string,
+    input: unknown,
+    { signal }: CallOptions,
+    propose: (entry: Uint8Array) => Promise<MachineOutcome>,
+  ): Promise<Result> {
+    const { runner } = this;
+    const { commands, version } = runner.machine;
+    if (!Object.hasOwn(commands, name))
+      throw definiteError(
+        "invalid",
+        `the machine has no command ${name}; it has ${Object.keys(commands).join(", ")}`,
+      );
+    const entry = runner.encode({ kind: "command", name, input });
+    const inactive = `the command ${name} needs version ${version} of the machine, which is not active`;
+    if (!runner.has(name)) {
+      await this.requireSwitch(inactive, signal).catch((error: unknown) => {
+        // A switch to an intermediate version may be enough.
+        if (runner.has(name)) return;
+        // Whatever became of the switch, the command was not proposed.
+        throw error instanceof MemberError && !error.definite
+          ? definiteError(error.code, error.message, { cause: error })
+          : error;
+      });
+    }
+    const outcome = await propose(entry);
+    if (outcome.kind === "returned") return outcome.value as Result;
+    if (outcome.kind === "unknown") throw definiteError("version-inactive", inactive);
+    throw definiteError("command-failed", `the command ${name} failed: ${outcome.message}`, {
+      cause: outcome.cause,
+    });
+  }
+
+  private async requireSwitch(problem: string, signal: AbortSignal | undefined): Promise<void> {
+    const reasons = await untilAborted(() => this.versionSwitch.trySwitch(), signal);
+    if (reasons.length > 0)
+      throw definiteError("version-inactive", `${problem}: ${reasons.join("; ")}`, { reasons });
+  }
+}

@@ -1,0 +1,271 @@
+/**
+ * Runs a command or a query on a typed machine's state, atomically and at a cost that depends only on what it touches.
+ *
+ * The function gets the state behind proxies, which write through and record how to undo each change. Objects that it adds are its own
+ * until it returns. They are then replaced by copies, which rejects what a snapshot could not hold, and leaves no reference from the
+ * state to anything outside it.
+ */
+
+import { getEntry, keysOf, setEntry, UndoLog } from "./undo-log.ts";
+import {
+  copyValue,
+  copyValues,
+  describeKey,
+  isLeaf,
+  isPrimitive,
+  keyError,
+  type NamedValue,
+  UnsupportedValueError,
+} from "./value-codec.ts";
+
+/** Returns a copy of the result of `command`. If it throws or leaves an unsupported value, the state is unchanged. */
+export function runCommand<Result>(state: object, command: (state: never) => Result): Result {
+  const transaction = new Transaction();
+  try {
+    const result = transaction.run(state, command);
+    transaction.commit();
+    return result;
+  } catch (error) {
+    transaction.undo();
+    throw error;
+  }
+}
+
+/** Returns a copy of the result of `query`. Whatever it changes, for example by sorting an array, is undone. */
+export function runQuery<Result>(state: object, query: (state: never) => Result): Result {
+  const transaction = new Transaction();
+  try {
+    return transaction.run(state, query);
+  } finally {
+    transaction.undo();
+  }
+}
+
+type AnyMap = Map<unknown, unknown>;
+
+class Transaction implements ProxyHandler<object> {
+  private readonly log = new UndoLog();
+  /** What the function got for each object of the state: a proxy, or the date or bytes themselves. */
+  private readonly views = new Map<object, object>();
+  private readonly targets = new Map<unknown, object>();
+  /** The values that the function has put into the state, and where. */
+  private readonly added = new Set<unknown>();
+  private readonly places: (readonly [container: object, key: unknown])[] = [];
+  /** Index ranges `[lo, hi)` that may have become holes. */
+  private readonly gaps: (readonly [array: unknown[], lo: number, hi: number])[] = [];
+  private isOpen = true;
+
+  run<Result>(state: object, work: (state: never) => Result): Result {
+    let result: Result;
+    try {
+      result = work(this.wrap(state) as never);
+    } finally {
+      this.isOpen = false;
+    }
+    // It is rejected below. Its own failure must not end the process as an unhandled rejection.
+    if (result instanceof Promise) result.catch(() => undefined);
+    return copyValue("the result", result, { unwrap: this.unwrap });
+  }
+
+  /** @throws UnsupportedValueError */
+  commit(): void {
+    for (const [array, lo, hi] of this.gaps)
+      for (let at = lo; at < Math.min(hi, array.length); at++)
+        if (!(at in array)) throw new UnsupportedValueError(`the state at …[${at}]`, "a hole in an array");
+    const places = this.places.filter(([container, key]) => this.added.has(getEntry(container, key)));
+    if (places.length === 0) return;
+    const values = places.map(
+      ([container, key]): NamedValue => [`the state at …${describeKey(key)}`, getEntry(container, key)],
+    );
+    const copies = copyValues(values, { unwrap: this.unwrap, keeps: (value) => this.views.has(value) });
+    for (const [at, [container, key]] of places.entries()) setEntry(container, key, copies[at]);
+  }
+
+  undo(): void {
+    this.log.undo();
+  }
+
+  // --- the proxies' traps
+
+  get(target: object, key: string | symbol, proxy: object): unknown {
+    this.checkOpen();
+    if (target instanceof Map) return this.memberOfMap(target, key, proxy);
+    if (target instanceof Set) return this.memberOfSet(target, key, proxy);
+    if (Object.hasOwn(target, key)) return this.wrap(Reflect.get(target, key));
+    // A key from a command's input must not lead to Object.prototype.
+    return key === "__proto__" ? undefined : Reflect.get(target, key);
+  }
+
+  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    this.checkOpen();
+    const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
+    return descriptor && { ...descriptor, value: this.wrap(descriptor.value) };
+  }
+
+  set(target: object, key: string | symbol, value: unknown): boolean {
+    this.checkOpen();
+    if (typeof key === "symbol") throw new UnsupportedValueError("a key in the state", "a symbol");
+    if (Array.isArray(target) && key === "length") {
+      this.gaps.push([target, target.length, Number(value)]);
+      this.log.setLength(target, Number(value));
+      return true;
+    }
+    if (target instanceof Map || target instanceof Set || (Array.isArray(target) && !isIndex(key)))
+      throw new UnsupportedValueError(
+        `the state at …${describeKey(key)}`,
+        "a property of an array, Map or Set",
+      );
+    if (Array.isArray(target) && Number(key) > target.length)
+      this.gaps.push([target, target.length, Number(key)]);
+    this.put(target, key, value);
+    return true;
+  }
+
+  deleteProperty(target: object, key: string | symbol): boolean {
+    this.checkOpen();
+    if (target instanceof Map || target instanceof Set || !Object.hasOwn(target, key)) return true;
+    if (Array.isArray(target)) {
+      if (key === "length") return false;
+      this.gaps.push([target, Number(key), Number(key) + 1]);
+    }
+    return this.log.delete(target, key);
+  }
+
+  defineProperty(): boolean {
+    return rejectOperation("Object.defineProperty");
+  }
+
+  setPrototypeOf(): boolean {
+    return rejectOperation("Object.setPrototypeOf");
+  }
+
+  preventExtensions(): boolean {
+    return rejectOperation("Object.freeze or Object.seal");
+  }
+
+  // --- maps and sets, whose own methods do not work on a proxy
+
+  private memberOfMap(map: AnyMap, name: string | symbol, proxy: object): unknown {
+    switch (name) {
+      case "get":
+        return (key: unknown) => this.wrap(map.get(key));
+      case "set":
+        return (key: unknown, value: unknown) => {
+          this.put(map, key, value);
+          return proxy;
+        };
+      case "getOrInsert":
+      case "getOrInsertComputed":
+        return (key: unknown, value: unknown) => {
+          if (!map.has(key))
+            this.put(map, key, name === "getOrInsert" ? value : (value as (key: unknown) => unknown)(key));
+          return this.wrap(map.get(key));
+        };
+      case "values":
+        return () => this.valuesOf(map);
+      case "entries":
+      case Symbol.iterator:
+        return () => this.entriesOf(map);
+      case "has":
+      case "keys":
+        return map[name].bind(map);
+      default:
+        return this.memberOfCollection(map, name, proxy);
+    }
+  }
+
+  private memberOfSet(set: Set<unknown>, name: string | symbol, proxy: object): unknown {
+    if (name === "add") {
+      return (key: unknown) => {
+        this.put(set, key, undefined);
+        return proxy;
+      };
+    }
+    const member = this.memberOfCollection(set, name, proxy);
+    // The elements are primitives, so the methods that only read can run on the set itself.
+    const isOwnMethod = name !== "constructor" && Object.hasOwn(Set.prototype, name);
+    return isOwnMethod && typeof member === "function" ? member.bind(set) : member;
+  }
+
+  private memberOfCollection(
+    collection: AnyMap | Set<unknown>,
+    name: string | symbol,
+    proxy: object,
+  ): unknown {
+    const remove = (key: unknown): boolean => {
+      this.checkOpen();
+      return this.log.delete(collection, key);
+    };
+    switch (name) {
+      case "delete":
+        return remove;
+      case "clear":
+        return () => {
+          for (const key of keysOf(collection)) remove(key);
+        };
+      case "forEach":
+        return (visit: (value: unknown, key: unknown, whole: object) => void, self: unknown) => {
+          for (const [key, value] of collection.entries()) visit.call(self, this.wrap(value), key, proxy);
+        };
+      default:
+        return Reflect.get(collection, name);
+    }
+  }
+
+  private *valuesOf(map: AnyMap): Generator {
+    for (const value of map.values()) yield this.wrap(value);
+  }
+
+  private *entriesOf(map: AnyMap): Generator {
+    for (const [key, value] of map) yield [key, this.wrap(value)];
+  }
+
+  // --- values on their way out of and into the state
+
+  private wrap(value: unknown): unknown {
+    if (typeof value !== "object" || value === null || this.added.has(value)) return value;
+    this.checkOpen();
+    let view = this.views.get(value);
+    if (view !== undefined) return view;
+    if (isLeaf(value)) {
+      this.log.keep(value);
+      view = value;
+    } else {
+      view = new Proxy(value, this);
+    }
+    this.views.set(value, view);
+    this.targets.set(view, value);
+    return view;
+  }
+
+  private readonly unwrap = (value: object): object => this.targets.get(value) ?? value;
+
+  private put(container: object, key: unknown, value: unknown): void {
+    this.checkOpen();
+    if (!isPrimitive(key)) throw keyError("a Map or Set in the state");
+    const existing = this.targets.get(value);
+    if (existing === undefined && !isPrimitive(value)) {
+      this.added.add(value);
+      this.places.push([container, key]);
+    }
+    this.log.set(container, key, existing ?? value);
+  }
+
+  private checkOpen(): void {
+    if (!this.isOpen)
+      throw new TypeError(
+        "the state was used after its command or query had returned; return the values that you need",
+      );
+  }
+}
+
+function isIndex(key: string): boolean {
+  const index = Number(key) >>> 0;
+  return String(index) === key && index !== 0xffff_ffff;
+}
+
+function rejectOperation(operation: string): never {
+  throw new TypeError(
+    `${operation} cannot be used on a machine's state, because a snapshot would not keep its effect`,
+  );
+}

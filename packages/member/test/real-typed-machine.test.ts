@@ -1,0 +1,188 @@
+/** Typed machines on real members: calls, rolling deploys and rollbacks. */
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { type CallOptions, defineMachine, type Machine, type Member } from "../src/index.ts";
+import { startMember } from "../src/node.ts";
+import { freePorts } from "./free-ports.ts";
+import { until } from "./until.ts";
+
+const version1 = defineMachine({
+  initial: { total: 0 },
+  commands: {
+    add(state, amount: number) {
+      state.total += amount;
+      if (state.total < 0) throw new RangeError("overdrawn");
+      return state.total;
+    },
+  },
+});
+
+/** `add` costs a fee from this version on, so a replay under the wrong version shows. */
+const version2 = version1.upgrade({
+  migrate: ({ total }) => ({ balance: BigInt(total), atSwitch: total }),
+  commands: {
+    add: (state, amount: number) => Number((state.balance += BigInt(amount - 1))),
+    reset: (state) => void (state.balance = 0n),
+  },
+});
+
+const options = { timeout: 60_000 };
+
+async function makeCluster(context: TestContext, names: readonly string[]) {
+  const ports = await freePorts(names.length);
+  const peers = Object.fromEntries(names.map((name, at) => [name, `127.0.0.1:${ports[at]}`]));
+  const directory = mkdtempSync(join(tmpdir(), "quorate-typed-"));
+  const running = new Map<string, { stop(): Promise<void>; readonly member: Member<unknown> }>();
+  context.after(async () => {
+    await Promise.all([...running.values()].map((one) => one.stop()));
+    rmSync(directory, { recursive: true, force: true });
+  });
+  /** Starts or restarts a member, and waits until it has caught up or failed. */
+  return async <State, Commands>(name: string, machine: Machine<State, Commands>) => {
+    await running.get(name)?.stop();
+    const started = await startMember({
+      name,
+      peers,
+      dataDir: join(directory, name),
+      machine,
+      exitOnFailure: false,
+    });
+    running.set(name, started);
+    await Promise.race([started.member.ready({ quorumWaitMs: 30_000 }), started.member.failed]);
+    return started;
+  };
+}
+
+test(
+  "calls are typed, and a command that throws fails only its call, also in a replay",
+  options,
+  async (context) => {
+    const deploy = await makeCluster(context, ["a"]);
+    let a = await deploy("a", version1);
+    assert.equal((await a.propose("add", 5)) satisfies number, 5);
+    const typed: Parameters<typeof a.propose<"add">> = ["add", -6];
+    await assert.rejects(a.propose(...(typed satisfies ["add", number, CallOptions?])), {
+      code: "command-failed",
+      definite: true,
+      message: "the command add failed: overdrawn",
+      cause: new RangeError("overdrawn"),
+    });
+    await assert.rejects(a.propose("toString" as "add", 1), {
+      code: "invalid",
+      message: /no command toString; it has add/,
+    });
+    await assert.rejects(a.propose("add", (() => 1) as never), {
+      code: "invalid",
+      message: /^the input is a function/,
+    });
+    await assert.rejects(a.member.propose(Uint8Array.of(9)), { code: "invalid" });
+    const session = await a.openSession();
+    assert.equal(await session.propose("add", 1), 6);
+    await assert.rejects(session.propose("add", -7), { code: "command-failed" });
+    await session.close();
+    a = await deploy("a", version1);
+    await a.member.snapshot();
+    a = await deploy("a", version1);
+    assert.equal((await a.read((state) => state.total)) satisfies number, 6);
+    await assert.rejects(
+      startMember({ name: "a", dataDir: "unused", stateMachine: version1 as never }),
+      /as machine, not as stateMachine/,
+    );
+  },
+);
+
+test(
+  "a rolling deploy switches once every member runs the new version, and not before",
+  options,
+  async (context) => {
+    const deploy = await makeCluster(context, ["a", "b", "c"]);
+    const [, , oldC] = await Promise.all([
+      deploy("a", version1),
+      deploy("b", version1),
+      deploy("c", version1),
+    ]);
+    const a = await deploy("a", version2);
+    const session = await a.openSession({ timeoutMs: 30_000 });
+    assert.equal(await session.propose("add", 10), 10);
+    assert.deepEqual(await a.read((state) => state), { balance: 10n, atSwitch: 10 });
+    await assert.rejects(a.propose("reset"), {
+      code: "version-inactive",
+      definite: true,
+      message: /member b \(\d+\) has version 1/,
+    });
+
+    // b is upgraded and rolled back, so what it once ran must not count.
+    await deploy("b", version2);
+    assert.equal(await session.propose("add", 10), 20);
+    const oldB = await deploy("b", version1);
+    assert.equal(await oldB.read((state) => state.total), 20);
+    await oldC.stop();
+    const c = await deploy("c", version2);
+    await assert.rejects(c.waitForVersion({ timeoutMs: 300 }), /member b \(\d+\) has version 1/);
+
+    await oldB.stop();
+    await until(() =>
+      a.waitForVersion({ timeoutMs: 0 }).then(
+        () => assert.fail("it switched"),
+        (error: unknown) => /member b \(\d+\) does not respond/.test(String(error)),
+      ),
+    );
+    assert.equal(await session.propose("add", 10), 30);
+
+    // b replays the commands of version 1 with the new code, and the leader switches by itself.
+    const b = await deploy("b", version2);
+    await until(() => [a, b, c].every(({ version }) => version === 2));
+    assert.equal(await session.propose("add", 10), 39);
+    for (const one of [a, b, c])
+      assert.deepEqual(await one.read((state) => state), { balance: 39n, atSwitch: 30 });
+
+    await assert.rejects(
+      deploy("c", version1),
+      /switched to version 2 of the machine, but this member's code ends at version 1/,
+    );
+    const withoutHistory = defineMachine({
+      version: 2,
+      initial: { balance: 0n, atSwitch: 0 },
+      commands: version2.commands,
+    });
+    const newC = await deploy("c", withoutHistory);
+    assert.deepEqual(await newC.read((state) => state), { balance: 39n, atSwitch: 30 });
+  },
+);
+
+test(
+  "old code stops at a switch in the log, and code without the data's version does not start",
+  options,
+  async (context) => {
+    const deploy = await makeCluster(context, ["a"]);
+    await (await deploy("a", version1)).propose("add", 3);
+    await assert.rejects(
+      deploy("a", defineMachine({ version: 2, initial: {}, commands: {} })),
+      /the data belong to version 1/,
+    );
+    const version3 = version2.upgrade({ commands: { ...version2.commands, get: (state) => state.balance } });
+    const upgraded = await deploy("a", version3);
+    // The call causes the switch. The member then stops without the snapshot that follows one.
+    assert.equal(await upgraded.propose("get"), 3n);
+    await upgraded.member.stop();
+    const failure = await deploy("a", version2).then(
+      ({ member }) => member.failed,
+      (error: unknown) => error,
+    );
+    assert.match(String(failure), /switched to version 3 of the machine.*deploy the newer code/);
+    assert.equal(await (await deploy("a", version3)).propose("get"), 3n);
+  },
+);
+
+test("a migration that throws is not put into the log", options, async (context) => {
+  const deploy = await makeCluster(context, ["a"]);
+  const migrate = (): { total: number } => assert.fail("a typo");
+  const a = await deploy("a", version1.upgrade({ migrate, commands: version1.commands }));
+  await assert.rejects(a.waitForVersion({ timeoutMs: 0 }), /the migration to version 2 fails: a typo/);
+  assert.equal(await a.propose("add", 1), 1);
+  assert.equal(await (await deploy("a", version1)).read((state) => state.total), 1);
+});

@@ -1,0 +1,292 @@
+/** A typed machine's state: its encoding, and commands that are atomic and survive snapshots. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { inspect } from "node:util";
+import {
+  checkStateMachine,
+  defineMachine,
+  encodeEntry,
+  FormatError,
+  type MachineOutcome,
+  MachineRunner,
+  type MachineVersion,
+} from "../src/index.ts";
+import { SeededRandom } from "./seeded-random.ts";
+
+function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
+  const data = runner.encode({ kind: "command", name, input });
+  return runner.apply([{ index: 1, term: 1, data }])[0] as MachineOutcome;
+}
+
+function restored(machine: MachineVersion, snapshot: Uint8Array): MachineRunner {
+  const runner = new MachineRunner(machine);
+  const writer = runner.restore();
+  writer.write(snapshot);
+  writer.finish();
+  return runner;
+}
+
+const stateOf = (runner: MachineRunner): unknown => runner.query((state) => state);
+/** Unlike deepEqual, this shows the order of keys. */
+const shown = (value: unknown): string => inspect(value, { depth: null, maxArrayLength: null });
+
+function everyKind() {
+  const shared = { n: 1 };
+  return {
+    primitives: [undefined, null, true, false, 300, -1.5, -0, Number.NaN, -(2n ** 70n), "\ufeffé", "\ud800"],
+    map: new Map<unknown, unknown>([
+      ["z", shared],
+      [1, shared],
+    ]),
+    set: new Set(["b", "a"]),
+    date: new Date(1e12),
+    bytes: Uint8Array.of(0, 255),
+    bare: Object.assign(Object.create(null) as object, { x: 1 }),
+    own: JSON.parse('{"__proto__":1}') as unknown,
+  };
+}
+
+const empty: { value: unknown } = { value: null };
+const holder = defineMachine({
+  initial: empty,
+  commands: { put: (state, value: unknown) => void (state.value = value) },
+});
+
+/** Format 1. Later releases must read these bytes: never regenerate them. */
+const fixture = {
+  entry:
+    "01010b010e01070576616c75650100037075740e07070a7072696d6974697665730d07036d6170100703736574110704646174650b0480a094a58d1d070562797465730c0200ff0704626172650f07036f776e0e0b0001030204ac0205000000000000f8bf050000000000000080060901123430303030303030303030303030303030300705efbbbfc3a9080100d80207017a0e04010a08020701620701610107017804010107095f5f70726f746f5f5f04010107016e0401",
+  snapshot:
+    "514d43480101010e01070576616c75650e07070a7072696d6974697665730d07036d6170100703736574110704646174650b0480a094a58d1d070562797465730c0200ff0704626172650f07036f776e0e0b0001030204ac0205000000000000f8bf050000000000000080060901123430303030303030303030303030303030300705efbbbfc3a9080100d80207017a0e04010a09020701620701610107017804010107095f5f70726f746f5f5f04010107016e0401",
+};
+
+test("entries and snapshots of format 1 are written and read byte for byte", () => {
+  const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
+  const runner = new MachineRunner(holder);
+  assert.equal(hex(runner.encode({ kind: "command", name: "put", input: everyKind() })), fixture.entry);
+  assert.equal(hex(encodeEntry({ kind: "switch", version: 2 })), "01000102");
+  runner.apply([{ index: 1, term: 1, data: Buffer.from(fixture.entry, "hex") }]);
+  assert.equal(hex(runner.snapshot()), fixture.snapshot);
+  const state = stateOf(restored(holder, Buffer.from(fixture.snapshot, "hex"))) as {
+    value: ReturnType<typeof everyKind>;
+  };
+  assert.equal(shown(state), shown({ value: everyKind() }));
+  assert.equal(state.value.map.get("z"), state.value.map.get(1));
+});
+
+test("damaged entries are rejected before the log, and later formats stop the member", () => {
+  const runner = new MachineRunner(holder);
+  const random = new SeededRandom(1, "damage");
+  for (let round = 0; round < 2000; round++) {
+    const bytes = Buffer.from(fixture.entry, "hex");
+    bytes[random.below(bytes.length)] = random.below(round % 2 === 0 ? 20 : 256);
+    try {
+      runner.checkCommand(bytes);
+    } catch (error) {
+      assert.ok(error instanceof FormatError, String(error));
+    }
+  }
+  assert.throws(
+    () => runner.apply([{ index: 1, term: 1, data: Uint8Array.of(2) }]),
+    /format 2.*upgrade Quorate/,
+  );
+  assert.throws(() => restored(holder, Uint8Array.of(1, 2)), /not written by a machine from defineMachine/);
+});
+
+test("a cycle and a chain of 50,000 objects survive a snapshot", () => {
+  const last: { next?: object } = {};
+  let first = last;
+  for (let count = 0; count < 50_000; count++) first = { next: first };
+  last.next = first;
+  const runner = new MachineRunner(holder);
+  assert.equal(run(runner, "put", first).kind, "returned");
+  assert.equal(restored(holder, runner.snapshot()).digest(), runner.digest());
+});
+
+type State = {
+  list: unknown[];
+  map: Map<unknown, unknown>;
+  set: Set<unknown>;
+  record: Record<string, unknown>;
+  date: Date;
+  bytes: Uint8Array;
+};
+const initial = (): State => ({
+  list: [3, 1, 2],
+  map: new Map([["a", { n: 1 }]]),
+  set: new Set([1]),
+  record: { a: 1 },
+  date: new Date(0),
+  bytes: new Uint8Array(2),
+});
+
+const steps: readonly ((state: State, key: string, n: number) => unknown)[] = [
+  ({ list }, _, n) => list.push({ n }, n),
+  ({ list }) => list.shift(),
+  ({ list }, _, n) => list.unshift([n], n),
+  ({ list }, _, n) => list.splice(n % 3, 2, n),
+  ({ list }) => list.copyWithin(0, 1).length,
+  ({ list }, _, n) => (list.length = Math.min(list.length, n)),
+  (state) => (state.list = state.list.filter((_, at) => at % 2 === 0)).length,
+  ({ map }, key, n) => map.set(key, { n }).size,
+  ({ map, list }, key) => map.set(key, list[0]).size,
+  ({ map, list }, key) => list.includes(map.get(key)),
+  ({ map }, key) => map.delete(key),
+  ({ map }, _, n) => n === 0 && map.clear(),
+  ({ map }, _, n) =>
+    [...map.values()].map((value) => value instanceof Object && "n" in value && (value.n = n)),
+  (state) => (state.map = new Map(state.map)).size,
+  ({ set }, key) => set.add(key).size,
+  ({ set }, key) => [set.delete(key), ...set],
+  ({ record, map }, key) => Object.keys(Object.assign(record, { [key]: { inner: map.get(key) } })),
+  ({ record }, key) => Reflect.deleteProperty(record, key),
+  ({ record }, key, n) => {
+    const added: number[] = [];
+    record[key] = added;
+    added.push(n);
+    return record[key] === added;
+  },
+  ({ date }, _, n) => date.setTime(n),
+  ({ bytes }, _, n) => (bytes[n % 2] = n),
+];
+
+type Script = { readonly steps: readonly (readonly [number, string, number])[]; readonly fails: boolean };
+
+function play(state: State, script: Script): unknown {
+  const results = script.steps.map(([at, key, n]) => steps[at]?.(state, key, n));
+  if (script.fails) throw new Error("no");
+  return results;
+}
+
+test("random commands act as on plain objects, change nothing if they throw, and do not notice snapshots", () => {
+  const machine = defineMachine({ initial: initial(), commands: { play } });
+  for (let seed = 1; seed <= 20; seed++) {
+    const random = new SeededRandom(seed, "commands");
+    let runner = new MachineRunner(machine);
+    const plain = initial();
+    for (let round = 0; round < 100; round++) {
+      const script: Script = {
+        steps: Array.from({ length: 1 + random.below(6) }, () => [
+          random.below(steps.length),
+          "abcde7"[random.below(6)] ?? "",
+          random.below(8),
+        ]),
+        fails: random.below(3) === 0,
+      };
+      const outcome = run(runner, "play", script);
+      if (script.fails) assert.equal(outcome.kind, "threw");
+      else assert.deepEqual(outcome, { kind: "returned", value: play(plain, script) });
+      assert.equal(shown(stateOf(runner)), shown(plain), `seed ${seed}, round ${round}`);
+      if (random.below(10) === 0) runner = restored(machine, runner.snapshot());
+    }
+  }
+});
+
+test("a command that leaves what a snapshot cannot hold fails, names it, and changes nothing", async () => {
+  const cases: readonly (readonly [(state: State) => unknown, RegExp])[] = [
+    [
+      ({ record }) => void (record["user"] = { tags: [new URL("a:b")] }),
+      /^the state at ….user.tags\[0\] is an instance of URL/,
+    ],
+    [({ map }) => void map.set("f", () => 1), /is a function/],
+    [({ set }) => void set.add({}), /a key of a Map or Set in the state is not a string/],
+    [({ list }) => void (list[4e9] = 1), /a hole in an array/],
+    [({ list }) => Reflect.deleteProperty(list, 0), /a hole in an array/],
+    [({ list }) => void (list.length = 9), /a hole in an array/],
+    [({ list }) => void Object.assign(list, { name: 1 }), /a property of an array/],
+    [({ record }) => Object.freeze(record), /Object.freeze/],
+    [() => new Error("returned"), /^the result is an instance of Error/],
+    [({ list }) => Promise.resolve().then(() => list.push(1)), /^the result is an instance of Promise/],
+    [
+      function recurse(state): unknown {
+        return [state.list, recurse(state)];
+      },
+      /call stack/,
+    ],
+  ];
+  for (const [work, message] of cases) {
+    const bad = (state: State): unknown => state.list.push(0) && work(state);
+    const runner = new MachineRunner(defineMachine({ initial: initial(), commands: { bad } }));
+    const outcome = run(runner, "bad");
+    assert.match(outcome.kind === "threw" ? outcome.message : "", message);
+    await Promise.resolve();
+    assert.equal(shown(stateOf(runner)), shown(initial()));
+  }
+});
+
+test("nothing outside a command can change the state", () => {
+  const byName: Record<string, object> = {};
+  const constant = { list: [1] };
+  const runner = new MachineRunner(
+    defineMachine({
+      initial: { held: { list: [0] }, byName },
+      commands: {
+        hold: (state) => (state.held = constant),
+        name: (state, name: string) => Object.assign((state.byName[name] ??= {}), { isPolluted: true }),
+      },
+    }),
+  );
+  const outcome = run(runner, "hold") as { value: typeof constant };
+  run(runner, "name", "__proto__");
+  assert.equal("isPolluted" in {}, false);
+  const digest = runner.digest();
+  constant.list.push(2);
+  outcome.value.list.push(3);
+  runner.query(({ held }: { held: typeof constant }) => held.list.fill(4)).push(5);
+  assert.equal(runner.digest(), digest);
+});
+
+test("the first entry decides the initial state, if the founders' definitions differ", () => {
+  const [one, other] = [1, 2].map(
+    (createdAt) =>
+      new MachineRunner(
+        defineMachine({ initial: { createdAt }, commands: { get: (state) => state.createdAt } }),
+      ),
+  ) as [MachineRunner, MachineRunner];
+  const commands = [one, other].map((runner, at) => ({
+    index: at + 1,
+    term: 1,
+    data: runner.encode({ kind: "command", name: "get", input: null }),
+  }));
+  assert.deepEqual(other.apply(commands), one.apply(commands));
+  assert.equal(other.digest(), one.digest());
+});
+
+test("a migration that fails in the log stops the member before the entry, and can be fixed", () => {
+  const entries = [
+    encodeEntry({ kind: "command", name: "put", input: 5 }),
+    encodeEntry({ kind: "switch", version: 2 }),
+  ];
+  const broken = holder.upgrade({ migrate: () => ({ value: new URL("a:b") }), commands: {} });
+  assert.throws(
+    () => checkStateMachine(() => new MachineRunner(broken), entries),
+    /migration to version 2 .* at entry 2: the migrated state.value is an instance of URL.*fix migrate/,
+  );
+  const fixed = holder.upgrade({ migrate: ({ value }) => ({ values: [value] }), commands: {} });
+  assert.deepEqual(checkStateMachine(() => new MachineRunner(fixed), entries).problems, []);
+});
+
+test("mistakes in a definition are reported, by the compiler where it can", () => {
+  const commands = {};
+  assert.throws(() => defineMachine({ initial: 0 as never, commands }), /initial must be an object/);
+  assert.throws(() => defineMachine({ initial: {}, commands, version: 0 }), /version must be a whole number/);
+  assert.throws(
+    () => defineMachine({ initial: {}, commands: { async get() {} } }),
+    /the command get must be a synchronous function/,
+  );
+  assert.throws(
+    () => holder.upgrade({ migration: () => ({}), commands } as never),
+    /upgrade has no option migration/,
+  );
+  const start = (state: object) => () => new MachineRunner(defineMachine({ initial: state, commands }));
+  assert.throws(start({ pattern: /a/ }), {
+    code: "invalid",
+    message: /^initial.pattern is an instance of RegExp/,
+  });
+  assert.throws(start({ bytes: new Uint8Array(70_000) }), /load larger data with commands/);
+  // A command that keeps its name and takes another input makes the type an error message.
+  holder.upgrade({
+    commands: { put: (_, value: string) => void value },
+  }) satisfies `the command put ${string}`;
+});

@@ -1,0 +1,107 @@
+/** A machine from `defineMachine` under faults, while its versions are deployed. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { defineMachine, type MachineOutcome } from "@quorate/member";
+import {
+  type Checker,
+  defineMachineWorkload,
+  makeExperiment,
+  readMachineModule,
+  runPlan,
+  type SwarmOptions,
+} from "@quorate/sim";
+
+const seedCount = process.env["QUORATE_LONG_TESTS"] === undefined ? 2 : 60;
+
+/** Each version of `add` has another effect and returns its version. */
+function makeMachine(bonus: () => number) {
+  const version1 = defineMachine({
+    initial: { total: 0 },
+    commands: {
+      add(state, amount: number): number {
+        state.total += amount;
+        if (amount === 0) throw new Error("nothing to add");
+        return 1;
+      },
+    },
+  });
+  const version2 = version1.upgrade({
+    migrate: ({ total }) => ({ totals: new Map([["all", BigInt(total + bonus())]]) }),
+    commands: {
+      add: ({ totals }, amount: number): number =>
+        totals.set("all", (totals.get("all") ?? 0n) + BigInt(2 * amount)) && 2,
+      clear: ({ totals }) => totals.clear(),
+    },
+  });
+  return version2.upgrade({
+    commands: {
+      ...version2.commands,
+      add: (state, amount: number): number => version2.commands.add(state, -amount) + 1,
+    },
+  });
+}
+
+/** Returns the verdict, and the versions under which commands ran, in log order. */
+async function simulate(seed: number, bonus: () => number, options: SwarmOptions = {}) {
+  const machine = makeMachine(bonus);
+  const workload = defineMachineWorkload(machine, ({ random }) => {
+    if (random.below(20) === 0) return { propose: "clear" };
+    return random.below(3) === 0
+      ? { read: ({ totals }) => totals.get("all") }
+      : { propose: "add", input: random.below(9) };
+  });
+  const versions: unknown[] = [];
+  let lastIndex = 0;
+  const record = (): Checker => ({
+    id: "x-versions",
+    title: "records the versions",
+    kinds: ["machine-result"],
+    see(seen) {
+      if (seen.kind !== "machine-result" || seen.index <= lastIndex) return null;
+      lastIndex = seen.index;
+      const outcome = seen.output as MachineOutcome;
+      if (outcome.kind === "returned" && outcome.value !== undefined && outcome.value !== versions.at(-1))
+        versions.push(outcome.value);
+      return null;
+    },
+  });
+  const experiment = makeExperiment({
+    machine: readMachineModule({ machine, workload }, "totals.ts"),
+    plugins: [{ name: "versions", checks: [record] }],
+  });
+  const plan = experiment.plan(seed, {
+    flavour: null,
+    ...options,
+  });
+  return { verdict: (await runPlan(plan, experiment.run)).verdict, versions: versions.join() };
+}
+
+test("members agree while two versions are deployed, and the version only rises", {
+  timeout: 900_000,
+}, async (context) => {
+  const seen: string[] = [];
+  for (let seed = 1; seed <= seedCount; seed++) {
+    const { verdict, versions } = await simulate(
+      seed,
+      () => 7,
+      seed <= 2 ? { members: 3, safetyMs: 8000 } : {},
+    );
+    assert.equal(verdict.kind, "pass", `seed ${seed}: ${JSON.stringify(verdict)}`);
+    assert.match(versions, /^1?,?2?,?3?$/, `seed ${seed}`);
+    seen.push(versions);
+  }
+  context.diagnostic(
+    [...Map.groupBy(seen, String)].map(([versions, runs]) => `${versions}: ${runs.length} runs`).join("; "),
+  );
+  assert.ok(seen.some((versions) => /^1.*3$/.test(versions)));
+});
+
+test("a migration that is not deterministic violates D1", async () => {
+  const { verdict } = await simulate(1, () => Math.floor(Math.random() * 1e6), {
+    members: 3,
+    safetyMs: 4000,
+    hasFaults: false,
+  });
+  assert.match(JSON.stringify(verdict), /D1.*Math\.random/);
+});
