@@ -34,7 +34,8 @@ function installGenerator(): void {
 
 /** Search omits the changelog and the collapsed design notes, which would crowd out the guides and nearly double the index. */
 function frontMatterOf(page: Page, sidebar: readonly Group[]): string {
-  if (page.file === "index.md") return "---\ntitleSuffix: documentation\n---\n\n";
+  if (page.file === "index.md")
+    return "---\ntitleSuffix: documentation\noutline: false\npageType: doc-wide\n---\n\n";
   const isDesignNote = sidebar.some(
     ({ collapsed, items }) => collapsed && items.some(({ link }) => link === routeOf(page)),
   );
