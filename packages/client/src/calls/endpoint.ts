@@ -2,6 +2,8 @@
  * One endpoint: its gRPC connection, the calls over it, and its known health.
  */
 
+import { isIP } from "node:net";
+import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import {
   type ChannelCredentials,
   Client,
@@ -22,6 +24,11 @@ import { statusError } from "./status.ts";
 const messageBytesMax = 2 ** 31 - 1;
 /** Calls make at most one extra connection attempt in this time to an endpoint that refuses connections. */
 const redialEveryMs = 100;
+/**
+ * The library always sends a server name (SNI). That must not be an IP address (RFC 6066 §3): Node 24 warns, and Bun throws. So this
+ * reserved name is sent instead, and the certificate is checked against the address.
+ */
+const placeholderServerName = "ip-address.invalid";
 
 /** One member as the balancer sees it. */
 export type Endpoint = {
@@ -335,7 +342,8 @@ function cancelCall(call: { cancel(): void }): void {
 }
 
 function createGrpcClient(address: EndpointAddress, settings: Settings): Client {
-  return new Client(address.target, channelCredentials(address, settings), {
+  const expectedIp = expectedIpOf(address, settings);
+  return new Client(address.target, channelCredentials(address, settings, expectedIp), {
     "grpc.use_local_subchannel_pool": 1,
     "grpc.enable_http_proxy": 0,
     "grpc.service_config_disable_resolution": 1,
@@ -352,7 +360,14 @@ function createGrpcClient(address: EndpointAddress, settings: Settings): Client 
           "grpc.ssl_target_name_override": settings.tls.serverName,
           "grpc.default_authority": settings.tls.serverName,
         }),
+    ...(expectedIp === null ? {} : { "grpc.ssl_target_name_override": placeholderServerName }),
   });
+}
+
+/** The IP address that the server's certificate must name; null without TLS, or if it must name a host. */
+function expectedIpOf({ isSecure, target }: EndpointAddress, { tls }: Settings): string | null {
+  const name = tls?.serverName ?? /^dns:\[?([^\]]+)\]?:\d+$/.exec(target)?.[1] ?? "";
+  return isSecure && isIP(name) !== 0 ? name : null;
 }
 
 /** The message in the library's kind of bytes. Throws ClientError `invalid` if a number does not fit its field. */
@@ -385,9 +400,19 @@ function timeoutError(method: { readonly name: string }, timeoutMs: number, endp
   return new ClientError("timeout", text, { outcome: "unknown", endpoint, remedy, isTransient: true });
 }
 
-function channelCredentials({ isSecure }: EndpointAddress, { tls }: Settings): ChannelCredentials {
+function channelCredentials(
+  { isSecure }: EndpointAddress,
+  { tls }: Settings,
+  expectedIp: string | null,
+): ChannelCredentials {
   if (!isSecure) return credentials.createInsecure();
-  const verify = tls?.isServerUnchecked === true ? { rejectUnauthorized: false } : {};
+  const verify = {
+    ...(tls?.isServerUnchecked === true && { rejectUnauthorized: false }),
+    ...(expectedIp !== null && {
+      checkServerIdentity: (_name: string, certificate: PeerCertificate) =>
+        checkServerIdentity(expectedIp, certificate),
+    }),
+  };
   return credentials.createSsl(pem(tls?.ca), pem(tls?.key), pem(tls?.certificate), verify);
 }
 
