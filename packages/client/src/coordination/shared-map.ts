@@ -4,7 +4,7 @@
 
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
-import { ClientError } from "../client-error.ts";
+import { ClientError, toClientError } from "../client-error.ts";
 import { backOffMs, pause } from "../clock.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";
@@ -50,6 +50,7 @@ const optionNames: OptionNames<SharedMapOptions<unknown>> = {
   onError: true,
 };
 const keyLengthMax = 1_024;
+const leaseAttemptsMax = 3;
 const entriesMax = 100_000;
 /** Ten years. */
 const ttlSecondsMax = 315_360_000;
@@ -151,8 +152,10 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.write(key, async (storeKey) => {
       const { text } = await this.encode(key, value);
-      const lease = await this.leaseFor(options);
-      return (await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })).revision;
+      const { revision } = await this.withLease(options, (lease) =>
+        put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease }),
+      );
+      return revision;
     });
   }
 
@@ -265,13 +268,16 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       const input = await change(await this.decode(key, current).catch(() => undefined));
       if (input === undefined && current === null) return { revision: null, value: undefined };
       const next = input === undefined ? null : await this.encode(key, input);
-      const lease = next === null ? null : await this.leaseFor(options);
-      const lifetime = lease === null ? { keepLease: current !== null && current.lease !== 0n } : { lease };
-      const result = await beginTxn(caller)
-        .if(compare.modRevision(storeKey).equals(current?.modRevision ?? 0))
-        .do(next === null ? op.delete(storeKey) : op.put(storeKey, next.text, lifetime))
-        .else(op.get(storeKey))
-        .commit();
+      const { modRevision = 0, lease: currentLease = 0n } = current ?? {};
+      const replace = (lease: bigint | null) => {
+        const lifetime = lease === null ? { keepLease: currentLease !== 0n } : { lease };
+        return beginTxn(caller)
+          .if(compare.modRevision(storeKey).equals(modRevision))
+          .do(next === null ? op.delete(storeKey) : op.put(storeKey, next.text, lifetime))
+          .else(op.get(storeKey))
+          .commit();
+      };
+      const result = await (next === null ? replace(null) : this.withLease(options, replace));
       if (result.succeeded) return { revision: result.revision, value: next?.value };
       if (clock.nowMs() >= endMs)
         throw busyError(
@@ -284,16 +290,23 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     }
   }
 
-  private async leaseFor({
-    ttlSeconds = this.options.ttlSeconds,
-  }: {
-    readonly ttlSeconds?: number | undefined;
-  }): Promise<bigint | null> {
-    if (ttlSeconds === undefined) return null;
-    return grantExpiringLease(
-      this.coordinator.caller,
-      checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax),
-      {},
+  /** Calls `write` with a new lease if the entry has a TTL, and again if that lease has expired before the write arrives. */
+  private async withLease<Result>(
+    { ttlSeconds = this.options.ttlSeconds }: { readonly ttlSeconds?: number | undefined },
+    write: (lease: bigint | null) => Promise<Result>,
+  ): Promise<Result> {
+    if (ttlSeconds === undefined) return write(null);
+    checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
+    for (let attempt = 1; attempt <= leaseAttemptsMax; attempt++) {
+      try {
+        return await write(await grantExpiringLease(this.coordinator.caller, ttlSeconds, {}));
+      } catch (error) {
+        if (toClientError(error).code !== "lease-not-found") throw error;
+      }
+    }
+    throw new ClientError(
+      "timeout",
+      `${leaseAttemptsMax} writes took longer than the TTL of ${ttlSeconds} s`,
     );
   }
 

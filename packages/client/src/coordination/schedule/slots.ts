@@ -31,7 +31,9 @@ export class Slots {
     try {
       // The library would take a text with a colon for a date.
       if (expression.includes(":")) throw new Error("it has a colon");
-      this.cron = new Cron(expression, timezone === "UTC" ? { utcOffset: 0 } : { timezone });
+      const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
+      // As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change.
+      this.cron = new Cron(expression, { ...zone, fixedTimeRule: "no-wildcard" });
     } catch (cause) {
       throw new ClientError(
         "invalid",
