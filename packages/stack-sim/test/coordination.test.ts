@@ -11,7 +11,8 @@ test(
   async () => {
     const marks = new Set<string>();
     let lastHash: unknown;
-    for (const seed of [1, 2, 3]) {
+    // Seed 13 has a lease that expires before its map entry is written, and in seed 32 a read overtakes a map's watch.
+    for (const seed of [13, 32, 3]) {
       const { verdict, coverage, hash } = await new StackSimulation(coordinationPlan(seed)).run();
       assert.deepEqual(verdict, { kind: "pass" }, `seed ${seed}`);
       for (const mark of coverage.keys()) marks.add(mark);

@@ -1,7 +1,7 @@
 /**
  * Cron expressions around real daylight-saving transitions, with an oracle of their slots that uses neither the cron library nor `Intl`.
  *
- * As in Vixie cron, an expression with one fixed time of day runs once: at the first occurrence of a repeated time, and at the end of
+ * As in Vixie cron, an expression whose times of day have no wildcard or step runs once: at the first occurrence of a repeated time, and at the end of
  * the gap for a time that is left out. Any other expression follows the local clock.
  */
 
@@ -46,19 +46,33 @@ export function drawCalendar(random: RandomStream): Calendar {
 
   const step = random.pick([1, 2, 2, 3]);
   const hourOf = (seconds: number): number => Math.floor((seconds % daySeconds) / 3600);
-  const hour = random.pick([null, null, null, hourOf(focus + before), hourOf(focus + after), hourOf(focus + before - 1)]);
+  const hour = random.pick([
+    null,
+    null,
+    null,
+    hourOf(focus + before),
+    hourOf(focus + after),
+    hourOf(focus + before - 1),
+  ]);
   // The library takes 0.1 s to step through a gap in which every minute matches.
   const minuteOf = (seconds: number): number => Math.floor(seconds / 60) % 60;
-  const minutes = new Set([before, after].flatMap((offset) => [-60, 0, 60].map((near) => minuteOf(focus + offset + near))));
+  const minutes = new Set(
+    [before, after].flatMap((offset) => [-60, 0, 60].map((near) => minuteOf(focus + offset + near))),
+  );
   const frequent = timetable(
     `*/${step} ${[...minutes].join(",")} ${hour ?? "*"} * * *`,
-    (at) => at % step === 0 && minutes.has(minuteOf(timeOfDay(at))) && (hour === null || hourOf(timeOfDay(at)) === hour),
+    (at) =>
+      at % step === 0 &&
+      minutes.has(minuteOf(timeOfDay(at))) &&
+      (hour === null || hourOf(timeOfDay(at)) === hour),
   );
 
   const fixed = (focus + random.pick([before, after]) + random.pick([-1, 0, 0, 1, 2, 900])) % daySeconds;
   const isInGap = (fixed - ((change + before) % daySeconds) + daySeconds) % daySeconds < shift;
   const isRepeated = (at: number): boolean => at >= change && at < change - shift;
-  const daily = timetable(`${fixed % 60} ${minuteOf(fixed)} ${hourOf(fixed)} * * *`, (at) =>
+  // A second time, half a day away, must not change the rule for the first.
+  const hours = random.pick([[fixed], [fixed, fixed + daySeconds / 2]]).map(hourOf);
+  const daily = timetable(`${fixed % 60} ${minuteOf(fixed)} ${hours.join(",")} * * *`, (at) =>
     isInGap ? at === change : timeOfDay(at) === fixed && !isRepeated(at),
   );
   return { focusMs: focus * 1000, frequent, daily };

@@ -24,7 +24,7 @@ type Copy = SharedMap<number>;
 
 const never = Number.POSITIVE_INFINITY;
 /** Allows for the drift of a replica's or the leader's clock. */
-const certainShare = 0.97;
+const certainShare = 0.95;
 const ttlSeconds = 2;
 
 export class MapUsers implements PrimitiveUsers {
@@ -145,6 +145,7 @@ export class MapUsers implements PrimitiveUsers {
     const endangeredMs = hasTtl ? round.nowMs + certainShare * ttlSeconds * 1000 : never;
     const entry: Entry = { presentMs: never, endangeredMs, absentMs: never, hasTtl };
     entries.set(key, entry);
+    if (hasTtl && round.random.chance(200_000)) replica.connections.nextGrantDelayMs = 1500 * ttlSeconds;
     const written = await replica.attempt("map set", map.set(key, 1, hasTtl ? { ttlSeconds } : {}));
     if (written.kind === "refused") entry.absentMs = 0;
     if (written.kind !== "ok") return;

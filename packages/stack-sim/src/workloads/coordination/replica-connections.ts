@@ -1,9 +1,9 @@
 /**
- * Counts a replica's connections and failed calls, and lets its watches lag behind its calls, as they do on a slow follower.
+ * Counts a replica's connections and failed calls, and delays its watches and its lease grants.
  */
 
-import type { Clock, Connection } from "@quorate/client";
-import { watchService } from "@quorate/etcd-api";
+import { type Clock, type Connection, pause } from "@quorate/client";
+import { leaseService, watchService } from "@quorate/etcd-api";
 import type { RandomStream } from "@quorate/sim";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 
@@ -11,6 +11,8 @@ export class ReplicaConnections {
   readonly dial: Dial;
   /** The number of failed attempts to write a rate limit's keys. Each may have stranded permits. */
   failedRefills = 0;
+  /** Holds back the next lease that is granted, so that it may expire before its first use. */
+  nextGrantDelayMs = 0;
   private readonly connections = new Set<Connection>();
   private readonly clock: Clock;
   private readonly random: RandomStream;
@@ -36,21 +38,30 @@ export class ReplicaConnections {
   }
 
   private wrap(connection: Connection): Partial<Connection> {
+    const closed = new AbortController();
     this.connections.add(connection);
     return {
-      unary: (method, message, ...rest) =>
-        connection.unary(method, message, ...rest).catch((error: unknown) => {
+      unary: async (method, message, ...rest) => {
+        const response = await connection.unary(method, message, ...rest).catch((error: unknown) => {
           if (message.includes("/rate-limit/")) this.failedRefills++;
           throw error;
-        }),
+        });
+        const delayMs = this.nextGrantDelayMs;
+        if (delayMs > 0 && method.path === leaseService.methods.leaseGrant.path) {
+          this.nextGrantDelayMs = 0;
+          await pause(this.clock, delayMs, closed.signal);
+        }
+        return response;
+      },
       open: (method, metadata, listener) => {
-        if (method.path !== watchService.methods.watch.path) return connection.open(method, metadata, listener);
+        if (method.path !== watchService.methods.watch.path)
+          return connection.open(method, metadata, listener);
         const pending: (() => void)[] = [];
         const deliver = (event: () => void): void => {
           if (this.watchDelayMsMax === 0 && pending.length === 0) return event();
           pending.push(event);
           this.clock.after(this.random.between(0, this.watchDelayMsMax), () => {
-            if (this.connections.has(connection)) pending.shift()?.();
+            if (!closed.signal.aborted) pending.shift()?.();
           });
         };
         const stream = connection.open(method, metadata, {
@@ -66,6 +77,7 @@ export class ReplicaConnections {
         };
       },
       close: () => {
+        closed.abort();
         this.connections.delete(connection);
         connection.close();
       },

@@ -2,7 +2,14 @@
  * One process of an application that uses the coordination primitives, with the faults that it suffers.
  */
 
-import { type Client, ClientError, type ClientErrorCode, type Clock, createClient, pause } from "@quorate/client";
+import {
+  type Client,
+  ClientError,
+  type ClientErrorCode,
+  type Clock,
+  createClient,
+  pause,
+} from "@quorate/client";
 import type { Outcome, Round } from "../../run/round.ts";
 import { type Application, type Infrastructure, infrastructureOf } from "../../testbed.ts";
 import { lossyDial } from "../keys/lossy-dial.ts";
@@ -35,6 +42,8 @@ const clusterCodes: readonly ClientErrorCode[] = [
 
 /** With a leader whose clock is 2 % fast, this is just within the 5 % that holders allow for. */
 const driftPpmMax = 29_000;
+/** The same once the faults are over, and the leader's clock is right. */
+const healedDriftPpmMax = 49_000;
 
 export class Replica {
   readonly name: string;
@@ -139,7 +148,10 @@ export class Replica {
     this.round.mark(`error ${code}`);
     if (code === "closed" && this.hasEnded) return;
     if (code === null || ![...clusterCodes, ...codes].includes(code))
-      this.round.failUnlessRolledBack("XP16", `${subject} on ${this.name} failed with ${code}: ${error.message}`);
+      this.round.failUnlessRolledBack(
+        "XP16",
+        `${subject} on ${this.name} failed with ${code}: ${error.message}`,
+      );
   }
 
   note(text: string): void {
@@ -154,6 +166,10 @@ export class Replica {
       pause: () => application.pause(),
       disconnection: () => infrastructure.disconnect(application),
       "slow watches": () => connections.delayWatches(random.pick([30, 300, 3000])),
+      "late lease": () => {
+        connections.nextGrantDelayMs = random.between(1500, 4000);
+        return () => undefined;
+      },
       "clock step": () => {
         this.skewMs = random.between(-wall.skewMsMax, wall.skewMsMax);
         this.wallSteps++;
@@ -172,6 +188,13 @@ export class Replica {
     }
     this.hasSurvived = true;
     return true;
+  }
+
+  /** The worst case for a holder on a healed cluster, which finds out as late as possible. Returns the function that reconnects it. */
+  disconnectWithSlowClock(): () => void {
+    this.note("is disconnected");
+    this.infrastructure.setDrift(this.application, -healedDriftPpmMax);
+    return this.infrastructure.disconnect(this.application);
   }
 
   /** Closes the client gracefully or at once. */

@@ -39,12 +39,24 @@ export class SingletonUsers implements PrimitiveUsers {
     this.singletons.set(replica, singleton);
   }
 
-  checkHealed(replicas: readonly Replica[]): Promise<void> {
-    return untilHealed(this.round, "XP3", async () =>
-      replicas.some((replica) => this.singletons.get(replica)?.isActive)
-        ? null
-        : "no replica runs the singleton",
-    );
+  /** A replica must hold the role, and at times another must take it over from a holder that is disconnected. */
+  async checkHealed(replicas: readonly Replica[]): Promise<void> {
+    const holder = await this.untilActive(replicas);
+    if (holder === undefined || !this.round.random.chance(300_000)) return;
+    const reconnect = holder.disconnectWithSlowClock();
+    await this.untilActive(replicas.filter((replica) => replica !== holder));
+    reconnect();
+  }
+
+  private async untilActive(replicas: readonly Replica[]): Promise<Replica | undefined> {
+    let holder: Replica | undefined;
+    await untilHealed(this.round, "XP3", async () => {
+      holder = replicas.find((replica) => this.singletons.get(replica)?.isActive);
+      return holder === undefined
+        ? `none of ${replicas.map(({ name }) => name).join(", ")} runs the singleton`
+        : null;
+    });
+    return holder;
   }
 
   private async serve(replica: Replica, hold: Hold): Promise<void> {
