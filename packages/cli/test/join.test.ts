@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
 import { after, before, suite, test } from "node:test";
@@ -142,6 +142,7 @@ suite("one replica", { timeout: 120_000 }, () => {
     {
       await using again = await join({ dataDir });
       assert.equal(await again.counter("kept").get(), 7);
+      assert.equal(statSync(dataDir).mode & 0o077, 0);
     }
     await assert.rejects(
       join({ dataDir, peers: "127.0.0.1:1", expect: 3 }),
@@ -179,5 +180,9 @@ suite("one replica", { timeout: 120_000 }, () => {
     for (const [options, message] of cases)
       await assert.rejects(join(options), { code: "bad-configuration", message });
     assert.equal(existsSync(dataDir), false);
+    await assert.rejects(
+      join({ dataDir: import.meta.filename }),
+      /dataDir .* cannot be used: a file is in the way/,
+    );
   });
 });

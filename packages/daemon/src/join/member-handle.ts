@@ -19,7 +19,9 @@ const remedies: Partial<Record<JoinErrorCode, string>> = {
 };
 
 const standardError: ServerLog = {
-  write(level, message) {
+  write(level, message, fields) {
+    // The caller has seen a slow request itself, and the registry's lines repeat the member's in other terms.
+    if (/^(?:request-slow|registry-)/.test(String(fields?.["event"]))) return;
     if (level === "warn" || level === "error") process.stderr.write(`quorate: ${escapeText(message)}\n`);
   },
 };

@@ -14,6 +14,7 @@ import { EventLog } from "../log/event-log.ts";
 import { RecentLines } from "../log/recent-lines.ts";
 import { untilCurrent } from "../readiness.ts";
 import { RemovalWatch } from "../removal-watch.ts";
+import { prepareDirectories } from "../settings/data-directory.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
 import { ThreadCalls } from "./thread-calls.ts";
 
@@ -86,6 +87,7 @@ process.exit();
 /** Replicas that each continued their own one-member cluster would all run every job. */
 async function checkDataDirectory(): Promise<void> {
   const { dataDir, walDir } = settings;
+  await prepareDirectories(dataDir, walDir ?? null, ["dataDir", "walDir"]);
   // Damage is for the start to report or repair.
   const known = await readMemberIdentityOn(makeNodeHost().disk, walDir ?? join(dataDir, "log")).catch(
     () => null,

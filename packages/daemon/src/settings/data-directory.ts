@@ -20,15 +20,19 @@ export function hasData(dataDir: string, walDir: string | null): boolean {
 }
 
 /**
- * Makes the directories if they are missing.
+ * Makes the directories if they are missing. `dataFlag` and `walFlag` are what errors call them.
  * @throws DaemonError if one cannot be written, or holds data of etcd
  */
-export async function prepareDirectories(dataDir: string, walDir: string | null): Promise<void> {
-  await prepare(dataDir, "--data-dir");
-  if (walDir !== null) await prepare(walDir, "--wal-dir");
+export async function prepareDirectories(
+  dataDir: string,
+  walDir: string | null,
+  [dataFlag, walFlag]: readonly [string, string] = ["--data-dir", "--wal-dir"],
+): Promise<void> {
+  await prepare(dataDir, dataFlag);
+  if (walDir !== null) await prepare(walDir, walFlag);
   if (existsSync(join(dataDir, "member", "snap", "db")) || existsSync(join(dataDir, "member", "wal"))) {
     throw environmentError(
-      `${dataDir} holds data of etcd, which Quorate cannot use directly: choose another --data-dir, and copy the keys of a running etcd with quorate import, or restore a snapshot of that etcd, or its member/snap/db, with quorate snapshot restore`,
+      `${dataDir} holds data of etcd, which Quorate cannot use directly: choose another ${dataFlag}, and copy the keys of a running etcd with quorate import, or restore a snapshot of that etcd, or its member/snap/db, with quorate snapshot restore`,
       { cause: Object.assign(new Error("the data is etcd's"), { code: "wrong-member" }) },
     );
   }
