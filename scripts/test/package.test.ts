@@ -26,6 +26,7 @@ import { runInNewContext } from "node:vm";
 import { readApiList } from "../package/api-list.ts";
 import { readDependencies, readPeers } from "../package/workspace.ts";
 import { describeClientPackage } from "./client-package.ts";
+import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -404,7 +405,9 @@ describe("installed from the packed file", () => {
   });
 });
 
-describeClientPackage({ project, env, isShort, freePorts, fullTarball: () => tarball });
+const context = { project, env, isShort, freePorts, fullTarball: () => tarball };
+describeClientPackage(context);
+describeReplicatedApp(context, unpack);
 
 function importOfEveryName(): string {
   const statements = readApiList(root).map(({ specifier, names }, index) => {
