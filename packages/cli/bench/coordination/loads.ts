@@ -1,0 +1,116 @@
+/**
+ * The lock and rate-limit loads, and the libraries that serve them. This code runs in a replica's process.
+ */
+
+import { randomUUID } from "node:crypto";
+import type { Client } from "@quorate/client";
+
+/** What the loads use of an express-rate-limit store. */
+type Store = {
+  init(options: { limit: number; windowMs: number }): unknown;
+  increment(key: string): Promise<unknown>;
+};
+
+/** The operations of Quorate or Redis. A lock is acquired and released. */
+export type Contender = {
+  readonly lock: (name: string) => Promise<unknown>;
+  readonly semaphore: (name: string) => Promise<unknown>;
+  readonly createStore: (name: string) => Store;
+};
+
+export type LoadResult = { readonly calls: number; readonly p50Ms: number; readonly p99Ms: number };
+
+type Load = {
+  readonly callers: number;
+  /** Returns one call. `name` is new in each round. */
+  readonly prepare: (contender: Contender, name: string) => Promise<(count: number) => Promise<unknown>>;
+};
+
+function rateLimit(limit: number, keyOf: (count: number) => string, callers = 1): Load {
+  return {
+    callers,
+    async prepare(contender, name) {
+      const store = contender.createStore(name);
+      await store.init({ limit, windowMs: 60_000 });
+      return (count) => store.increment(keyOf(count));
+    },
+  };
+}
+
+/** By the title of their row. */
+export const loads: Readonly<Record<string, Load>> = {
+  "`lock`": {
+    callers: 1,
+    prepare:
+      async ({ lock }, name) =>
+      (count) =>
+        lock(`${name}-${count}`),
+  },
+  "`semaphore`": {
+    callers: 1,
+    prepare:
+      async ({ semaphore }, name) =>
+      (count) =>
+        semaphore(`${name}-${count}`),
+  },
+  "rate limit, new key": rateLimit(100, String),
+  "rate limit, new key, 50 callers": rateLimit(100, String, 50),
+  "rate limit, 100 requests per key": rateLimit(100, (count) => String(Math.floor(count / 100))),
+  "rate limit, one key far below its limit": rateLimit(1e9, () => "key"),
+  "rate limit, one key over its limit": rateLimit(1, () => "key"),
+};
+
+/** Runs a load. Each caller starts its next call when the last has ended. */
+export async function measureLoad(
+  contender: Contender,
+  title: string,
+  durationMs: number,
+): Promise<LoadResult> {
+  const { callers, prepare } = loads[title] as Load;
+  const call = await prepare(contender, randomUUID());
+  const latencies: number[] = [];
+  const endMs = performance.now() + durationMs;
+  let count = 0;
+  const run = async (): Promise<void> => {
+    for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
+      await call(count++);
+      latencies.push(performance.now() - startMs);
+    }
+  };
+  await Promise.all(Array.from({ length: callers }, run));
+  const sorted = Float64Array.from(latencies).sort();
+  const at = (share: number): number => sorted[Math.floor(share * sorted.length)] ?? Number.NaN;
+  return { calls: count, p50Ms: at(0.5), p99Ms: at(0.99) };
+}
+
+/** `adapterUrl` is the built `quorate/express-rate-limit`. */
+export async function quorateContender(client: Client, adapterUrl: string): Promise<Contender> {
+  const { QuorateStore } = (await import(adapterUrl)) as {
+    readonly QuorateStore: new (client: Client, options: { name: string }) => Store;
+  };
+  return {
+    lock: (name) => client.withLock(name, () => undefined),
+    semaphore: (name) => client.semaphore(name, { limit: 1 }).run(() => undefined),
+    createStore: (name) => new QuorateStore(client, { name }),
+  };
+}
+
+type Redis = { call(...words: string[]): Promise<unknown> };
+type Redlock = { lock(name: string, ttlMs: number): Promise<{ unlock(): Promise<unknown> }> };
+
+/** `load` loads the packages from their temporary folder. Both lock rows use redlock. */
+export async function redisContender(load: (name: string) => unknown, port: number): Promise<Contender> {
+  const { Redis } = load("ioredis") as { Redis: new (port: number, host: string) => Redis };
+  const Redlock = load("redlock") as new (servers: Redis[]) => Redlock;
+  const { RedisStore } = load("rate-limit-redis") as { RedisStore: new (options: object) => Store };
+  const redis = new Redis(port, "127.0.0.1");
+  const redlock = new Redlock([redis]);
+  await redis.call("PING");
+  const lock = async (name: string): Promise<unknown> => (await redlock.lock(name, 10_000)).unlock();
+  return {
+    lock,
+    semaphore: lock,
+    createStore: (name) =>
+      new RedisStore({ prefix: name, sendCommand: (...words: string[]) => redis.call(...words) }),
+  };
+}
