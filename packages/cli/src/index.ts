@@ -12,7 +12,19 @@ import type { Server, ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
 
-export type { Client, ClientOptions } from "@quorate/client";
+export type {
+  Client,
+  ClientOptions,
+  Counter,
+  Hold,
+  JobContext,
+  Permit,
+  RateLimiter,
+  Schedule,
+  Semaphore,
+  SharedMap,
+  Singleton,
+} from "@quorate/client";
 export type { JoinError, JoinErrorCode, JoinedCluster, JoinOptions } from "@quorate/daemon/join";
 export type {
   Command,

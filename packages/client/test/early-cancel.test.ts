@@ -23,7 +23,9 @@ const cancellations: Readonly<Record<string, (connection: Connection) => Promise
 };
 
 for (const [kind, startAndCancel] of Object.entries(cancellations)) {
-  test(`${kind} that is cancelled at once does not keep the connection open`, { timeout: 5_000 }, async (t) => {
+  test(`${kind} that is cancelled at once does not keep the connection open`, {
+    timeout: 5_000,
+  }, async (t) => {
     // The server never responds, so only the client can end a stream.
     const server = createServer().on("stream", (stream) => stream.on("error", () => undefined).resume());
     await once(server.listen(0, "127.0.0.1"), "listening");

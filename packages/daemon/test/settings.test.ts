@@ -43,6 +43,7 @@ test("without flags a member is etcd's default member, with Quorate's timing", (
     gateway: true,
     dashboard: true,
     leaseCheckpointMs: 0,
+    promptLeaseExpiry: false,
     forceNewClusterBumpRevision: 0,
     corsOrigins: ["*"],
     hostWhitelist: ["*"],

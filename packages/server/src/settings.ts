@@ -78,6 +78,8 @@ export type ServerSettings = HandedSettings &
      * not renew them in full. Default 0: never.
      */
     readonly leaseCheckpointMs?: number;
+    /** Revokes leases right at their deadlines, and adds no election timeout to them after an election. Default false, as in etcd. */
+    readonly promptLeaseExpiry?: boolean;
     /** Time between two background scans of the data directory for damage; 0 disables them. Default 6 h. */
     readonly scrubIntervalMs?: number;
     /** Whether a server that finds damage on its disk fails, and repairs itself from its peers at its next start. Default true. */

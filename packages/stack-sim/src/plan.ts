@@ -137,6 +137,8 @@ export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "
   return {
     ...plan,
     name: `seed ${seed}, coordination`,
+    // As with `join()`, or as with a separate cluster.
+    settings: { ...plan.settings, "prompt-lease-expiry": seed % 2 === 1 },
     workload: { ...plan.workload, parameters: { coordination: true } },
     safetyMs,
     faults: options.hasFaults === false ? [] : drawFaults(random, safetyMs),

@@ -50,6 +50,8 @@ export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> 
   readonly initialCorruptCheck?: boolean;
   /** How often the remaining time of long leases is written into the log; 0: never, the default. */
   readonly leaseCheckpointMs?: number;
+  /** Revokes leases right at their deadlines, and adds no election timeout to them after an election. Default false, as in etcd. */
+  readonly promptLeaseExpiry?: boolean;
   /** Keys and prefixes of encrypted values. Default: none; a member without keys cannot hold a state that has such values. */
   readonly encryption?: EncryptionSettings;
   /** Makes SHA-256 hashers for snapshots. Default: plain JavaScript. */
@@ -125,6 +127,7 @@ export async function assembleStoreMember(
       leaseReads: settings.leaseReads ?? false,
       rangePageRows: settings.rangePageRows ?? 4000,
       leaseCheckpointMs: settings.leaseCheckpointMs ?? 0,
+      promptLeaseExpiry: settings.promptLeaseExpiry ?? false,
       autoCompaction: settings.autoCompaction ?? { mode: "off" },
       corruptCheckMs: settings.corruptCheckMs ?? 0,
       compactHashCheck: settings.compactHashCheck ?? false,

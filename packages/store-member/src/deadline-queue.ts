@@ -16,6 +16,11 @@ export class DeadlineQueue {
     return this.deadlines.size;
   }
 
+  /** No lease that is in the queue ends before this time. */
+  get nextMs(): number {
+    return this.heap[0]?.atMs ?? Number.POSITIVE_INFINITY;
+  }
+
   /** When a lease ends; undefined if it is not known. */
   get(id: bigint): number | undefined {
     return this.deadlines.get(id);

@@ -5,7 +5,8 @@
  * needs no log entry. These rules make that safe:
  *
  * - A new leader first completes a read round of its term, so its state includes everything that earlier leaders did.
- *   Every lease then gets its full TTL (or less, if it has a checkpoint) plus an election timeout.
+ *   Every lease then gets its full TTL (or less, if it has a checkpoint) plus an election timeout. That extra time
+ *   lets holders reconnect; safety does not need it, and prompt expiry leaves it out.
  * - A lease is renewed only after a round that *started* after the keep-alive arrived. So no later leader existed
  *   before the keep-alive was sent, and any deadline that one sets is later than the holder expects.
  * - A lease is revoked by a committed entry that is proposed in the term of a just-confirmed round, and enters the log
@@ -22,6 +23,8 @@ import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
 const pollIntervalMs = 500;
 /** Revocations per poll: 1000 a second, as in etcd, so that mass expiry does not crowd out other work. */
 const revokesPerPoll = 500;
+/** With prompt expiry, polls follow the deadlines this closely, and revoke fewer leases each. */
+const promptIntervalMsMin = 50;
 /** Delay before retrying a revocation that failed with a definite error. */
 const retryAfterMs = 1000;
 /** A pause of the process delays expiry by its own length, clamped to these bounds. */
@@ -44,6 +47,8 @@ export type LessorDeps = {
   readonly clock: MemberClock;
   /** The longest election timeout: what a new leader adds to every lease. */
   readonly electionTimeoutMs: number;
+  /** Whether leases are revoked right at their deadlines, and a new leader adds nothing to their TTL. */
+  readonly isPrompt: boolean;
   /** How often remaining times are written into the log; 0: never. */
   readonly checkpointMs: number;
   /** Encodes a command that the cluster itself issues. */
@@ -76,7 +81,8 @@ export class Lessor {
 
   constructor(deps: LessorDeps) {
     this.deps = deps;
-    this.arm(pollIntervalMs, () => void this.expire());
+    if (deps.isPrompt) this.armAtDeadline();
+    else this.arm(pollIntervalMs, () => void this.expire());
     if (deps.checkpointMs > 0) this.arm(deps.checkpointMs, () => void this.checkpoint());
   }
 
@@ -195,7 +201,8 @@ export class Lessor {
   }
 
   private begin(term: number): void {
-    const { store, clock, electionTimeoutMs } = this.deps;
+    const { store, clock } = this.deps;
+    const electionTimeoutMs = this.deps.isPrompt ? 0 : this.deps.electionTimeoutMs;
     const nowMs = clock.now();
     this.term = term;
     for (const { id, ttlSeconds, remainingTtlSeconds } of store.leases.leases()) {
@@ -227,7 +234,8 @@ export class Lessor {
     if (term === 0 || this.isExpiring || clock.now() < this.notBeforeMs) return;
     // Revocations are rejected while the cluster is corrupt, and must not fill the log.
     if (store.alarms.some(({ alarm }) => alarm === AlarmType.corrupt)) return;
-    const due = this.deadlines.takeDue(clock.now(), revokesPerPoll);
+    const share = this.deps.isPrompt ? promptIntervalMsMin / pollIntervalMs : 1;
+    const due = this.deadlines.takeDue(clock.now(), revokesPerPoll * share);
     if (due.length === 0) return;
     this.isExpiring = true;
     try {
@@ -316,6 +324,20 @@ export class Lessor {
       if (!outcome.ok || this.term !== term) return;
       for (const id of stale) this.checkpointed.delete(id);
     });
+  }
+
+  /** A TTL is longer than the longest wait, so a lease that is granted meanwhile is seen in time. */
+  private armAtDeadline(): void {
+    const { clock } = this.deps;
+    const waitMs = Math.max(
+      promptIntervalMsMin,
+      Math.min(pollIntervalMs, this.deadlines.nextMs - clock.now()),
+    );
+    clock.setTimer(() => {
+      if (this.isStopped) return;
+      void this.expire();
+      this.armAtDeadline();
+    }, waitMs);
   }
 
   private arm(everyMs: number, look: () => void): void {

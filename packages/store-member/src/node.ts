@@ -100,6 +100,7 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
     compactHashCheck: true,
     initialCorruptCheck: true,
     leaseCheckpointMs: true,
+    promptLeaseExpiry: true,
     encryption: true,
     sha256: true,
     onWork: true,

@@ -67,6 +67,8 @@ export type StoreMemberDeps = {
   readonly leaseReads: boolean;
   readonly rangePageRows: number;
   readonly leaseCheckpointMs: number;
+  /** Default false. */
+  readonly promptLeaseExpiry?: boolean;
   readonly autoCompaction: AutoCompaction;
   readonly corruptCheckMs: number;
   readonly compactHashCheck: boolean;
@@ -123,6 +125,7 @@ export class StoreMember {
       clock,
       electionTimeoutMs: deps.electionMaxMs,
       checkpointMs: deps.leaseCheckpointMs,
+      isPrompt: deps.promptLeaseExpiry ?? false,
       encode: (command) => this.auth.encode(command, systemPrincipal),
     });
     this.calls = new LeaseCalls({

@@ -119,6 +119,19 @@ test("a new leader gives every lease its full TTL and an election timeout on top
   assert.ok(removedAtMs !== null && removedAtMs >= sinceMs + 3000 + electionTimeoutMs - 50);
 });
 
+test("with prompt expiry, a new leader revokes a lease as soon as its full TTL has passed", async () => {
+  const all = await StoreCluster.started({ store: { promptLeaseExpiry: true } });
+  const id = await all.grant(all.follower(), 3);
+  await all.cluster.advance(2500);
+  const old = await all.cluster.leader();
+  old.kill();
+  await all.cluster.leader(old);
+  await all.cluster.advance(3000 - 50);
+  assert.equal(all.removedAtMs(id), null);
+  await all.cluster.advance(150);
+  assert.notEqual(all.removedAtMs(id), null);
+});
+
 test("a leader that is cut off revokes nothing, not even after it comes back", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 2);

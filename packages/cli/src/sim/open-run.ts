@@ -28,7 +28,9 @@ export async function openRun(source: string, options: SimOptions): Promise<numb
   if (moduleFlags(options) !== "")
     throw usageError("--open shows Quorate's store: leave out --state-machine, --workload and --plugin");
   if (isWholeStack(options.flavour))
-    throw usageError(`--open cannot show whole-stack runs; use --seed N --flavour ${options.flavour} --trace`);
+    throw usageError(
+      `--open cannot show whole-stack runs; use --seed N --flavour ${options.flavour} --trace`,
+    );
   const scenario = await find(source, options);
   const path = resolve(options.out, `run-${scenario.plan.name.replaceAll(/[^\w-]+/g, "-")}.html`);
   const page = await playgroundWith(writeScenario(scenario));

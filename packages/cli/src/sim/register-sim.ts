@@ -68,7 +68,10 @@ results.`,
     .option("--run-timeout <s>", "wall-clock time limit for each run of a campaign", positive, 300)
     .option("--members <n>", "number of members in every run (default: derived from the seed)", memberCount)
     .option("--no-faults", "inject no faults")
-    .option("--flavour <name>", "stack, coordination, core, one situation for every plan, or none (default: random)")
+    .option(
+      "--flavour <name>",
+      "stack, coordination, core, one situation for every plan, or none (default: random)",
+    )
     .option("--twice", "run every seed twice to check determinism (default: one in 21)")
     .option("--search", "check every core-only history for linearizability (default: one in 15)")
     .option("--keep-going", "continue after a failure")

@@ -40,8 +40,9 @@ export class SimSession {
     this.task = task;
     const expected = options.flavour === "registry" ? registryMarks : experiment.expectedMarks;
     // Only core-only runs observe situations and pairs.
-    this.tally =
-      isWholeStack(options.flavour) ? new CampaignTally([], []) : new CampaignTally(expected, experiment.pairs);
+    this.tally = isWholeStack(options.flavour)
+      ? new CampaignTally([], [])
+      : new CampaignTally(expected, experiment.pairs);
     this.recordStore = new RunRecordStore(keepsAll);
   }
 

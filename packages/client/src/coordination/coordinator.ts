@@ -123,7 +123,7 @@ export class Coordinator {
     } else if (hasEventListener) emit({ type: "callback-failed", callback: subject, error });
     else {
       const detail = error instanceof ClientError ? undefined : error.stack;
-      const text = error.message.startsWith(subject) ? error.message : `${subject}: ${error.message}`;
+      const text = error.message.includes(subject) ? error.message : `${subject}: ${error.message}`;
       process.emitWarning(text, { code: "QUORATE_COORDINATION", detail });
     }
   }

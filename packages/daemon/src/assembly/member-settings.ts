@@ -83,6 +83,7 @@ export async function memberSettings(
     compactHashCheck: true,
     autoRepair: settings.autoRepair ?? true,
     leaseCheckpointMs: settings.leaseCheckpointMs ?? 0,
+    promptLeaseExpiry: settings.promptLeaseExpiry ?? false,
   };
 }
 

@@ -582,6 +582,14 @@ export const schema = [
       help: "interval between lease checkpoints; leases with a shorter TTL are not checkpointed",
     },
     {
+      name: "prompt-lease-expiry",
+      kind: "switch",
+      default: "false",
+      support: "quorate",
+      option: "promptLeaseExpiry",
+      help: "revoke leases at their deadlines instead of up to 500 ms later, and add no election timeout to them after a leader election",
+    },
+    {
       name: "scrub-interval",
       kind: "duration",
       default: "6h",

@@ -111,6 +111,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
     advertisePeerUrls: peerUrls,
     listenClientUrls: clientUrls,
     autoCompaction: { mode: "revision", retention: keptRevisions },
+    promptLeaseExpiry: true,
     ...server,
   };
 }

@@ -18,13 +18,24 @@ const remedies: Partial<Record<JoinErrorCode, string>> = {
   "data-locked": "Each replica needs its own dataDir",
 };
 
-const standardError: ServerLog = {
-  write(level, message, fields) {
-    // The caller has seen a slow request itself, and the registry's lines repeat the member's in other terms.
-    if (/^(?:request-slow|registry-)/.test(String(fields?.["event"]))) return;
-    if (level === "warn" || level === "error") process.stderr.write(`quorate: ${escapeText(message)}\n`);
-  },
-};
+const repeatAfterMs = 60_000;
+const recentLinesMax = 100;
+
+/** Writes warnings and errors to standard error, each text at most once a minute. */
+function standardErrorLog(): ServerLog {
+  const writtenMs = new Map<string, number>();
+  return {
+    write(level, message, fields) {
+      if (level !== "warn" && level !== "error") return;
+      // The caller has seen a slow request itself, and the registry's lines repeat the member's in other terms.
+      if (/^(?:request-slow|registry-)/.test(String(fields?.["event"]))) return;
+      if (performance.now() < (writtenMs.get(message) ?? -repeatAfterMs) + repeatAfterMs) return;
+      if (writtenMs.size >= recentLinesMax) writtenMs.clear();
+      writtenMs.set(message, performance.now());
+      process.stderr.write(`quorate: ${escapeText(message)}\n`);
+    },
+  };
+}
 
 /** A member in a worker thread. The thread keeps the process alive until it is stopped. */
 export class MemberHandle {
@@ -40,7 +51,7 @@ export class MemberHandle {
   private readonly exited: Promise<unknown>;
   private stopping: Promise<void> | null = null;
 
-  constructor(workerData: ThreadData, log: ServerLog = standardError) {
+  constructor(workerData: ThreadData, log: ServerLog = standardErrorLog()) {
     // The thread must not inherit the process's flags (inspector, loaders, test runners).
     const worker = new Worker(new URL("./member-thread.ts", import.meta.url), {
       name: "quorate",

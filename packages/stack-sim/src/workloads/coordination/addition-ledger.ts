@@ -24,7 +24,10 @@ export class AdditionLedger {
 
   /** The highest value that was acknowledged before a true time. */
   highestBefore(atMs: number): number {
-    return this.additions.reduce((high, { to, acknowledgedMs }) => (acknowledgedMs < atMs ? Math.max(high, to) : high), 0);
+    return this.additions.reduce(
+      (high, { to, acknowledgedMs }) => (acknowledgedMs < atMs ? Math.max(high, to) : high),
+      0,
+    );
   }
 
   /** Makes an addition, which must resolve to the new value. */
@@ -37,7 +40,8 @@ export class AdditionLedger {
     const [from, to] = [outcome.value - amount, outcome.value];
     this.checkRange(to, lowest);
     const rival = this.additions.find((other) => other.from < to && from < other.to);
-    if (rival !== undefined) this.fail(`went from ${from} to ${to}, and also from ${rival.from} to ${rival.to}`);
+    if (rival !== undefined)
+      this.fail(`went from ${from} to ${to}, and also from ${rival.from} to ${rival.to}`);
     this.additions.push({ from, to, acknowledgedMs: this.round.nowMs });
     return outcome;
   }
@@ -49,7 +53,8 @@ export class AdditionLedger {
   }
 
   private checkRange(value: number, lowest: number): void {
-    if (value < lowest || value > this.possible) this.fail(`is ${value}, but must be from ${lowest} to ${this.possible}`);
+    if (value < lowest || value > this.possible)
+      this.fail(`is ${value}, but must be from ${lowest} to ${this.possible}`);
   }
 
   private fail(text: string): void {

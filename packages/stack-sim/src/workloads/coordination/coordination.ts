@@ -74,7 +74,8 @@ export const coordinationWorkload: Workload = {
       await round.healed;
       // After a rollback, watches may wait for revisions that never come. The next round checks the new cluster.
       if (!round.isRolledBack) {
-        while (live.size < replicas || ![...live].every(({ hasSurvived }) => hasSurvived)) await round.sleep(100);
+        while (live.size < replicas || ![...live].every(({ hasSurvived }) => hasSurvived))
+          await round.sleep(100);
         await Promise.all(primitives.map((users) => users.checkHealed([...live])));
       }
       checked.resolve();

@@ -28,7 +28,9 @@ export class CounterUsers implements PrimitiveUsers {
       await this.total.add(amount, () => replica.attempt("counter", total.add(amount), ["busy"]));
     };
     const next = async (): Promise<void> => {
-      const outcome = await replica.attempt("counter", ids.next({ batchSize: random.between(1, 6) }), ["busy"]);
+      const outcome = await replica.attempt("counter", ids.next({ batchSize: random.between(1, 6) }), [
+        "busy",
+      ]);
       if (outcome.kind !== "ok") return;
       const { value } = outcome;
       if (numbers.has(value) || value <= latest) {
@@ -38,7 +40,9 @@ export class CounterUsers implements PrimitiveUsers {
       numbers.set(value, replica.name);
       latest = value;
     };
-    return replica.repeat(2500, () => Promise.all(Array.from({ length: random.between(1, 4) }, random.pick([add, next]))));
+    return replica.repeat(2500, () =>
+      Promise.all(Array.from({ length: random.between(1, 4) }, random.pick([add, next]))),
+    );
   }
 
   checkHealed(replicas: readonly Replica[]): Promise<void> {

@@ -69,7 +69,8 @@ export class HoldLedger {
     this.highestToken = Math.max(this.highestToken, token);
     // A process that resumes at this very moment runs its timers first.
     round.testbed.clock.after(0, () => {
-      for (const other of grants) if (!other.hold.signal.aborted && !other.replica.isPaused) this.confirm(other);
+      for (const other of grants)
+        if (!other.hold.signal.aborted && !other.replica.isPaused) this.confirm(other);
     });
     return grant;
   }

@@ -44,7 +44,11 @@ export class RateLimitUsers implements PrimitiveUsers {
     const { random } = this.round;
     const limiter = replica.client.rateLimit("api", this.options);
     const burst = async (key: string): Promise<void> => {
-      for (let left = random.between(1, Math.ceil(this.options.limit / 3)); left > 0 && replica.isBusy; left--)
+      for (
+        let left = random.between(1, Math.ceil(this.options.limit / 3));
+        left > 0 && replica.isBusy;
+        left--
+      )
         if (!(await this.consume(replica, limiter, key, random.pick([1, 1, 1, 3])))) return;
     };
     return replica.repeat(3000, async () => {
@@ -73,11 +77,17 @@ export class RateLimitUsers implements PrimitiveUsers {
         round.mark("rejection checked");
         const used = allowed.reduce((sum, one) => (one.startMs <= endMs ? sum + one.cost : sum), 0);
         if (used + slack + cost <= limit)
-          round.fail("XP14", `${id} rejected ${cost} permits when ${used} of ${limit} were used; the slack is ${slack}`);
+          round.fail(
+            "XP14",
+            `${id} rejected ${cost} permits when ${used} of ${limit} were used; the slack is ${slack}`,
+          );
       }
       // A taker's batches double up to `batchSize`, and shrink again to an eighth of what is left.
-      const writesMax = takers.size * (Math.log2(batchSize) + 4) + limit / batchSize + 8 * (Math.log(batchSize) + 1);
-      const writes = stored.filter((one) => one.keyText().startsWith(`${prefix}${id}/`)).reduce((sum, { version }) => sum + version, 0);
+      const writesMax =
+        takers.size * (Math.log2(batchSize) + 4) + limit / batchSize + 8 * (Math.log(batchSize) + 1);
+      const writes = stored
+        .filter((one) => one.keyText().startsWith(`${prefix}${id}/`))
+        .reduce((sum, { version }) => sum + version, 0);
       if (writes > writesMax) round.fail("XP15", `${id} was written ${writes} times for a limit of ${limit}`);
     }
   }
@@ -114,7 +124,8 @@ export class RateLimitUsers implements PrimitiveUsers {
     usage.takers.add(`${replica.name} ${replica.wallSteps}`);
     if (!isAllowed) {
       usage.rejected.push({ endMs: round.nowMs, cost });
-      if (remaining === 0 && key === "a" && usage === current) await this.checkFromMemory(replica, limiter, key);
+      if (remaining === 0 && key === "a" && usage === current)
+        await this.checkFromMemory(replica, limiter, key);
       return false;
     }
     usage.allowed.push({ startMs, cost });
@@ -133,7 +144,8 @@ export class RateLimitUsers implements PrimitiveUsers {
     const { round } = this;
     const startMs = round.nowMs;
     const outcome = await replica.attempt("rate limit", limiter.consume(key));
-    if (round.nowMs > startMs) round.fail("XP15", `${replica.name} asked the store about a window that is used up`);
+    if (round.nowMs > startMs)
+      round.fail("XP15", `${replica.name} asked the store about a window that is used up`);
     // A concurrent request may have refunded a permit.
     if (outcome.kind === "ok" && outcome.value.isAllowed) limiter.refund(key);
   }
