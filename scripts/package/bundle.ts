@@ -2,7 +2,7 @@
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
  * share, with source maps. Dependencies from npm stay dependencies.
  *
- * `quorate serve` is bundled separately. Shared parts contain whatever any entry uses, and a server that loaded them would start
+ * `quorate serve` and the member of `join()` are bundled separately. Shared parts contain whatever any entry uses, and a server that loaded them would start
  * more slowly.
  */
 
@@ -27,11 +27,19 @@ const pageModules = new Set(
 /** The entry of `quorate serve`. */
 const serveModule = join(root, "packages/cli/src/serve/run-serve.ts");
 
-/** Makes the command import the separate bundle of `quorate serve`. */
+/** The member of `join()`. */
+const memberModule = join(root, "packages/daemon/src/join/run-member.ts");
+
+/** Makes the command and the thread of `join()` import the separate bundle of the server. */
 const linkServe: Plugin = {
   name: "serve",
-  setup: (setup) =>
-    setup.onResolve({ filter: /\/run-serve\.ts$/ }, () => ({ path: "./serve.js", external: true })),
+  setup(setup) {
+    setup.onResolve({ filter: /\/run-serve\.ts$/ }, () => ({ path: "./serve.js", external: true }));
+    setup.onResolve({ filter: /^\.\/run-member\.ts$/ }, () => ({
+      path: "./serve-member.js",
+      external: true,
+    }));
+  },
 };
 
 /** Files that run in a thread or process of their own, and folders that are read, as sources name them. */
@@ -125,7 +133,7 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
       }),
       build({
         ...options,
-        entryPoints: { serve: serveModule },
+        entryPoints: { serve: serveModule, "serve-member": memberModule },
         chunkNames: "serve-[hash]",
         plugins: [urls, lazyImports(["bcryptjs", "lmdb"])],
       }),

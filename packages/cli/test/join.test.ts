@@ -92,6 +92,7 @@ suite("three replicas", { timeout: 240_000 }, () => {
 suite("one replica", { timeout: 120_000 }, () => {
   test("needs no options, opens no client port, and leaves no data behind", async (context) => {
     const temporary = mkdtempSync(joinPath(root, "tmp-"));
+    const dataDirs = (): string[] => readdirSync(temporary).filter((name) => name !== "node-compile-cache");
     const { TMPDIR } = process.env;
     context.after(() =>
       TMPDIR === undefined ? delete process.env["TMPDIR"] : (process.env["TMPDIR"] = TMPDIR),
@@ -105,9 +106,9 @@ suite("one replica", { timeout: 120_000 }, () => {
       const watch = cluster.watch({ prefix: "big/" });
       for (let index = 0; index < 6; index++) await cluster.put(`big/${index}`, value);
       for await (const { keyValue } of watch.events()) if (keyValue.keyText() === "big/5") break;
-      assert.equal(readdirSync(temporary).length, 1);
+      assert.equal(dataDirs().length, 1);
     }
-    assert.deepEqual(readdirSync(temporary), []);
+    assert.deepEqual(dataDirs(), []);
   });
 
   test("surfaces a crash of its thread, aborts every signal, and starts again with its data", async () => {

@@ -65,16 +65,18 @@ function measureStart(scratch: string): void {
     await cluster.close();
     console.log(JSON.stringify([elapsedMs, (user + system) / 1000]));`;
   printHeader("`join()` alone", "until it is ready", "CPU time");
-  for (const [title, dataDir] of [
-    ["first start", []],
-    ["restart with data", [join(scratch, "alone")]],
+  const [cached, uncached] = [{}, { NODE_DISABLE_COMPILE_CACHE: "1" }];
+  for (const [title, dataDir, env] of [
+    ["empty directory", [], cached],
+    ["restart with data", [join(scratch, "alone")], cached],
+    ["empty directory, no compile cache", [], uncached],
   ] as const) {
     const results = Array.from({ length: 2 * rounds + 2 }, () => {
       const { stdout } = spawnSync(
         process.execPath,
         ["--input-type=module", "-e", program, entry, ...dataDir],
         {
-          env: { ...process.env, NODE_DISABLE_COMPILE_CACHE: "1" },
+          env: { ...process.env, ...env },
           stdio: ["ignore", "pipe", "inherit"],
         },
       );
