@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
 import { after, before, suite, test } from "node:test";
 import type { Worker } from "node:worker_threads";
-import type { Client, Hold } from "@quorate/client";
-import { coordinationSuite } from "@quorate/client/test/coordination-suite";
+import type { Client, ClientError, Hold } from "@quorate/client";
+import { abortCode, coordinationSuite } from "@quorate/client/test/coordination-suite";
 import { freePorts } from "@quorate/member/test/free-ports";
 import { until } from "@quorate/member/test/until";
 import { connect, type JoinError, type JoinedCluster, type JoinOptions, join } from "../src/index.ts";
@@ -82,7 +82,7 @@ suite("three replicas", { timeout: 240_000 }, () => {
       }),
       until(() => errors.includes("lost")),
     ]);
-    assert.deepEqual([await stale, flags.get("beta"), holds[0]?.signal.reason.code], [true, true, "lost"]);
+    assert.deepEqual([await stale, flags.get("beta"), abortCode(holds[0]?.signal)], [true, true, "lost"]);
     replicas[1] = await join(optionsOf(1));
     await until(() => holds.length === 2 && !flags.isStale);
     assert.equal((await replicas[1].map("outage")).get("beta"), true);
@@ -111,6 +111,22 @@ suite("one replica", { timeout: 120_000 }, () => {
     assert.deepEqual(dataDirs(), []);
   });
 
+  test("compacts the history that a counter leaves", async () => {
+    await using cluster = await join({ coordination: { keepRevisions: 100 } });
+    await cluster.counter("hits").add();
+    const first = await cluster.get("/quorate/counter/hits");
+    await Promise.all(Array.from({ length: 200 }, () => cluster.put("other", "")));
+    await cluster.counter("hits").add();
+    const revision = first?.modRevision ?? 0;
+    await until(() =>
+      cluster.get("other", { revision }).then(
+        () => false,
+        (error: ClientError) => error.code === "compacted",
+      ),
+    );
+    assert.equal(await cluster.counter("hits").get(), 2);
+  });
+
   test("surfaces a crash of its thread, aborts every signal, and starts again with its data", async () => {
     const dataDir = joinPath(root, "crash");
     const failure = Promise.withResolvers<JoinError>();
@@ -135,7 +151,7 @@ suite("one replica", { timeout: 120_000 }, () => {
     await (await thread)[0].terminate();
     assert.equal((await failure.promise).code, "crashed");
     assert.deepEqual(
-      held.map(({ signal }) => signal.reason.code),
+      held.map(({ signal }) => abortCode(signal)),
       ["lost", "lost", "lost", "lease-lost"],
     );
     await assert.rejects(cluster.get("a"), { code: "closed" });

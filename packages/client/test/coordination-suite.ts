@@ -29,6 +29,11 @@ const ttlSeconds = 2;
 const year = 365 * 86_400_000;
 const patient = { windowMs: year, timeoutMs: 30_000 };
 
+/** The code of the error that has aborted a signal. */
+export function abortCode(signal: AbortSignal | undefined): string | undefined {
+  return (signal?.reason as ClientError | undefined)?.code;
+}
+
 /** Registers the tests. They use different names, and mostly wait, so they run concurrently. */
 export function coordinationSuite({ replicas, connect }: CoordinationBackend): void {
   async function extra(context: TestContext): Promise<Client> {
@@ -64,7 +69,7 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
         holds.every(({ fencingToken }, index) => fencingToken > (holds[index - 1]?.fencingToken ?? 0)),
       );
       assert.deepEqual(
-        holds.map(({ signal }) => signal.reason.code),
+        holds.map(({ signal }) => abortCode(signal)),
         ["closed", "closed", "closed"],
       );
       assert.equal(await replicas()[0].count({ prefix: "/quorate/singleton/one/" }), 0);
@@ -146,7 +151,7 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
         dying.schedule(delivery, everySecond, hang, options);
         const { slot, signal } = await started.promise;
         dying.destroy(new Error("killed"));
-        assert.equal(signal.reason.code, "lost");
+        assert.equal(abortCode(signal), "lost");
         const resumed = Promise.withResolvers<JobContext>();
         await using schedule = replicas()[2].schedule(delivery, everySecond, resumed.resolve, options);
         const next = await resumed.promise;

@@ -32,7 +32,7 @@ export type RateLimitOptions = {
   readonly batchSize?: number;
   /** Distinct keys per window on this replica, which bounds memory and the store. A further key fails with `busy`; default 100,000. */
   readonly keysMax?: number;
-  /** How long a request waits for the store before it fails with `no-quorum`; default 2,000. */
+  /** How long a write may take before the requests that wait for it fail with `no-quorum`; default 2,000. */
   readonly timeoutMs?: number;
 };
 

@@ -151,7 +151,7 @@ function checkTypes(options: JoinOptions): void {
     const value = options[name as keyof typeof ranges];
     if (value === undefined || (Number.isInteger(value) && value >= least && value <= most)) continue;
     reject(
-      `${name} must be an integer from ${least} to ${most}, not ${typeof value === "string" ? `the string "${value}"` : value}`,
+      `${name} must be an integer from ${least} to ${most}, not ${typeof value === "string" ? `the string ${JSON.stringify(value)}` : value}`,
     );
   }
   if (options.secret !== undefined && options.secret.trim().length < secretLengthMin)
