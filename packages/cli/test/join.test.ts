@@ -121,7 +121,7 @@ suite("one replica", { timeout: 120_000 }, () => {
     await until(() =>
       cluster.get("other", { revision }).then(
         () => false,
-        (error: ClientError) => error.code === "compacted",
+        (error: unknown) => (error as ClientError).code === "compacted",
       ),
     );
     assert.equal(await cluster.counter("hits").get(), 2);
