@@ -194,7 +194,7 @@ export class Schedule implements AsyncDisposable {
     const { coordinator } = this;
     const jobs = (): Promise<unknown> => Promise.all([...this.runs.values()].map(({ finished }) => finished));
     const endMs = coordinator.clock.nowMs() + this.stopTimeoutMs;
-    // `stopping` must be set before the loop looks at it.
+    // `stopping` must be set before the loop reads it.
     await Promise.resolve();
     this.wake();
     // A claim that is in flight may still start a job.
