@@ -113,6 +113,17 @@ export function joinSettings(before: Plan["settings"], others: Plan["settings"])
   return { ...before, ...others, limits: joined };
 }
 
+/**
+ * Gives a plan more time to respond if it replicates only one entry per round trip. On slow disks that is about 40 a second,
+ * and bursts leave thousands of entries ahead of the probes (seed 9429).
+ */
+export function withTimeForBacklog(plan: Plan): Plan {
+  const { messageBytesMax, inflightMessagesMax } = limitsOf(plan.settings);
+  return messageBytesMax === 1 && inflightMessagesMax === 1
+    ? { ...plan, livenessMs: Math.max(plan.livenessMs, 180_000) }
+    : plan;
+}
+
 function limitsOf({ limits: found }: Plan["settings"]): Readonly<Record<string, number>> {
   return typeof found === "object" && found !== null ? (found as Readonly<Record<string, number>>) : {};
 }

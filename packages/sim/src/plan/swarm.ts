@@ -9,7 +9,7 @@ import type { Flavour } from "./flavours/flavour.ts";
 import { drawGrammar } from "./grammar-load.ts";
 import { memberStates } from "./pairs.ts";
 import type { Fault, FaultKind, Plan, Selector, Topology } from "./plan.ts";
-import { withOddSettings } from "./settings.ts";
+import { withOddSettings, withTimeForBacklog } from "./settings.ts";
 
 /** How often clients do what, in percent: mixed, mostly reading, mostly writing. */
 const shares = [
@@ -136,10 +136,10 @@ export function swarmPlan(seed: number, options: SwarmOptions = {}): Plan {
   // Where nothing is to go wrong, nothing is to be in short supply; and what is done all the time is dear in a long life.
   const isUsual = options.hasFaults === false || (flavour?.lengthMs?.[1] ?? 0) > longMs;
   const plan = isUsual ? drawn : withOddSettings(drawn, streams.stream("settings"));
-  if (flavour === null) return plan;
+  if (flavour === null) return withTimeForBacklog(plan);
   const { members } = options;
   const random = streams.stream(`flavour ${flavour.name}`);
-  const directed = flavour.direct(withLength(plan, flavour, random, options), random);
+  const directed = withTimeForBacklog(flavour.direct(withLength(plan, flavour, random, options), random));
   return { ...directed, name: `seed ${seed}, ${flavour.name}`, members: members ?? directed.members };
 }
 
