@@ -15,6 +15,8 @@ import { type RealStatus, untilSeen } from "./real-process.ts";
 const root = resolve(import.meta.dirname, "../../..");
 /** Programs that run until they are stopped. */
 const servers = /npm run example:counter|cluster\.ts|main\.ts/;
+/** A request that had no effect because the leader changed, as it may on a busy machine. A reader repeats it. */
+const isRefusal = /"code":"(?:superseded|no-leader|no-quorum|transferring)","definite":true/;
 
 type Step = { readonly command: string; readonly output: string | null };
 
@@ -133,12 +135,15 @@ class Reader {
       ? ` ${this.directory}/single 127.0.0.1:${await freePort()}`
       : "";
     const translated = `${await this.translate(command)}${suffix}`;
-    const { status, stdout, stderr } = spawnSync("bash", ["-c", translated], {
-      cwd: root,
-      env: environment(),
-      encoding: "utf8",
-      timeout: 60_000,
-    });
+    const { status, stdout, stderr } = await untilSeen(
+      `a response to ${command} other than a refusal`,
+      async () => {
+        const options = { cwd: root, env: environment(), encoding: "utf8", timeout: 60_000 } as const;
+        const result = spawnSync("bash", ["-c", translated], options);
+        return isRefusal.test(result.stdout) ? null : result;
+      },
+      () => this.printed.join(""),
+    );
     const seen = `${command}\n${stdout}${stderr}\n${this.printed.join("")}`;
     assert.equal(status, 0, seen);
     assert.doesNotMatch(stdout, /"error"/, seen);

@@ -63,7 +63,8 @@ function nameThings(text: string, { cluster, names }: Scene): string {
   }
   for (const [name, value] of names)
     result = result.replaceAll(new RegExp(`\\b${value}\\b`, "g"), `<${name}>`);
-  result = result.replaceAll(/"(cluster_id|member_id|ID|leader)":\d+/g, '"$1":N');
+  // Decimal IDs go first: a short one would pass for hexadecimal.
+  result = result.replaceAll(/"(cluster_id|member_id|ID|leader|lease)":\d+/g, '"$1":N');
   result = result.replaceAll(/("(ClusterID|MemberID|Lease)" : )\d+/g, "$1N");
   // What is left of hexadecimal identities: members, clusters, leases.
   return result.replaceAll(/\b[0-9a-f]{10,16}\b/g, "<id>");

@@ -182,9 +182,7 @@ const leases: readonly Step[] = [
   ctl("lease timetolive 1234"),
   ctl("lease keep-alive --once <lease1>"),
   ctl("lease keep-alive --once 1234"),
-  ctl("get leased1 -w json", {
-    normalise: (text) => hideIndexes(text).replaceAll(/"lease":\d+/g, '"lease":N'),
-  }),
+  ctl("get leased1 -w json", { normalise: hideIndexes }),
   ctl("put leased1 c --ignore-lease"),
   ctl("lease revoke <lease1>"),
   ctl("lease revoke <lease1>"),
