@@ -135,6 +135,9 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
         ...options,
         entryPoints: { serve: serveModule, "serve-member": memberModule },
         chunkNames: "serve-[hash]",
+        // Node decodes and hashes the whole text at each start. Names stay, for stack traces and profiles.
+        minifyWhitespace: true,
+        lineLimit: 120,
         plugins: [urls, lazyImports(["bcryptjs", "lmdb"])],
       }),
     ]);

@@ -1,8 +1,7 @@
 /**
- * The client of one cluster, and the functions that create it.
+ * The client of one cluster.
  */
 
-import { nodeVersionProblem } from "@quorate/bytes";
 import {
   LeaseLeasesRequest,
   LeaseTimeToLiveRequest,
@@ -51,7 +50,7 @@ import {
 } from "./locks/election.ts";
 import { type Lock, type LockOptions, lock, withLock } from "./locks/lock.ts";
 import type { QueueDeps } from "./locks/queue.ts";
-import { type ClientOptions, resolveSettings, type Settings } from "./settings.ts";
+import type { Settings } from "./settings.ts";
 import type { WatchOptions } from "./watches/subscription.ts";
 import { Watch, type WatchResponsesOptions, watchResponses } from "./watches/watch.ts";
 import { WatchHub } from "./watches/watch-hub.ts";
@@ -342,29 +341,4 @@ export class Client implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
-}
-
-/**
- * Creates a client, connects it to one of the endpoints and, if credentials are given, authenticates.
- *
- * @throws {ClientError} `invalid` for invalid options, `unavailable` if no endpoint accepts a connection within
- * `dialTimeoutMs`, `unauthenticated` if the credentials are wrong.
- */
-export async function connect(options: ClientOptions): Promise<Client> {
-  const client = createClient(options);
-  try {
-    await client.ready({ timeoutMs: options.dialTimeoutMs ?? 5_000 });
-  } catch (error) {
-    await client.close();
-    throw error;
-  }
-  return client;
-}
-
-/** Creates a client that connects on first use. Throws ClientError `invalid`. */
-export function createClient(options: ClientOptions): Client {
-  // A warning, not an error: most of the client works on an earlier Node.
-  const problem = nodeVersionProblem();
-  if (problem !== null) process.emitWarning(problem, { code: "QUORATE_NODE_VERSION" });
-  return new Client(resolveSettings(options));
 }

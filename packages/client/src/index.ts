@@ -6,7 +6,14 @@ export type { Auth } from "./administration/auth.ts";
 export type { Cluster } from "./administration/cluster.ts";
 export type { EndpointStatus, Maintenance } from "./administration/maintenance.ts";
 export type { CallOptions } from "./calls/caller.ts";
-export type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./calls/connection.ts";
+export type {
+  CallLimits,
+  CallMetadata,
+  Connection,
+  DuplexStream,
+  OpenStream,
+  StreamListener,
+} from "./calls/connection.ts";
 export { statusError } from "./calls/status.ts";
 export type {
   SessionListener,
@@ -14,7 +21,7 @@ export type {
   SessionStream,
   StreamSession,
 } from "./calls/stream-session.ts";
-export { Client, connect, createClient } from "./client.ts";
+export { Client } from "./client.ts";
 export {
   ClientError,
   type ClientErrorCode,
@@ -22,6 +29,7 @@ export {
   type Outcome,
 } from "./client-error.ts";
 export { backOffMs, type Clock, pause, type Random, systemClock } from "./clock.ts";
+export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";
 export type { Hold } from "./coordination/hold.ts";
 export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";

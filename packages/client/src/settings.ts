@@ -108,6 +108,9 @@ export const clientOptionNames: OptionNames<ClientOptions> = {
 /** An endpoint's address in the form that the gRPC library takes. */
 export type EndpointAddress = { readonly url: string; readonly target: string; readonly isSecure: boolean };
 
+/** Creates the connection to one endpoint. */
+export type Dial = (address: EndpointAddress, settings: Settings) => Connection;
+
 /** {@link ClientOptions} with defaults applied. */
 export type Settings = {
   readonly addresses: readonly EndpointAddress[];
@@ -122,7 +125,7 @@ export type Settings = {
   readonly watchBufferBytesMax: number;
   readonly clock: Clock;
   readonly random: Random;
-  readonly dial: ((url: string) => Connection) | null;
+  readonly dial: Dial;
   readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions">> & {
     readonly keepRevisions: number | null;
   };
@@ -131,11 +134,11 @@ export type Settings = {
 };
 
 /** Fills in the defaults. Throws ClientError `invalid`. */
-export function resolveSettings(options: ClientOptions): Settings {
+export function resolveSettings(options: ClientOptions, defaultDial: Dial): Settings {
   warnOfUnknownOptions("the client", options, clientOptionNames);
   if (!Array.isArray(options.endpoints) || options.endpoints.length === 0)
     throw invalid('no endpoints were given; pass a list, such as endpoints: ["127.0.0.1:2379"]');
-  const { onEvent } = options;
+  const { onEvent, dial } = options;
   const settings: Settings = {
     addresses: options.endpoints.map((url: string) => parseEndpoint(url, options.tls !== undefined)),
     tls: options.tls ?? null,
@@ -149,7 +152,7 @@ export function resolveSettings(options: ClientOptions): Settings {
     watchBufferBytesMax: positive("watchBufferBytesMax", options.watchBufferBytesMax ?? 16 * 1024 * 1024),
     clock: options.clock ?? systemClock,
     random: options.random ?? Math.random,
-    dial: options.dial ?? null,
+    dial: dial === undefined ? defaultDial : ({ url }) => dial(url),
     coordination: resolveCoordination(options.coordination ?? {}),
     hasEventListener: onEvent !== undefined,
     emit(event) {

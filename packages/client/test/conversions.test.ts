@@ -7,8 +7,8 @@ import { test } from "node:test";
 import { kvService, RangeRequest, RequestOp, TxnRequest } from "@quorate/etcd-api";
 import { isRepeatable, needsLeader } from "../src/calls/repeatable.ts";
 import { statusError } from "../src/calls/status.ts";
-import { ClientError, keyAfter, prefixEnd, toWireRange } from "../src/index.ts";
-import { parseEndpoint, resolveSettings } from "../src/settings.ts";
+import { ClientError, createClient, keyAfter, prefixEnd, toWireRange } from "../src/index.ts";
+import { parseEndpoint } from "../src/settings.ts";
 
 const plain = ({ key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }) => [[...key], [...rangeEnd]];
 
@@ -36,8 +36,8 @@ test("endpoints are URLs, or host and port", () => {
   assert.deepEqual(target("unix:///run/etcd"), ["unix:///run/etcd", false]);
   for (const bad of ["", "ftp://host", "http://"])
     assert.throws(() => parseEndpoint(bad, false), { code: "invalid" });
-  assert.throws(() => resolveSettings({ endpoints: [] }), { code: "invalid" });
-  assert.throws(() => resolveSettings({ endpoints: ["a:1"], dialTimeoutMs: 0 }), { code: "invalid" });
+  assert.throws(() => createClient({ endpoints: [] }), { code: "invalid" });
+  assert.throws(() => createClient({ endpoints: ["a:1"], dialTimeoutMs: 0 }), { code: "invalid" });
 });
 
 test("refused is only what certainly did not happen", () => {

@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { createServer, type ServerHttp2Session } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { Metadata } from "@grpc/grpc-js";
 import { kvService, watchService } from "@quorate/etcd-api";
 import type { Connection } from "../src/calls/connection.ts";
 import { dialGrpc } from "../src/calls/grpc-dial.ts";
@@ -11,12 +10,12 @@ const { watch } = watchService.methods;
 
 const cancellations: Readonly<Record<string, (connection: Connection) => Promise<unknown> | void>> = {
   "a stream with a listener": (connection) =>
-    connection.open(watch, new Metadata(), { onMessage: () => undefined, onEnd: () => undefined }).cancel(),
-  "a duplex stream": (connection) => connection.duplex(watch, new Metadata(), null).cancel(),
+    connection.open(watch, {}, { onMessage: () => undefined, onEnd: () => undefined }).cancel(),
+  "a duplex stream": (connection) => connection.duplex(watch, {}, null).cancel(),
   "a unary call": (connection) => {
     const controller = new AbortController();
     const limits = { timeoutMs: Infinity, signal: controller.signal };
-    const call = connection.unary(kvService.methods.range, Buffer.alloc(0), new Metadata(), limits);
+    const call = connection.unary(kvService.methods.range, Buffer.alloc(0), {}, limits);
     controller.abort();
     return call.catch(() => undefined);
   },

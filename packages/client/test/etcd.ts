@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { freePorts } from "@quorate/member/test/free-ports";
-import { connect } from "../src/client.ts";
+import { connect } from "../src/connect.ts";
 
 /** Whether there is an etcd to test against; if not, say `skip` with {@link noEtcd}. */
 export const hasEtcd = spawnSync("etcd", ["--version"]).status === 0;

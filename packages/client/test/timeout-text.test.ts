@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { timeoutText } from "../src/calls/endpoint.ts";
+import { timeoutText } from "../src/calls/grpc-connection.ts";
 
 test("a time limit of any length has at most eight digits, and is never cut short", () => {
   const hourMs = 3_600_000;

@@ -5,7 +5,7 @@
 import { ClientError } from "../client-error.ts";
 import { backOffMs } from "../clock.ts";
 import type { Settings } from "../settings.ts";
-import { type Endpoint, GrpcConnection } from "./endpoint.ts";
+import type { Endpoint } from "./endpoint.ts";
 
 const none: ReadonlySet<Endpoint> = new Set();
 
@@ -19,7 +19,7 @@ export class Balancer {
     this.settings = settings;
     this.endpoints = settings.addresses.map((address) => ({
       url: address.url,
-      connection: settings.dial?.(address.url) ?? new GrpcConnection(address, settings),
+      connection: settings.dial(address, settings),
       failures: 0,
       suspectUntilMs: 0,
     }));

@@ -3,13 +3,12 @@
  * here.
  */
 
-import { Metadata } from "@grpc/grpc-js";
 import { AuthenticateRequest, authService, type Method, registryService } from "@quorate/etcd-api";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
 import { backOffMs, pause } from "../clock.ts";
 import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
-import type { DuplexStream } from "./connection.ts";
+import type { CallMetadata, DuplexStream } from "./connection.ts";
 import { canceledError, type Endpoint, encodeToBuffer } from "./endpoint.ts";
 import { followsWatches, isRepeatable, needsLeader } from "./repeatable.ts";
 import { TokenSource } from "./token.ts";
@@ -212,11 +211,10 @@ export class Caller {
   }
 
   /** The metadata of a call, with the token from {@link tokenFor}. */
-  metadataFor(method: Pick<Method, "path">, token: string, requiresLeader: boolean): Metadata {
+  metadataFor(method: Pick<Method, "path">, token: string, requiresLeader: boolean): CallMetadata {
     const metadata = callMetadata(token, requiresLeader);
-    const password = this.passwordFor(method);
-    if (password !== null) metadata.set("authorization", password);
-    return metadata;
+    const authorization = this.passwordFor(method);
+    return authorization === null ? metadata : { ...metadata, authorization };
   }
 
   /** Records that a server rejected a stream's token. */
@@ -387,11 +385,8 @@ export class Caller {
 }
 
 /** The metadata of every call. */
-export function callMetadata(token: string, requiresLeader: boolean): Metadata {
-  const metadata = new Metadata();
-  if (token !== "") metadata.set("token", token);
-  if (requiresLeader) metadata.set("hasleader", "true");
-  return metadata;
+export function callMetadata(token: string, requiresLeader: boolean): CallMetadata {
+  return { ...(token !== "" && { token }), ...(requiresLeader && { hasleader: "true" }) };
 }
 
 /** The rule: what passes by may be tried again, if nothing happened or happening twice does no harm. */

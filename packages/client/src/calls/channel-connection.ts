@@ -6,12 +6,17 @@
 import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
 import { ClientError } from "../client-error.ts";
 import type { Clock } from "../clock.ts";
-import type { CallLimits, Connection, DuplexStream, OpenStream, StreamListener } from "./connection.ts";
+import type {
+  CallLimits,
+  CallMetadata,
+  Connection,
+  DuplexStream,
+  OpenStream,
+  StreamListener,
+} from "./connection.ts";
 import { statusError } from "./status.ts";
 
 type Field = readonly [name: string, value: string];
-
-type Metadata = Parameters<Connection["unary"]>[2];
 
 /** Receives the responses and the status of one call. */
 export type CallListener = { onMessage(bytes: Uint8Array): void; onStatus(code: number, text: string): void };
@@ -89,14 +94,14 @@ export class ChannelConnection implements Connection {
   unary<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
-    metadata: Metadata,
+    metadata: CallMetadata,
     limits: CallLimits,
   ): Promise<Response> {
-    if (Number.isFinite(limits.timeoutMs))
-      metadata.set("grpc-timeout", `${Math.min(99_999_999, Math.max(1, Math.ceil(limits.timeoutMs)))}m`);
+    const timeout = `${Math.min(99_999_999, Math.max(1, Math.ceil(limits.timeoutMs)))}m`;
+    const headers = Number.isFinite(limits.timeoutMs) ? { ...metadata, "grpc-timeout": timeout } : metadata;
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
     let response: Response | null = null;
-    const call = this.start(method.path, metadata, {
+    const call = this.start(method.path, headers, {
       onMessage: (bytes) => {
         response = decode(method.response, new Uint8Array(bytes));
       },
@@ -114,7 +119,7 @@ export class ChannelConnection implements Connection {
 
   open<Request extends object, Response extends object>(
     method: Method<Request, Response>,
-    metadata: Metadata,
+    metadata: CallMetadata,
     listener: StreamListener<Response>,
   ): OpenStream<Request> {
     if (this.isClosed) throw new ClientError("closed", "the client is closed");
@@ -136,7 +141,7 @@ export class ChannelConnection implements Connection {
   async *serverStream<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
-    metadata: Metadata,
+    metadata: CallMetadata,
     signal: AbortSignal | null,
   ): AsyncGenerator<Response, void, undefined> {
     const { call, responses } = this.pull(method, metadata, signal, true);
@@ -147,7 +152,7 @@ export class ChannelConnection implements Connection {
 
   duplex<Request extends object, Response extends object>(
     method: Method<Request, Response>,
-    metadata: Metadata,
+    metadata: CallMetadata,
     signal: AbortSignal | null,
   ): DuplexStream<Request, Response> {
     const { call, responses, cancel } = this.pull(method, metadata, signal, false);
@@ -193,9 +198,9 @@ export class ChannelConnection implements Connection {
     return promise;
   }
 
-  private start(path: string, metadata: Metadata, listener: CallListener): ChannelCall {
-    const fields = Object.entries(metadata.getMap()).map(([name, value]) => [name, String(value)] as const);
-    if (this.channel?.acceptsCalls === true) return this.channel.start(path, fields, listener);
+  private start(path: string, metadata: CallMetadata, listener: CallListener): ChannelCall {
+    if (this.channel?.acceptsCalls === true)
+      return this.channel.start(path, Object.entries(metadata), listener);
     const cancel = this.options.clock.after(0, () =>
       listener.onStatus(RpcCode.unavailable, "No connection established"),
     );
@@ -205,7 +210,7 @@ export class ChannelConnection implements Connection {
   /** Starts a call whose responses are read at the caller's pace. */
   private pull<Request extends object, Response extends object>(
     method: Method<Request, Response>,
-    metadata: Metadata,
+    metadata: CallMetadata,
     signal: AbortSignal | null,
     failsIfInterrupted: boolean,
   ) {

@@ -1,9 +1,8 @@
 /**
- * The client's network seam: calls to one member, without retries or failover. Production uses gRPC (endpoint.ts). The simulator
+ * The client's network seam: calls to one member, without retries or failover. Production uses gRPC (grpc-connection.ts). The simulator
  * passes its own implementation as the `dial` option.
  */
 
-import type { Metadata } from "@grpc/grpc-js";
 import type { Method } from "@quorate/etcd-api";
 import type { ClientError } from "../client-error.ts";
 
@@ -13,6 +12,9 @@ export type CallLimits = {
   readonly timeoutMs: number;
   readonly signal: AbortSignal | null;
 };
+
+/** The gRPC metadata of one call, by lowercase name. */
+export type CallMetadata = Readonly<Record<string, string>>;
 
 /** An open bidirectional stream. */
 export type OpenStream<Request> = {
@@ -50,26 +52,26 @@ export type Connection = {
   unary<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
-    metadata: Metadata,
+    metadata: CallMetadata,
     limits: CallLimits,
   ): Promise<Response>;
   /** Opens a bidirectional stream that pushes its responses to a listener. */
   open<Request extends object, Response extends object>(
     method: Method<Request, Response>,
-    metadata: Metadata,
+    metadata: CallMetadata,
     listener: StreamListener<Response>,
   ): OpenStream<Request>;
   /** Sends one request and yields the responses. */
   serverStream<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
-    metadata: Metadata,
+    metadata: CallMetadata,
     signal: AbortSignal | null,
   ): AsyncGenerator<Response, void, undefined>;
   /** Opens a bidirectional stream whose responses the caller pulls. */
   duplex<Request extends object, Response extends object>(
     method: Method<Request, Response>,
-    metadata: Metadata,
+    metadata: CallMetadata,
     signal: AbortSignal | null,
   ): DuplexStream<Request, Response>;
   /** Closes the connection. Unary calls in flight fail with `closed`, and streams stop without `onEnd`. */

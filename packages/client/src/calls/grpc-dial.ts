@@ -4,10 +4,10 @@
 
 import { type ClientOptions, type EndpointAddress, resolveSettings } from "../settings.ts";
 import type { Connection } from "./connection.ts";
-import { GrpcConnection } from "./endpoint.ts";
+import { newGrpcConnection } from "./grpc-connection.ts";
 
 /** Creates the gRPC connection that a client with these options would use for `url`. */
 export function dialGrpc(url: string, options: Partial<ClientOptions>): Connection {
-  const settings = resolveSettings({ ...options, endpoints: [url] });
-  return new GrpcConnection(settings.addresses[0] as EndpointAddress, settings);
+  const settings = resolveSettings({ ...options, endpoints: [url] }, newGrpcConnection);
+  return newGrpcConnection(settings.addresses[0] as EndpointAddress, settings);
 }

@@ -5,7 +5,7 @@
  * that a server returns before doing anything count as refused.
  */
 
-import { status as grpcStatus } from "@grpc/grpc-js";
+import { RpcCode } from "@quorate/etcd-api";
 import { ClientError, type ClientErrorCode, type Outcome } from "../client-error.ts";
 
 type Meaning = {
@@ -72,18 +72,18 @@ const meaningsByText: readonly (readonly [text: string, meaning: Meaning])[] = [
 
 /** By gRPC code, where no text is known. */
 const meaningsByCode: ReadonlyMap<number, Meaning> = new Map([
-  [grpcStatus.CANCELLED, unknown("unavailable")],
-  [grpcStatus.INVALID_ARGUMENT, refused("invalid")],
-  [grpcStatus.DEADLINE_EXCEEDED, unknown("timeout")],
-  [grpcStatus.NOT_FOUND, refused("not-found")],
-  [grpcStatus.ALREADY_EXISTS, refused("already-exists")],
-  [grpcStatus.PERMISSION_DENIED, refused("permission-denied")],
-  [grpcStatus.RESOURCE_EXHAUSTED, { ...unknown("too-large"), isTransient: false }],
-  [grpcStatus.FAILED_PRECONDITION, refused("failed-precondition")],
-  [grpcStatus.OUT_OF_RANGE, refused("invalid")],
-  [grpcStatus.UNIMPLEMENTED, refused("unimplemented", "the server is too old, or not etcd")],
-  [grpcStatus.UNAVAILABLE, unknown("unavailable")],
-  [grpcStatus.UNAUTHENTICATED, refused("unauthenticated", signIn)],
+  [RpcCode.canceled, unknown("unavailable")],
+  [RpcCode.invalidArgument, refused("invalid")],
+  [RpcCode.deadlineExceeded, unknown("timeout")],
+  [RpcCode.notFound, refused("not-found")],
+  [RpcCode.alreadyExists, refused("already-exists")],
+  [RpcCode.permissionDenied, refused("permission-denied")],
+  [RpcCode.resourceExhausted, { ...unknown("too-large"), isTransient: false }],
+  [RpcCode.failedPrecondition, refused("failed-precondition")],
+  [RpcCode.outOfRange, refused("invalid")],
+  [RpcCode.unimplemented, refused("unimplemented", "the server is too old, or not etcd")],
+  [RpcCode.unavailable, unknown("unavailable")],
+  [RpcCode.unauthenticated, refused("unauthenticated", signIn)],
 ]);
 
 const internal: Meaning = { ...unknown("internal"), isTransient: false };

@@ -9,7 +9,6 @@
  * received nothing by then has missed nothing.
  */
 
-import type { Metadata } from "@grpc/grpc-js";
 import {
   maintenanceService,
   StatusRequest,
@@ -19,7 +18,7 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import type { OpenStream } from "../calls/connection.ts";
+import type { CallMetadata, OpenStream } from "../calls/connection.ts";
 import { type Endpoint, encodeToBuffer } from "../calls/endpoint.ts";
 import { ClientError } from "../client-error.ts";
 import type { Clock } from "../clock.ts";
@@ -79,7 +78,7 @@ export class WatchStream {
   /** Opens the stream. A creation that is not confirmed within `confirmTimeoutMs` counts as the end of the stream. */
   constructor(
     endpoint: Endpoint,
-    metadata: Metadata,
+    metadata: CallMetadata,
     owner: WatchStreamOwner,
     clock: Clock,
     confirmTimeoutMs: number,
@@ -273,7 +272,7 @@ const { status } = maintenanceService.methods;
  */
 export async function reportsProgressInOrder(
   endpoint: Endpoint,
-  metadata: Metadata,
+  metadata: CallMetadata,
   { requestTimeoutMs }: Settings,
 ): Promise<boolean> {
   const limits = { timeoutMs: requestTimeoutMs, signal: null };

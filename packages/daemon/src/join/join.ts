@@ -60,15 +60,11 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
 }
 
 async function createClient(channel: ThreadChannel, options: JoinOptions): Promise<Client> {
-  const [client, { ChannelConnection }] = await Promise.all([
-    import("@quorate/client"),
-    import("@quorate/client/channel"),
-  ]);
+  const { createEmbeddedClient } = await import("@quorate/client/embedded");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
   const mayCompact = server?.autoCompaction === undefined && credentials === undefined;
-  return client.createClient({
-    endpoints: ["http://embedded"],
+  return createEmbeddedClient(channel, {
     ...(credentials === undefined ? {} : { credentials }),
     ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
     ...(onEvent === undefined ? {} : { onEvent }),
@@ -77,14 +73,6 @@ async function createClient(channel: ThreadChannel, options: JoinOptions): Promi
       ...(mayCompact ? { keepRevisions: keptRevisions } : {}),
       ...coordination,
     },
-    dial: () =>
-      new ChannelConnection("the embedded member", {
-        clock: client.systemClock,
-        openChannel(listener) {
-          queueMicrotask(() => listener.onReady());
-          return channel;
-        },
-      }),
   });
 }
 

@@ -18,7 +18,7 @@ const functionsKept = 12;
 const crashesMax = 64;
 
 const stackFunction =
-  /^(?:created by )?([\w@/-]+\.(?:[\w.@/[\]·-]|\(\*[\w.[\]]+\))+|panic)(?:\((?!\*)[^"]*\)| in goroutine \d+)?$/;
+  /^(?:created by )?([\w@/-]+\.(?:[\w.@/[\]\xb7-]|\(\*[\w.[\]]+\))+|panic)(?:\((?!\*)[^"]*\)| in goroutine \d+)?$/;
 const stackOther =
   /^(?:goroutine \d+ |runtime stack:|\[signal |exit status \d|\S+\.(?:go|s):\d+(?: \+0x| fp=|$)|\w{2,6} +0x[\da-f]+$|-{3,}$)/;
 /** `tail` and `head` write this before each file. */

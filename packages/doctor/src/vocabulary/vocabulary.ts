@@ -133,7 +133,7 @@ export function parseDuration(value: unknown): number {
   if (typeof value === "number") return value;
   if (typeof value !== "string") return 0;
   let ms = 0;
-  for (const [, number, unit = ""] of value.matchAll(/(?<![\d.])([\d.]+)(ns|µs|us|ms|s|m|h)/g))
+  for (const [, number, unit = ""] of value.matchAll(/(?<![\d.])([\d.]+)(ns|[u\xb5]s|ms|s|m|h)/g))
     ms += Number(number) * (units[unit] ?? 0);
   return ms;
 }

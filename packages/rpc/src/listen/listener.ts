@@ -27,7 +27,6 @@ import type { TlsCredentials } from "./tls-credentials.ts";
 
 // An import statement would load everything in these modules, including Node's fetch: 80 ms of CPU time per start.
 const { createServer } = process.getBuiltinModule("node:http");
-const { createServer: createTlsServer } = process.getBuiltinModule("node:https");
 
 /** Replaces Node's timers and sockets, for a simulation. */
 export type RpcSeams = { readonly clock: RpcClock; readonly sockets: Sockets };
@@ -103,7 +102,9 @@ export class Listener {
     this.server =
       credentials === null
         ? createServer(options, onRequest)
-        : createTlsServer({ ...options, ...credentials.serverOptions(limits.handshakeMs) }, onRequest);
+        : process
+            .getBuiltinModule("node:https")
+            .createServer({ ...options, ...credentials.serverOptions(limits.handshakeMs) }, onRequest);
     const event = credentials === null ? "connection" : "secureConnection";
     const [serve] = this.server.listeners(event);
     this.serveHttp1 = (socket) => {

@@ -82,7 +82,12 @@ export class ServerHttp {
       },
       instruments.measuresProcess,
     );
-    this.stopDefaultMetrics = instruments.measuresProcess ? collectDefaultMetrics(this.register) : null;
+    const { listenClientUrls, listenClientHttpUrls = [], listenMetricsUrls } = settings;
+    const isScrapable = [listenClientUrls, listenClientHttpUrls, listenMetricsUrls].some(
+      (urls) => urls.length > 0,
+    );
+    this.stopDefaultMetrics =
+      instruments.measuresProcess && isScrapable ? collectDefaultMetrics(this.register) : null;
   }
 
   /** Attaches the RPC server whose statistics are exported. */

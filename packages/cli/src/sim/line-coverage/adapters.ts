@@ -13,7 +13,7 @@ export const adapters: Readonly<Record<string, readonly string[]>> = {
     "store/src/backend/lmdb-tables.ts",
   ],
   "sockets and TLS": [
-    "client/src/calls/endpoint.ts",
+    "client/src/calls/grpc-connection.ts",
     "discovery/src/grpc.ts",
     "rpc/src/listen/tls-credentials.ts",
     "server/src/registry/probes/host-addresses.ts",

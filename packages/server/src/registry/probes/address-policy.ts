@@ -14,7 +14,9 @@ type Family = "ipv4" | "ipv6";
  * Link-local networks, where cloud metadata services hold credentials: RFC 3927, RFC 4291 §2.5.6, and the former
  * behind a NAT64 (RFC 6052 §2.1).
  */
-const linkLocal = networks(["169.254.0.0/16", "fe80::/10", "64:ff9b::169.254.0.0/112"]);
+const linkLocalNetworks = ["169.254.0.0/16", "fe80::/10", "64:ff9b::169.254.0.0/112"];
+/** Parsed on first use, because the first IPv6 address costs Node 12 ms. */
+let linkLocal: Networks | undefined;
 
 /** Decides which addresses are allowed. It resolves no names and opens no connections. */
 export class AddressPolicy {
@@ -35,6 +37,7 @@ export class AddressPolicy {
   refusal(address: string, registeredFrom: string | undefined): string | null {
     const to = parse(address);
     if (to === null) return `${address} is not an IP address`;
+    linkLocal ??= networks(linkLocalNetworks);
     if (has(linkLocal, to)) return `${address} is a link-local address, which health checks may never use`;
     if (has(this.allowed, to)) return null;
     const from = registeredFrom === undefined ? null : canonicalAddress(registeredFrom);

@@ -8,10 +8,6 @@ import type { Health, Probe } from "@quorate/registry";
 import type { ProbeDialer } from "./probe-dialer.ts";
 import { ProbeError, type ProbeOutcome, userAgent } from "./probe-outcome.ts";
 
-// An import statement would load Node's fetch, at each start of a member.
-const { request: requestPlain } = process.getBuiltinModule("node:http");
-const { request: requestSecure } = process.getBuiltinModule("node:https");
-
 type HttpProbe = Extract<Probe, { readonly kind: "http" }>;
 
 /** The number of response bytes that are read. */
@@ -70,7 +66,11 @@ async function exchange(url: URL, sent: ProbeRequest, socket: Socket): Promise<P
 }
 
 function compose(url: URL, { method, headers }: ProbeRequest, socket: Socket): ClientRequest {
-  const send = url.protocol === "https:" ? requestSecure : requestPlain;
+  // An import statement would load these modules, and Node's fetch, at each start of a member.
+  const send =
+    url.protocol === "https:"
+      ? process.getBuiltinModule("node:https").request
+      : process.getBuiltinModule("node:http").request;
   try {
     return send(url, {
       method: method === "" ? "GET" : method,

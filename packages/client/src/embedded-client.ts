@@ -1,0 +1,24 @@
+/**
+ * A client of a member in the same process. It does not load the gRPC library. Not published.
+ */
+
+import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
+import { Client } from "./client.ts";
+import { type ClientOptions, resolveSettings } from "./settings.ts";
+
+/** Creates a client whose calls go over `channel`, which is open. Throws ClientError `invalid`. */
+export function createEmbeddedClient(channel: Channel, options: Omit<ClientOptions, "endpoints">): Client {
+  return new Client(
+    resolveSettings(
+      { ...options, endpoints: ["http://embedded"] },
+      (_, { clock }) =>
+        new ChannelConnection("the embedded member", {
+          clock,
+          openChannel(listener) {
+            queueMicrotask(() => listener.onReady());
+            return channel;
+          },
+        }),
+    ),
+  );
+}
