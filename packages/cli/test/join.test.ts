@@ -167,19 +167,28 @@ suite("one replica", { timeout: 120_000 }, () => {
     );
   });
 
-  test("says whom it waits for until it is aborted", async () => {
+  test("ignores the messages that Node sends from its thread under --watch", async (context) => {
+    // Watch mode sets this variable for the program that it runs.
+    process.env["WATCH_REPORT_DEPENDENCIES"] = "1";
+    context.after(() => delete process.env["WATCH_REPORT_DEPENDENCIES"]);
+    await using cluster = await join();
+    assert.equal(await cluster.counter("watched").add(), 1);
+  });
+
+  test("says on standard error whom it waits for, until it is aborted", async (context) => {
     const [port, absent] = await freePorts(2);
     const waiting = new AbortController();
-    const write = (_: string, message: string): void => {
-      if (message.includes(`127.0.0.1:${absent}`)) waiting.abort();
-    };
+    context.mock.method(process.stderr, "write", (line: string) => {
+      if (line.includes(`127.0.0.1:${absent}`)) waiting.abort();
+      return true;
+    });
     const options = {
       peers: [`127.0.0.1:${port}`, `127.0.0.1:${absent}`],
       expect: 2,
       port,
       dataDir: joinPath(root, "waits"),
     };
-    await assert.rejects(join({ ...options, log: { write }, signal: waiting.signal }), { code: "aborted" });
+    await assert.rejects(join({ ...options, signal: waiting.signal }), { code: "aborted" });
     await assert.rejects(join({ ...options, log, startTimeoutMs: 10 }), { code: "timeout" });
   });
 
@@ -192,6 +201,18 @@ suite("one replica", { timeout: 120_000 }, () => {
       [{ peers: "127.0.0.1:1" }, /dataDir is missing/],
       [{ peers: "127.0.0.1:1", dataDir, host: "0.0.0.0" }, /secret is missing/],
       [{ secret: "short" }, /at least 16 characters/],
+      [{ peer: "127.0.0.1:1" } as JoinOptions, /no option "peer". Did you mean "peers"/],
+      [{ endpoints: [] } as JoinOptions, /call connect/],
+      ["127.0.0.1:1" as never, /takes an object/],
+      [null as never, /takes an object/],
+      [
+        { peers: undefined, dataDir, secret: "a secret of some length" },
+        /secret is set, but peers is missing/,
+      ],
+      [{ peers: "127.0.0.1:99999", dataDir }, /the port of "127.0.0.1:99999"/],
+      [{ signal: new AbortController() as never }, /must be an AbortSignal/],
+      [{ onError: "log" as never }, /onError must be a function/],
+      [{ server: { log } as never }, /server.log cannot be passed/],
       [{ port: "80" as never }, /port must be an integer .* not the string "80"/],
     ];
     for (const [options, message] of cases)

@@ -3,4 +3,4 @@
  */
 
 export { nearest } from "./nearest.ts";
-export { type OptionNames, warnOfUnknownOptions } from "./unknown-options.ts";
+export { describeUnknownOptions, type OptionNames, warnOfUnknownOptions } from "./unknown-options.ts";

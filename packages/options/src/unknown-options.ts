@@ -20,8 +20,16 @@ export function warnOfUnknownOptions<Options extends object>(
   options: Partial<Options>,
   names: OptionNames<Options>,
 ): void {
-  for (const text of findUnknown(options, names, ""))
+  for (const text of describeUnknownOptions(options, names))
     process.emitWarning(`${caller} ignores the unknown option ${text}`, { code: "QUORATE_UNKNOWN_OPTION" });
+}
+
+/** The quoted name of each unknown option, followed by a suggestion, for a caller that rejects them. */
+export function describeUnknownOptions<Options extends object>(
+  options: Partial<Options>,
+  names: OptionNames<Options>,
+): readonly string[] {
+  return [...findUnknown(options, names, "")];
 }
 
 function* findUnknown(options: object, names: AnyNames, path: string): Generator<string> {

@@ -5,7 +5,7 @@
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { describeUnknownOptions, type OptionNames } from "@quorate/options";
 import type { ServerLog } from "@quorate/server";
 import type { StartServerSettings } from "../embedded.ts";
 import { JoinError } from "./join-error.ts";
@@ -40,7 +40,7 @@ export type JoinOptions = GivenClientOptions & {
   readonly clientPort?: number | undefined;
   /** The address on which `clientPort` is opened; default 127.0.0.1. Enable authentication before you widen it. */
   readonly clientHost?: string | undefined;
-  /** Receives the member's log lines from the level `info`. Default: warnings and errors go to standard error. */
+  /** Receives the member's log lines from the level `info`. Default: warnings, errors and what the start waits for go to standard error. */
   readonly log?: ServerLog | undefined;
   /**
    * Called if the member fails after its start, for example on a disk error. The client is closed by then, and all its
@@ -84,8 +84,9 @@ const secretLengthMin = 16;
 
 /** The member's settings. `dataDir` is missing if it should be temporary. Throws JoinError `bad-configuration`. */
 export function serverSettingsOf(options: JoinOptions): StartServerSettings {
-  warnOfUnknownOptions("join", options, optionNames);
+  checkNames(options);
   checkTypes(options);
+  checkObjects(options);
   const { expect, dataDir, secret, port, zone, clientPort, clientHost = "127.0.0.1", server = {} } = options;
   const peers = readPeers(options);
   const hasTls = (server.peerTls ?? null) !== null;
@@ -116,11 +117,15 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
   };
 }
 
-function readPeers({ peers, expect, dataDir }: JoinOptions): readonly string[] | null {
+function readPeers({ peers, expect, dataDir, secret }: JoinOptions): readonly string[] | null {
   if (peers === undefined) {
     // An unset environment variable must not turn every replica into a cluster of its own.
     if (expect !== undefined && expect > 1)
       reject(`expect is ${expect}, but peers is missing; give the replicas' DNS name or addresses`);
+    if (expect === undefined && secret !== undefined)
+      reject(
+        "secret is set, but peers is missing; give the replicas' DNS name or addresses, or expect: 1 to run alone",
+      );
     return null;
   }
   const list: readonly unknown[] =
@@ -130,12 +135,30 @@ function readPeers({ peers, expect, dataDir }: JoinOptions): readonly string[] |
     reject(
       `peers must be HOST or HOST:PORT without a scheme, such as "app.internal", not ${JSON.stringify(peers)}`,
     );
+  for (const name of names) {
+    const port = /^(?:[^:]+|\[.*\]):([^:]*)$/.exec(name)?.[1];
+    if (port !== undefined && !(/^\d+$/.test(port) && Number(port) >= 1 && Number(port) <= 65_535))
+      reject(`the port of ${JSON.stringify(name)} in peers must be an integer from 1 to 65535`);
+  }
   if (dataDir === undefined)
     reject("dataDir is missing: a replica with peers needs a directory that survives its restart");
   return names;
 }
 
+/** A warning is not enough: with a misspelled `peers`, every replica would run every job. */
+function checkNames(options: JoinOptions): void {
+  if (!isRecord(options))
+    reject("join takes an object of options, such as { peers, expect, dataDir, secret }");
+  if ("endpoints" in options && options.endpoints !== undefined)
+    reject(
+      "join embeds a member and has no option endpoints; for a separate cluster, call connect({ endpoints })",
+    );
+  const [unknown] = describeUnknownOptions(options, optionNames);
+  if (unknown !== undefined) reject(`join has no option ${unknown}`);
+}
+
 function checkTypes(options: JoinOptions): void {
+  if (options.zone !== undefined && typeof options.zone !== "string") reject("zone must be a string");
   for (const name of ["dataDir", "secret", "host", "name", "clientHost"] as const) {
     const value = options[name];
     if (value !== undefined && (typeof value !== "string" || value === ""))
@@ -156,8 +179,32 @@ function checkTypes(options: JoinOptions): void {
   }
   if (options.secret !== undefined && options.secret.trim().length < secretLengthMin)
     reject(`secret must have at least ${secretLengthMin} characters. Create one with: openssl rand -hex 32`);
-  if (options.log !== undefined && typeof options.log?.write !== "function")
+}
+
+function checkObjects(options: JoinOptions): void {
+  const { log, signal, server } = options;
+  if (log !== undefined && typeof log?.write !== "function")
     reject("log must be an object with a method write(level, message, fields)");
+  if (signal !== undefined && typeof signal?.addEventListener !== "function")
+    reject("signal must be an AbortSignal, such as controller.signal");
+  for (const name of ["onError", "onEvent"] as const)
+    if (options[name] !== undefined && typeof options[name] !== "function")
+      reject(`${name} must be a function`);
+  for (const name of ["server", "coordination", "credentials"] as const)
+    if (options[name] !== undefined && !isRecord(options[name])) reject(`${name} must be an object`);
+  for (const [name, value] of Object.entries(server ?? {})) {
+    try {
+      structuredClone(value);
+    } catch {
+      reject(
+        `server.${name} cannot be passed to the member's thread, which takes only data and no functions`,
+      );
+    }
+  }
+}
+
+function isRecord(value: unknown): boolean {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function urlOf(isTls: boolean, host: string, port: number): string {

@@ -21,12 +21,17 @@ const remedies: Partial<Record<JoinErrorCode, string>> = {
 const repeatAfterMs = 60_000;
 const recentLinesMax = 100;
 
-/** Writes warnings and errors to standard error, each text at most once a minute. */
+/** Such a line has the level `info`, but without it a start that cannot finish would hang in silence. */
+function isWaiting(fields: Readonly<Record<string, unknown>> | undefined): boolean {
+  return fields?.["event"] === "join-waiting";
+}
+
+/** Writes warnings, errors and what a start waits for to standard error, each text at most once a minute. */
 function standardErrorLog(): ServerLog {
   const writtenMs = new Map<string, number>();
   return {
     write(level, message, fields) {
-      if (level !== "warn" && level !== "error") return;
+      if (level !== "warn" && level !== "error" && !isWaiting(fields)) return;
       // The caller has seen a slow request itself, and the registry's lines repeat the member's in other terms.
       if (/^(?:request-slow|registry-)/.test(String(fields?.["event"]))) return;
       if (performance.now() < (writtenMs.get(message) ?? -repeatAfterMs) + repeatAfterMs) return;
@@ -44,7 +49,7 @@ export class MemberHandle {
   readonly ready: Promise<readonly string[]>;
   /** Resolves as soon as the member has failed or its thread has died. */
   readonly failed: Promise<JoinError>;
-  /** The latest warning, which says what a start is waiting for. */
+  /** The latest warning, or line that says what a start is waiting for. */
   lastWarning = "";
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
@@ -65,8 +70,10 @@ export class MemberHandle {
     this.ready = ready.promise;
     this.failed = failed.promise;
     this.exited = new Promise((resolve) => worker.once("exit", resolve));
-    worker.on("message", (messages: readonly FromThread[]) => {
-      for (const message of messages) {
+    worker.on("message", (messages: unknown) => {
+      // Under `node --watch`, Node reports the thread's imports on the same port.
+      if (!Array.isArray(messages)) return;
+      for (const message of messages as readonly FromThread[]) {
         if (message.kind === "ready") ready.resolve(message.urls);
         else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
         else if (message.kind === "log") this.write(log, message);
@@ -98,7 +105,9 @@ export class MemberHandle {
   }
 
   private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
-    if (level === "warn") this.lastWarning = message;
+    // Every retry with a wrong secret fails a handshake, and that line does not name the cause.
+    const isVague = fields["event"] === "handshake-failed" && this.lastWarning !== "";
+    if (isWaiting(fields) || (level === "warn" && !isVague)) this.lastWarning = message;
     try {
       log.write(level, message, fields);
     } catch {
