@@ -6,7 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type CallOptions, defineMachine, type Machine, type Member } from "../src/index.ts";
-import { startMember } from "../src/node.ts";
+import { CommandGate } from "../src/machine/command-gate.ts";
+import { makeNodeHost, startMember } from "../src/node.ts";
 import { freePorts } from "./free-ports.ts";
 import { until } from "./until.ts";
 
@@ -31,6 +32,19 @@ const version2 = version1.upgrade({
 });
 
 const options = { timeout: 60_000 };
+
+/** Waits until a member reports this reason why its version is not active. */
+function untilObstacle(
+  one: { waitForVersion(options: CallOptions): Promise<void> },
+  reason: RegExp,
+): Promise<unknown> {
+  return until(() =>
+    one.waitForVersion({ timeoutMs: 0 }).then(
+      () => assert.fail("it switched"),
+      (error: unknown) => reason.test(String(error)),
+    ),
+  );
+}
 
 async function makeCluster(context: TestContext, names: readonly string[]) {
   const ports = await freePorts(names.length);
@@ -125,12 +139,7 @@ test(
     await assert.rejects(c.waitForVersion({ timeoutMs: 300 }), /member b \(\d+\) has version 1/);
 
     await oldB.stop();
-    await until(() =>
-      a.waitForVersion({ timeoutMs: 0 }).then(
-        () => assert.fail("it switched"),
-        (error: unknown) => /member b \(\d+\) does not respond/.test(String(error)),
-      ),
-    );
+    await untilObstacle(a, /member b \(\d+\) does not respond/);
     assert.equal(await session.propose("add", 10), 30);
 
     // b replays the commands of version 1 with the new code, and the leader switches by itself.
@@ -186,3 +195,89 @@ test("a migration that throws is not put into the log", options, async (context)
   assert.equal(await a.propose("add", 1), 1);
   assert.equal(await (await deploy("a", version1)).read((state) => state.total), 1);
 });
+
+test(
+  "a faulty migration that is fixed on one member after the other stops none",
+  options,
+  async (context) => {
+    const deploy = await makeCluster(context, ["a", "b", "c"]);
+    const release = (migrate: (state: { total: number }) => { total: number }) =>
+      version1.upgrade({ migrate, commands: version1.commands });
+    const [broken, fixed] = [
+      release(() => assert.fail("a typo")),
+      release(({ total }) => ({ total: total * 100 })),
+    ];
+    const [, , c] = await Promise.all([deploy("a", broken), deploy("b", broken), deploy("c", broken)]);
+    const add = async (one: typeof c): Promise<number> =>
+      (await one.openSession({ timeoutMs: 30_000 })).propose("add", 1);
+    assert.equal(await add(c), 1);
+    const a = await deploy("a", fixed);
+    await untilObstacle(a, /on member [bc] \(\d+\), the migration to version 2 fails: a typo/);
+    assert.equal(await add(c), 2);
+
+    const b = await deploy("b", fixed);
+    const other = await deploy(
+      "c",
+      release(({ total }) => ({ total: -total })),
+    );
+    await untilObstacle(other, /different results on the members/);
+    // Without a pause, this load would change the state between every trial and its switch.
+    const load = [a, a, a, b, b, b].map(async (one) => {
+      const session = await one.openSession({ timeoutMs: 30_000 });
+      while (one.version === 1) await session.propose("add", 0);
+    });
+    const last = await deploy("c", fixed);
+    await Promise.all([...load, last.waitForVersion({ timeoutMs: 30_000 })]);
+    assert.equal(await add(last), 201);
+  },
+);
+
+test(
+  "a command between the trial of a migration and the switch stops no member",
+  options,
+  async (context) => {
+    const deploy = await makeCluster(context, ["a"]);
+    let onTrial = (): void => assert.fail("the test is not ready");
+    const migrate = ({ total }: { total: number }) => {
+      onTrial();
+      return total === 1 ? assert.fail("an unforeseen state") : { total };
+    };
+    const a = await deploy("a", version1.upgrade({ migrate, commands: version1.commands }));
+    const added = new Promise((resolve) => {
+      onTrial = () => {
+        onTrial = () => undefined;
+        resolve(a.propose("add", 1));
+      };
+    });
+    await untilObstacle(a, /fails: an unforeseen state/);
+    assert.deepEqual([await added, await a.propose("add", 1), a.version], [1, 2, 1]);
+  },
+);
+
+test(
+  "a pause keeps the order of commands, honours their timeouts and signals, and expires",
+  options,
+  async () => {
+    const gate = new CommandGate(makeNodeHost().clock, 3);
+    const passed: string[] = [];
+    const pass = (name: string, callOptions: CallOptions = {}) =>
+      gate.pass(callOptions, async () => passed.push(name));
+    const aborting = new AbortController();
+    gate.pause(60_000);
+    const rejections = [
+      assert.rejects(pass("late", { timeoutMs: 1 }), { code: "timeout", definite: true }),
+      assert.rejects(pass("aborted", { signal: aborting.signal }), { code: "aborted", definite: true }),
+    ];
+    const first = pass("first");
+    await assert.rejects(pass("surplus"), { code: "too-many-requests" });
+    aborting.abort();
+    const second = pass("second");
+    let isRejected = false;
+    const rejected = Promise.all(rejections).finally(() => (isRejected = true));
+    await until(() => isRejected);
+    assert.equal(passed.length, 0);
+    gate.prolong(1);
+    await Promise.all([rejected, first, second, until(() => passed.length === 2)]);
+    assert.deepEqual(passed, ["first", "second"]);
+  },
+);

@@ -267,6 +267,26 @@ test("a migration that fails in the log stops the member before the entry, and c
   assert.deepEqual(checkStateMachine(() => new MachineRunner(fixed), entries).problems, []);
 });
 
+test("a switch that was tried on another state is skipped, whichever code a member has", () => {
+  const broken = holder.upgrade({ migrate: () => assert.fail("it ran"), commands: {} });
+  const fixed = holder.upgrade({ migrate: ({ value }) => ({ values: [value] }), commands: {} });
+  const switchAfter = (changeCount: number) => [
+    { index: 3, term: 1, data: encodeEntry({ kind: "switch", version: 2, changeCount }) },
+  ];
+  assert.equal(Buffer.from(switchAfter(7)[0]?.data ?? []).toString("hex"), "0100020207");
+  const before = new MachineRunner(holder);
+  run(before, "put", 1);
+  run(before, "put", 2);
+  for (const machine of [holder, broken, fixed]) {
+    const runner = restored(machine, before.snapshot());
+    runner.apply(switchAfter(1));
+    assert.equal(runner.digest(), before.digest());
+  }
+  const runner = restored(fixed, before.snapshot());
+  runner.apply(switchAfter(2));
+  assert.equal(runner.activeVersion, 2);
+});
+
 test("mistakes in a definition are reported, by the compiler where it can", () => {
   const commands = {};
   assert.throws(() => defineMachine({ initial: 0 as never, commands }), /initial must be an object/);

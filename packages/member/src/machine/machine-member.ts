@@ -5,6 +5,7 @@
 import type { MemberClock } from "../clock.ts";
 import { type CallOptions, type Member, type ReadOptions, untilAborted } from "../member.ts";
 import { definiteError, MemberError } from "../member-error.ts";
+import { CommandGate } from "./command-gate.ts";
 import type { CommandInput, CommandResult } from "./define-machine.ts";
 import type { MachineOutcome, MachineRunner } from "./machine-runner.ts";
 import { VersionSwitch } from "./version-switch.ts";
@@ -35,6 +36,7 @@ export class MachineMember<State, Commands> {
   private readonly typed: Member<MachineOutcome>;
   private readonly runner: MachineRunner;
   private readonly clock: MemberClock;
+  private readonly gate: CommandGate;
   private readonly versionSwitch: VersionSwitch;
 
   /** Use `startMember`. @internal */
@@ -43,7 +45,8 @@ export class MachineMember<State, Commands> {
     this.typed = member;
     this.runner = runner;
     this.clock = clock;
-    this.versionSwitch = new VersionSwitch(member, runner, clock);
+    this.gate = new CommandGate(clock, member.limits.proposalsMax);
+    this.versionSwitch = new VersionSwitch(member, runner, clock, this.gate);
     this.versionSwitch.start();
   }
 
@@ -61,7 +64,7 @@ export class MachineMember<State, Commands> {
     name: Name,
     ...[input, options = {}]: ProposeArguments<Commands[Name]>
   ): Promise<CommandResult<Commands[Name]>> {
-    return this.send(name, input, options, (entry) => this.typed.propose(entry, options));
+    return this.send(name, input, options, (entry, left) => this.typed.propose(entry, left));
   }
 
   /**
@@ -70,6 +73,10 @@ export class MachineMember<State, Commands> {
    * @throws what the query or that migration throws; MemberError
    */
   read<Value>(query: (state: State) => Value, options: ReadOptions = {}): Promise<Value> {
+    if (typeof query !== "function")
+      return Promise.reject(
+        definiteError("invalid", "read takes a function of the state, such as (state) => state.count"),
+      );
     return this.member.read(() => this.runner.query(query), options);
   }
 
@@ -78,7 +85,7 @@ export class MachineMember<State, Commands> {
     const session = await this.typed.openSession(options);
     return {
       propose: (name, ...[input, callOptions = {}]) =>
-        this.send(name, input, callOptions, (entry) => session.propose(entry, callOptions)),
+        this.send(name, input, callOptions, (entry, left) => session.propose(entry, left)),
       close: () => session.close(),
       // A session that cannot be closed is evicted later.
       [Symbol.asyncDispose]: () => session.close().catch(() => undefined),
@@ -112,7 +119,9 @@ export class MachineMember<State, Commands> {
   async stop(): Promise<void> {
     // Without the snapshot, the next start replays the switch.
     if (this.member.isRunning) await this.versionSwitch.saveSwitch().catch(() => undefined);
-    await this.member.stop();
+    const stopped = this.member.stop();
+    this.gate.resume();
+    await stopped;
   }
 
   /** Calls {@link stop}, for `await using`. */
@@ -123,8 +132,8 @@ export class MachineMember<State, Commands> {
   private async send<Result>(
     name: string,
     input: unknown,
-    { signal }: CallOptions,
-    propose: (entry: Uint8Array) => Promise<MachineOutcome>,
+    options: CallOptions,
+    propose: (entry: Uint8Array, options: CallOptions) => Promise<MachineOutcome>,
   ): Promise<Result> {
     const { runner } = this;
     const { commands, version } = runner.machine;
@@ -136,7 +145,7 @@ export class MachineMember<State, Commands> {
     const entry = runner.encode({ kind: "command", name, input });
     const inactive = `the command ${name} needs version ${version} of the machine, which is not active`;
     if (!runner.has(name)) {
-      await this.requireSwitch(inactive, signal).catch((error: unknown) => {
+      await this.requireSwitch(inactive, options.signal).catch((error: unknown) => {
         // A switch to an intermediate version may be enough.
         if (runner.has(name)) return;
         // Whatever became of the switch, the command was not proposed.
@@ -145,7 +154,7 @@ export class MachineMember<State, Commands> {
           : error;
       });
     }
-    const outcome = await propose(entry);
+    const outcome = await this.gate.pass(options, (left) => propose(entry, left));
     if (outcome.kind === "returned") return outcome.value as Result;
     if (outcome.kind === "unknown") throw definiteError("version-inactive", inactive);
     throw definiteError("command-failed", `the command ${name} failed: ${outcome.message}`, {

@@ -30,6 +30,9 @@ export type MachineOutcome =
   /** The active version has no such command. */
   | { readonly kind: "unknown"; readonly version: number };
 
+/** The state on which a migration was tried, and a digest of its result. It is the same on all members that may switch. */
+export type MigrationTrial = { readonly changeCount: number; readonly digest: string };
+
 const initialBytesMax = 64 * 1024;
 const messageLengthMax = 1000;
 
@@ -65,7 +68,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   private readonly versions: ReturnType<typeof versionsOf>;
   private readonly initial: Uint8Array;
   private state: VersionedState;
-  private hasApplied = false;
+  /** How many commands and switches the cluster has applied. It identifies the state on which a migration was tried. */
+  private changeCount = 0;
   /** The state as a newer version sees it, until the next change. */
   private preview: VersionedState | null = null;
 
@@ -97,7 +101,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
 
   /** Encodes an entry. @throws MemberError `invalid` */
   encode(request: MachineRequest): Uint8Array {
-    return asInvalid(() => encodeEntry(request, this.hasApplied ? null : this.initial));
+    return asInvalid(() => encodeEntry(request, this.changeCount > 0 ? null : this.initial));
   }
 
   /** Runs a query on the state as `machine` sees it. Before the switch to that version, this is a migrated copy. */
@@ -112,12 +116,23 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return this.preview;
   }
 
+  /** Runs the migrations up to a version on a copy of the state. @throws what a migration throws */
+  tryMigration(version: number): MigrationTrial {
+    const { changeCount } = this;
+    const migrated = this.stateFor(this.codeOf(version));
+    // Until the first entry, the members may have different initial states.
+    return { changeCount, digest: changeCount === 0 ? "" : digestOf(encodeState(migrated, "the state")) };
+  }
+
   apply(commands: readonly Command[]): readonly MachineOutcome[] {
     return commands.map(({ data, index }) => {
       // checkCommand has accepted these bytes, so only a later release of Quorate can have written what fails here.
       const { request, initial } = asOwnTrouble(() => decodeEntry(data));
-      if (initial !== null && !this.hasApplied) this.adopt(initial);
-      this.hasApplied = true;
+      // The log alone decides this, so members without the version skip the entry too, and so does a replay with other code.
+      if (request.kind === "switch" && (request.changeCount ?? this.changeCount) !== this.changeCount)
+        return { kind: "returned", value: this.state.version };
+      if (initial !== null && this.changeCount === 0) this.adopt(initial);
+      this.changeCount++;
       this.preview = null;
       return request.kind === "switch"
         ? this.switchTo(request.version, index)
@@ -130,7 +145,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   }
 
   snapshot(): Uint8Array {
-    return encodeSnapshot(this.state, this.hasApplied);
+    return encodeSnapshot(this.state, this.changeCount);
   }
 
   restore(): SnapshotWriter {
@@ -138,17 +153,16 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return {
       write: (chunk) => void chunks.raw(chunk),
       finish: () => {
-        const { state, hasApplied } = decodeSnapshot(chunks.view());
+        const { state, changeCount } = decodeSnapshot(chunks.view());
         this.adopt(state);
-        this.hasApplied = hasApplied;
+        this.changeCount = changeCount;
       },
       abort: () => undefined,
     };
   }
 
   digest(): string {
-    const bytes = this.snapshot();
-    return [bytes.length, crc32(bytes), crc32c(bytes)].map((part) => part.toString(16)).join("-");
+    return digestOf(this.snapshot());
   }
 
   private run(name: string, input: unknown, index: number): MachineOutcome {
@@ -172,7 +186,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       } catch (cause) {
         // Skipping the entry would be unsafe: once the migration is fixed, a replay would switch here, and the other members have not.
         throw new MachineVersionError(
-          `the migration to version ${version} of the machine failed at entry ${index}: ${messageOf(cause)}. No member has passed this entry; fix migrate and restart all members`,
+          `the migration to version ${version} of the machine failed at entry ${index}: ${messageOf(cause)}; fix migrate, and restart the members that stopped here`,
           { cause },
         );
       }
@@ -217,6 +231,10 @@ function migrate(state: VersionedState, machine: MachineVersion): VersionedState
     value = copyValue("the migrated state", migrated);
   }
   return { version: machine.version, value };
+}
+
+function digestOf(bytes: Uint8Array): string {
+  return [bytes.length, crc32(bytes), crc32c(bytes)].map((part) => part.toString(16)).join("-");
 }
 
 /** The text of whatever was thrown. Never throws. */

@@ -62,8 +62,13 @@ class Transaction implements ProxyHandler<object> {
     } finally {
       this.isOpen = false;
     }
-    // It is rejected below. Its own failure must not end the process as an unhandled rejection.
-    if (result instanceof Promise) result.catch(() => undefined);
+    if (result instanceof Promise) {
+      // Its own failure must not end the process as an unhandled rejection.
+      result.catch(() => undefined);
+      throw new TypeError(
+        "the result is an instance of Promise, but commands and queries must be synchronous",
+      );
+    }
     return copyValue("the result", result, { unwrap: this.unwrap });
   }
 

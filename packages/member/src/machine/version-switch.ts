@@ -3,31 +3,60 @@
  *
  * The members are asked, learners included, and every one must respond: a record of what a member once had would be wrong after a
  * rollback. The poll only protects availability. A member that gets older code after it has responded stops at the switch entry.
+ *
+ * A migration that throws in the log must stop its member: if the entry were skipped, a replay with a fixed migration would switch
+ * where the others have not. So it is kept out of the log. The members pause their commands, each tries its own code on its own state,
+ * and the entry names that state. If a command has changed it after all, every member skips the entry.
  */
 
 import { ByteWriter } from "@quorate/bytes";
 import type { MemberClock } from "../clock.ts";
 import { ByteReader, FormatError } from "../format.ts";
 import type { Member } from "../member.ts";
-import { MemberError } from "../member-error.ts";
+import { definiteError, MemberError } from "../member-error.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
-import { type MachineOutcome, type MachineRunner, messageOf } from "./machine-runner.ts";
+import type { CommandGate } from "./command-gate.ts";
+import { type MachineOutcome, type MachineRunner, type MigrationTrial, messageOf } from "./machine-runner.ts";
 
 const pollEveryMs = 250;
 const responseTimeoutMs = 1000;
 /** A trial migration copies the whole state, so a failed one is not repeated at every poll. */
 const retryMigrationMs = 5000;
+/** Leaves time for commands between two pauses. */
+const retrySwitchMs = 1000;
+/** A pause ends by itself, in case the member that requested it has failed. */
+const pauseMs = 2500;
+const trialTimeoutMs = 20_000;
+
+/** A request is one of these numbers and a version. */
+const requestKind = { version: 0, pause: 1, trial: 2, resume: 3 } as const;
+
+/** Why a switch did not happen, and how long to wait before the next attempt. */
+type Obstacle = { readonly reason: string; readonly retryMs: number };
+
+const changedMeanwhile: Obstacle = {
+  reason: "commands changed the state while the migration was tried",
+  retryMs: retrySwitchMs,
+};
 
 /** Responds to the other members' polls and, while its code is newer than the active version, tries to switch. */
 export class VersionSwitch {
   private readonly member: Member<MachineOutcome>;
   private readonly runner: MachineRunner;
   private readonly clock: MemberClock;
+  private readonly gate: CommandGate | null;
   private attempt: Promise<readonly string[]> | null = null;
-  private failedMigration: { readonly reason: string; readonly atMs: number } | null = null;
+  private lastObstacle: { readonly reason: string; readonly untilMs: number } | null = null;
   private snapshotSwitchCount = 0;
 
-  constructor(member: Member<MachineOutcome>, runner: MachineRunner, clock: MemberClock) {
+  /** Without a gate, only this member tries the migration and the entry has no condition. The simulator thus exposes a faulty one. */
+  constructor(
+    member: Member<MachineOutcome>,
+    runner: MachineRunner,
+    clock: MemberClock,
+    gate: CommandGate | null = null,
+  ) {
+    this.gate = gate;
     this.member = member;
     this.runner = runner;
     this.clock = clock;
@@ -35,7 +64,7 @@ export class VersionSwitch {
 
   /** Takes the member's handler for application requests, and polls until the member stops or nothing is left to do. */
   start(): void {
-    this.member.onRequest(async () => new ByteWriter().varint(this.runner.machine.version).copy());
+    this.member.onRequest((_, request) => this.respond(request));
     this.schedule();
   }
 
@@ -82,25 +111,56 @@ export class VersionSwitch {
   }
 
   private async switchOnce(): Promise<readonly string[]> {
-    const { member, runner } = this;
+    const { member, runner, clock } = this;
     const members = await member.read(() => member.members());
     if (!this.isBehind) return [];
-    const responses = await Promise.all(members.map((one) => this.ask(one)));
+    const responses = await Promise.all(members.map((one) => this.askVersion(one)));
     const version = Math.min(runner.machine.version, ...responses.map((response) => response.version));
     if (version > runner.activeVersion) {
-      const failure = this.tryMigration(version);
-      if (failure !== null) return [failure];
-      await member.propose(runner.encode({ kind: "switch", version }));
+      if (this.lastObstacle !== null && clock.now() < this.lastObstacle.untilMs)
+        return [this.lastObstacle.reason];
+      const obstacle = await this.switchTo(version, members);
+      // Another member may have switched meanwhile.
+      if (obstacle !== null && (await member.read(() => runner.activeVersion < version))) {
+        this.lastObstacle = { reason: obstacle.reason, untilMs: clock.now() + obstacle.retryMs };
+        return [obstacle.reason];
+      }
     }
     const lagging = responses.filter((response) => response.version < runner.machine.version);
     return this.isBehind ? lagging.map(({ reason }) => reason) : [];
   }
 
-  private async ask(peer: MemberInfo): Promise<{ readonly version: number; readonly reason: string }> {
+  private async switchTo(version: number, members: readonly MemberInfo[]): Promise<Obstacle | null> {
+    const { member, runner } = this;
     try {
-      const version = new ByteReader(
-        await this.member.request(peer.id, new Uint8Array(), responseTimeoutMs),
-      ).varint();
+      // Most faulty migrations fail here, before any command is paused.
+      runner.stateFor(runner.codeOf(version));
+    } catch (error) {
+      return { reason: describeFailure(version, error), retryMs: retryMigrationMs };
+    }
+    if (this.gate === null) {
+      await member.propose(runner.encode({ kind: "switch", version }));
+      return null;
+    }
+    const requestAll = (kind: number): Promise<unknown> =>
+      Promise.allSettled(members.map((peer) => this.request(peer, kind, version, responseTimeoutMs)));
+    try {
+      await requestAll(requestKind.pause);
+      const agreed = agreementOf(
+        version,
+        await Promise.all(members.map((peer) => this.askForTrial(peer, version))),
+      );
+      if ("reason" in agreed) return agreed;
+      await member.propose(runner.encode({ kind: "switch", version, changeCount: agreed.changeCount }));
+      return runner.activeVersion < version ? changedMeanwhile : null;
+    } finally {
+      await requestAll(requestKind.resume);
+    }
+  }
+
+  private async askVersion(peer: MemberInfo): Promise<{ readonly version: number; readonly reason: string }> {
+    try {
+      const version = (await this.request(peer, requestKind.version, 0, responseTimeoutMs)).varint();
       return { version, reason: `member ${describeMember(peer)} has version ${version}` };
     } catch (error) {
       if (!(error instanceof MemberError || error instanceof FormatError)) throw error;
@@ -108,18 +168,74 @@ export class VersionSwitch {
     }
   }
 
-  /** A migration that fails in the log stops every member, so it first runs on a copy. Returns the failure, or null. */
-  private tryMigration(version: number): string | null {
-    const { failedMigration, runner, clock } = this;
-    if (failedMigration !== null && clock.now() - failedMigration.atMs < retryMigrationMs)
-      return failedMigration.reason;
+  private async askForTrial(peer: MemberInfo, version: number): Promise<MigrationTrial | Obstacle> {
     try {
-      runner.stateFor(runner.codeOf(version));
-      return null;
+      const response = await this.request(peer, requestKind.trial, version, trialTimeoutMs);
+      return { changeCount: response.varint(), digest: response.exactText() };
     } catch (error) {
-      const reason = `the migration to version ${version} fails: ${messageOf(error)}`;
-      this.failedMigration = { reason, atMs: clock.now() };
-      return reason;
+      if (!(error instanceof MemberError || error instanceof FormatError)) throw error;
+      const hasFailed = error instanceof MemberError && error.code === "version-inactive";
+      return {
+        reason: `on member ${describeMember(peer)}, ${hasFailed ? "" : "the migration could not be tried: "}${error.message}`,
+        retryMs: hasFailed ? retryMigrationMs : retrySwitchMs,
+      };
     }
   }
+
+  private async request(
+    peer: MemberInfo,
+    kind: number,
+    version: number,
+    timeoutMs: number,
+  ): Promise<ByteReader> {
+    const request = new ByteWriter().varint(kind).varint(version).copy();
+    return new ByteReader(await this.member.request(peer.id, request, timeoutMs));
+  }
+
+  private async respond(request: Uint8Array): Promise<Uint8Array> {
+    const reader = new ByteReader(request);
+    const [kind, version] = [reader.varint(), reader.varint()];
+    if (kind === requestKind.trial) {
+      const { changeCount, digest } = await this.member.read(() => this.runTrial(version));
+      return new ByteWriter().varint(changeCount).text(digest).copy();
+    }
+    if (kind === requestKind.pause) {
+      this.gate?.pause(pauseMs);
+      await this.gate?.drain();
+    } else if (kind === requestKind.resume) this.gate?.resume();
+    return new ByteWriter().varint(this.runner.machine.version).copy();
+  }
+
+  /** @throws MemberError `version-inactive` */
+  private runTrial(version: number): MigrationTrial {
+    const startedMs = this.clock.now();
+    try {
+      const trial = this.runner.tryMigration(version);
+      // A large state takes long, and perhaps longer on the other members.
+      this.gate?.prolong(pauseMs + this.clock.now() - startedMs);
+      return trial;
+    } catch (error) {
+      throw definiteError("version-inactive", describeFailure(version, error));
+    }
+  }
+}
+
+/** The trial that all members have in common, or why there is none. */
+function agreementOf(
+  version: number,
+  responses: readonly (MigrationTrial | Obstacle)[],
+): MigrationTrial | Obstacle {
+  const obstacle = responses.find((response) => "reason" in response);
+  if (obstacle !== undefined) return obstacle;
+  const [first, ...others] = responses as readonly [MigrationTrial, ...MigrationTrial[]];
+  if (others.some(({ changeCount }) => changeCount !== first.changeCount)) return changedMeanwhile;
+  if (others.every(({ digest }) => digest === first.digest)) return first;
+  return {
+    reason: `the migration to version ${version} has different results on the members; it must be deterministic, and the same on all`,
+    retryMs: retryMigrationMs,
+  };
+}
+
+function describeFailure(version: number, error: unknown): string {
+  return `the migration to version ${version} fails: ${messageOf(error)}`;
 }
