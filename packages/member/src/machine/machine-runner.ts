@@ -72,6 +72,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   private changeCount = 0;
   /** The state as a newer version sees it, until the next change. */
   private preview: VersionedState | null = null;
+  /** The digest of the preview, since several members may request a trial at once. */
+  private readonly digests = new WeakMap<VersionedState, string>();
 
   /** @throws MemberError `invalid` */
   constructor(machine: MachineVersion) {
@@ -121,7 +123,10 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     const { changeCount } = this;
     const migrated = this.stateFor(this.codeOf(version));
     // Until the first entry, the members may have different initial states.
-    return { changeCount, digest: changeCount === 0 ? "" : digestOf(encodeState(migrated, "the state")) };
+    if (changeCount === 0) return { changeCount, digest: "" };
+    const digest = this.digests.get(migrated) ?? digestOf(encodeState(migrated, "the state"));
+    if (migrated === this.preview) this.digests.set(migrated, digest);
+    return { changeCount, digest };
   }
 
   apply(commands: readonly Command[]): readonly MachineOutcome[] {
@@ -133,7 +138,8 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         return { kind: "returned", value: this.state.version };
       if (initial !== null && this.changeCount === 0) this.adopt(initial);
       this.changeCount++;
-      this.preview = null;
+      // The members have compared the result of the trial, and a second migration would only prolong their pause.
+      if (request.kind !== "switch" || request.changeCount === undefined) this.preview = null;
       return request.kind === "switch"
         ? this.switchTo(request.version, index)
         : this.run(request.name, request.input, index);
@@ -182,7 +188,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     if (version > this.state.version) {
       const machine = this.codeOf(version);
       try {
-        this.state = migrate(this.state, machine);
+        this.state = this.stateFor(machine);
       } catch (cause) {
         // Skipping the entry would be unsafe: once the migration is fixed, a replay would switch here, and the other members have not.
         throw new MachineVersionError(
@@ -192,6 +198,7 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
       }
       this.switchCount++;
     }
+    this.preview = null;
     return { kind: "returned", value: this.state.version };
   }
 
