@@ -12,7 +12,9 @@ export function checkInteger(
   most = Number.MAX_SAFE_INTEGER,
 ): number {
   if (Number.isSafeInteger(value) && value >= least && value <= most) return value;
-  const range = most === Number.MAX_SAFE_INTEGER ? `of at least ${least}` : `from ${least} to ${most}`;
+  const isOpen =
+    most === Number.MAX_SAFE_INTEGER && least >= 0 && !(typeof value === "number" && value > most);
+  const range = isOpen ? `of at least ${least}` : `from ${least} to ${most}`;
   throw new ClientError("invalid", `${name} must be an integer ${range}, not ${describe(value)}`);
 }
 
@@ -45,7 +47,15 @@ export function checkFunction(name: string, value: unknown): void {
     throw new ClientError("invalid", `${name} must be a function, not ${describe(value)}`);
 }
 
+/** Throws ClientError `invalid` unless the value is an AbortSignal or absent. */
+export function checkSignal(value: AbortSignal | undefined): void {
+  if (value === undefined || value === null || typeof value.addEventListener === "function") return;
+  const remedy = "for an AbortController, pass its signal";
+  throw new ClientError("invalid", `signal must be an AbortSignal, not ${describe(value)}`, { remedy });
+}
+
 function describe(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
+  if (typeof value === "bigint") return `${value}n`;
   return typeof value === "object" && value !== null ? "an object" : String(value);
 }

@@ -75,7 +75,7 @@ export class Client implements AsyncDisposable {
     this.watches = new WatchHub(caller);
     this.leases = new LeaseHub(caller);
     this.deps = { caller, watches: this.watches, leases: this.leases };
-    this.coordinator = new Coordinator(caller, this.watches);
+    this.coordinator = new Coordinator(caller);
     this.cluster = new Cluster(caller);
     this.maintenance = new Maintenance(caller);
     this.auth = new Auth(caller);
@@ -333,6 +333,7 @@ export class Client implements AsyncDisposable {
     const reason =
       cause === undefined ? closedError() : new ClientError("lease-lost", cause.message, { cause });
     this.watches.close();
+    this.coordinator.watches.close();
     this.leases.close(reason);
     this.coordinator.leases.close(reason);
     this.caller.close();

@@ -153,7 +153,10 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
         dying.destroy(new Error("killed"));
         assert.equal(abortCode(signal), "lost");
         const resumed = Promise.withResolvers<JobContext>();
-        await using schedule = replicas()[2].schedule(delivery, everySecond, resumed.resolve, options);
+        await using schedule = replicas()[2].schedule(delivery, everySecond, resumed.resolve, {
+          ...options,
+          ttlSeconds: 60,
+        });
         const next = await resumed.promise;
         if (delivery === "at-least-once") assert.deepEqual([next.slot, next.attempt], [slot, 2]);
         else assert.ok(next.slot > slot && next.attempt === 1);
@@ -190,6 +193,42 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
           [slot, 1, "failed", "no luck"],
         ],
       );
+    });
+
+    test("a schedule whose record is deleted repeats no slot", async () => {
+      const [client] = replicas();
+      const slots: number[] = [];
+      const job = ({ slot }: JobContext) => slots.push(slot.getTime());
+      await using schedule = client.schedule("deleted", everySecond, job, { delivery: "at-least-once" });
+      await until(async () => (await schedule.status()).runs[0]?.status === "succeeded");
+      await client.delete("/quorate/schedule/deleted/state");
+      const count = slots.length;
+      await until(() => slots.length > count);
+      assert.ok((slots[count] ?? 0) > (slots[0] ?? 0));
+    });
+
+    test("an error without a text, and an onError that rejects, do not end the process", async () => {
+      const reported = Promise.withResolvers<void>();
+      const job = (): never => {
+        throw Object.assign(new Error(), { message: undefined });
+      };
+      const onError = async (): Promise<never> => {
+        reported.resolve();
+        throw new Error("this warning is expected");
+      };
+      await using schedule = replicas()[0].schedule("odd errors", everySecond, job, { onError });
+      await reported.promise;
+      await until(async () => (await schedule.status()).runs.at(-1)?.status === "failed");
+    });
+
+    test("a semaphore rejects a wrong signal, and its client still closes", async (context) => {
+      const client = await extra(context);
+      const signal = new AbortController() as never;
+      await assert.rejects(client.semaphore("x", { limit: 1 }).acquire({ signal }), {
+        code: "invalid",
+        message: /signal must be an AbortSignal/,
+      });
+      await client.close();
     });
 
     test("a semaphore never has more holders than permits", async () => {
@@ -269,6 +308,44 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
       await maps[1]?.update("brief", (value) => value && value + 1);
       await until(() => maps.every((map) => map.get("sum") === 12 && !map.has("brief")));
       for (const map of maps) map.close();
+    });
+
+    test("a map returns the lease of an entry that any replica overwrites, and no other lease", async () => {
+      const [a, b] = replicas();
+      await using map = await a.map<number>("beats", { ttlSeconds: 3_600 });
+      const key = "/quorate/map/beats/beat";
+      await using foreign = await b.lease({ ttlSeconds: 3_600 });
+      await b.put(key, "0", { lease: foreign });
+      const leases: bigint[] = [];
+      for (const write of [
+        () => map.set("beat", 1),
+        () => map.update("beat", () => 2),
+        () => map.set("beat", 3),
+      ]) {
+        await write();
+        leases.push((await b.get(key))?.lease ?? 0n);
+      }
+      const remaining = async (): Promise<bigint[]> =>
+        (await b.leaseIds()).filter((id) => leases.includes(id));
+      await until(async () => (await remaining()).length === 1);
+      assert.equal((await b.get(key))?.text(), "3");
+      await b.put(key, "4");
+      await until(async () => (await remaining()).length === 0);
+      assert.ok((await b.leaseIds()).includes(foreign.id));
+    });
+
+    test("a map rejects values that JSON would change", async () => {
+      await using map = await replicas()[0].map("odd values");
+      for (const value of [
+        new Date(Number.NaN),
+        [undefined],
+        Buffer.from("a"),
+        { error: new Error("a") },
+        /a/,
+      ])
+        await assert.rejects(map.set("a", value), { code: "invalid", message: /cannot be stored as JSON/ });
+      await map.set("a", { at: new Date(0), absent: undefined });
+      assert.deepEqual(map.get("a"), { at: "1970-01-01T00:00:00.000Z" });
     });
 
     test("a map's schema rejects bad writes, and hides bad values that others have stored", async () => {
@@ -410,7 +487,9 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
           () => client.semaphore("x", { limit: 2 }).acquire({ weight: 3 }),
           /weight must be an integer from 1 to 2/,
         ],
+        [() => client.singleton("x", job, { onError: console as never }), /onError must be a function/],
         [() => client.counter("x").add(0.5), /amount must be an integer/],
+        [() => client.counter("x").add(1n as never), /amount must be an integer from -\d+ to \d+, not 1n/],
         [() => client.rateLimit("x", { limit: 5, windowMs: 60 }), /windowMs must be an integer from 100/],
       ];
       for (const [call, message] of cases)

@@ -20,6 +20,7 @@ function scheduler(
   options: Partial<ScheduleRules> = {},
   stored: ScheduleState | null = null,
   sinceMinute = 0,
+  doneMinute = 0,
 ) {
   const { cron = "*/10 * * * *" } = options;
   const defaults = {
@@ -36,6 +37,7 @@ function scheduler(
       replica: "a",
       lease: "1",
       sinceMs: sinceMinute * minute,
+      doneMs: doneMinute * minute,
       isRegistered: true,
       mayClaim: true,
     };
@@ -149,4 +151,12 @@ test("a damaged record, or one of a later format, is not read", () => {
   const changes = [{ version: 2 }, { cursor: "1" }, { cursor: 9e15 }, { active: null }, { history: [null] }];
   for (const change of changes) assert.equal(parseState(JSON.stringify({ ...state(), ...change })), null);
   assert.equal(parseState("null"), null);
+});
+
+test("after a restore, only at-least-once repeats the slots that a replica has seen run", () => {
+  const backup = scheduler();
+  assert.deepEqual([backup.at(10), backup.end(10)], ["10#1", null]);
+  const once = scheduler({ missed: "all" }, backup.state(), 0, 30);
+  assert.deepEqual([once.at(35), once.state().cursor, once.at(40)], [null, 30 * minute, "40#1"]);
+  assert.equal(scheduler({ missed: "all", delivery: "at-least-once" }, backup.state(), 0, 30).at(35), "20#1");
 });

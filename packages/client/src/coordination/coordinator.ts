@@ -3,19 +3,20 @@
  */
 
 import { inspect } from "node:util";
-import { checkInteger, checkText } from "../arguments.ts";
+import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { type Clock, pause, type Random } from "../clock.ts";
 import { LeaseHub } from "../leases/lease.ts";
-import type { WatchHub } from "../watches/watch-hub.ts";
+import { WatchHub } from "../watches/watch-hub.ts";
+import { messageOf } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
 
 /** The first part of a primitive's keys, after the client's prefix. */
 export type Kind = "singleton" | "schedule" | "semaphore" | "map" | "counter" | "rate-limit";
 
 /** Receives the errors of background work. */
-export type ErrorListener = (error: Error) => void;
+export type ErrorListener = (error: Error) => unknown;
 
 /** A primitive with background work, which ends before the client closes. `stop` never rejects. */
 export type Task = { stop(): Promise<void> };
@@ -47,10 +48,11 @@ export class Coordinator {
   private readonly shared = new Map<string, unknown>();
   private stopping: Promise<void> | null = null;
 
-  constructor(caller: Caller, watches: WatchHub) {
+  constructor(caller: Caller) {
     const { clock, random, coordination } = caller.settings;
     this.caller = caller;
-    this.watches = watches;
+    // After a restore the primitives read everything again, so they can continue in the new cluster.
+    this.watches = new WatchHub(caller, { followsNewCluster: true });
     this.leases = new LeaseHub(caller, trustedTtlShare);
     this.history = new HistoryLimit(caller);
     this.clock = clock;
@@ -115,15 +117,13 @@ export class Coordinator {
       cause instanceof Error ? cause : new Error(typeof cause === "string" ? cause : inspect(cause));
     const { emit, hasEventListener } = this.caller.settings;
     if (listener !== undefined) {
-      try {
-        listener(error);
-      } catch (thrown) {
-        this.report(`onError of ${subject}`, thrown);
-      }
+      const call = async (): Promise<unknown> => listener(error);
+      call().catch((thrown: unknown) => this.report(`onError of ${subject}`, thrown));
     } else if (hasEventListener) emit({ type: "callback-failed", callback: subject, error });
     else {
       const detail = error instanceof ClientError ? undefined : error.stack;
-      const text = error.message.includes(subject) ? error.message : `${subject}: ${error.message}`;
+      const message = messageOf(error);
+      const text = message.includes(subject) ? message : `${subject}: ${message}`;
       process.emitWarning(text, { code: "QUORATE_COORDINATION", detail });
     }
   }
@@ -136,6 +136,12 @@ export class Coordinator {
     await pause(this.clock, timeoutMs, settled.signal);
     return settled.signal.aborted;
   }
+}
+
+/** Checks a primitive's `onError`. Throws ClientError `invalid`. */
+export function checkErrorListener(listener: ErrorListener | undefined): ErrorListener | undefined {
+  if (listener !== undefined) checkFunction("onError", listener);
+  return listener;
 }
 
 /** Calls the listener when the signal is aborted, or at once if it already is. Returns the function that cancels this. */

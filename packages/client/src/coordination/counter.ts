@@ -112,7 +112,7 @@ export class Counter {
       try {
         await this.write(additions);
       } catch (cause) {
-        const error = explain(cause, this.subject);
+        const error = explain(cause, this.subject, { isWrite: true });
         for (const { result } of additions) result.reject(error);
       }
     } while (this.waiting.length > 0);

@@ -2,21 +2,40 @@
  * The errors of the coordination primitives.
  */
 
+import { inspect } from "node:util";
 import { ClientError, type ClientErrorCode, toClientError } from "../client-error.ts";
 
 const unreachable: ReadonlySet<ClientErrorCode> = new Set(["unavailable", "no-leader", "timeout", "learner"]);
 
-/** Reports every way in which a majority can be out of reach as `no-quorum`. `subject` names the primitive. */
-export function explain(cause: unknown, subject: string): ClientError {
+const checkCluster = "check the cluster's health, and the connections to its members";
+
+/**
+ * Reports every way in which a majority can be out of reach as `no-quorum`, and names the primitive, `subject`, if a
+ * permission is missing. Only the caller of a write is advised to find out whether it has happened.
+ */
+export function explain(cause: unknown, subject: string, { isWrite = false } = {}): ClientError {
   const error = toClientError(cause);
-  if (!unreachable.has(error.code)) return error;
-  const { outcome, endpoint } = error;
-  return new ClientError("no-quorum", `${subject} cannot reach a majority of the cluster: ${error.message}`, {
-    outcome,
-    endpoint,
-    isTransient: true,
-    cause: error,
-  });
+  const { code, message, outcome, endpoint, grpcCode, serverText } = error;
+  const problem = error.remedy === "" ? message : message.slice(0, -`; ${error.remedy}`.length);
+  if (code === "permission-denied") {
+    const remedy = "let the user read and write the keys under coordination.prefix, by default /quorate/";
+    const details = { outcome, endpoint, grpcCode, serverText, remedy, cause: error };
+    return new ClientError(code, `${subject} cannot use its keys: ${problem}`, details);
+  }
+  if (!unreachable.has(code)) return error;
+  const remedy = outcome === "unknown" && !isWrite ? checkCluster : error.remedy;
+  const details = { outcome, endpoint, remedy, isTransient: true, cause: error };
+  return new ClientError(
+    "no-quorum",
+    `${subject} cannot reach a majority of the cluster: ${problem}`,
+    details,
+  );
+}
+
+/** The text of any thrown value. Some libraries replace an error's message with an object. */
+export function messageOf(thrown: unknown): string {
+  const message: unknown = thrown instanceof Error ? thrown.message : thrown;
+  return typeof message === "string" ? message : inspect(message);
 }
 
 /** The error for something that was held and may now belong to another replica. */

@@ -26,10 +26,10 @@ export class HistoryLimit {
   /** Records a write of `key`. */
   noteWrite(key: string, revision: number): void {
     const { keepRevisions } = this.caller.settings.coordination;
-    // A short-lived process checks too.
+    // A short-lived process checks too. A restore can lower the revision.
     if (
       this.checkedRevision === 0 ||
-      revision - this.checkedRevision >= (keepRevisions ?? revisionsBeforeWarning) / 2
+      Math.abs(revision - this.checkedRevision) >= (keepRevisions ?? revisionsBeforeWarning) / 2
     ) {
       this.checkedRevision = revision;
       // `compacted` is the good result, and any other failure is retried at the next check.

@@ -4,20 +4,28 @@
 
 import { ClientError } from "../client-error.ts";
 
+/** Classes whose contents JSON leaves out. */
+const opaqueClasses = [Map, Set, Promise, Error, RegExp, ArrayBuffer];
+
 /** Encodes a value. A Date becomes its ISO text. Throws ClientError `invalid` for what JSON would drop or distort. */
 export function encodeJson(value: unknown, subject: string): string {
   const reject = (what: string, cause?: unknown): never => {
     const remedy = "use objects, arrays, strings, finite numbers, booleans and null";
     throw new ClientError("invalid", `${subject} cannot be stored as JSON: ${what}`, { remedy, cause });
   };
-  if (value === undefined) reject("it is undefined");
   try {
-    return JSON.stringify(value, (_, part: unknown) => {
+    return JSON.stringify(value, function (this: Record<string, unknown>, key, part: unknown) {
+      // `part` is the result of `toJSON`.
+      const original = this[key];
+      if (part === undefined && original === value) reject("it is undefined");
+      if (part === undefined && Array.isArray(this)) reject("it has undefined in an array");
+      if (original instanceof Date && part === null) reject("it has an invalid Date");
+      if (ArrayBuffer.isView(original)) reject(`it has a ${original.constructor.name}`);
       if (typeof part === "number" && !Number.isFinite(part)) reject(`it has the number ${part}`);
       if (typeof part === "function" || typeof part === "symbol" || typeof part === "bigint")
         reject(`it has a ${typeof part}`);
-      if (part instanceof Map || part instanceof Set || part instanceof Promise || ArrayBuffer.isView(part))
-        reject(`it has a ${part.constructor.name}`);
+      const opaque = opaqueClasses.find((kind) => part instanceof kind);
+      if (opaque !== undefined) reject(`it has an instance of ${opaque.name}`);
       return part;
     });
   } catch (error) {

@@ -124,7 +124,8 @@ export class Mirror {
       const storeRevision = await this.probe(leftMs, signal);
       if (storeRevision === null) return;
       if (storeRevision >= revision) target = Math.min(target, storeRevision);
-      await this.until(() => this.revision !== revision, Math.min(syncRetryMs, leftMs), signal);
+      const hasNews = (): boolean => this.revision !== revision || this.revision >= target;
+      await this.until(hasNews, Math.min(syncRetryMs, leftMs), signal);
     }
   }
 

@@ -32,7 +32,7 @@ export type RateLimitOptions = {
   readonly batchSize?: number;
   /** Distinct keys per window on this replica, which bounds memory and the store. A further key fails with `busy`; default 100,000. */
   readonly keysMax?: number;
-  /** How long a write may take before the requests that wait for it fail with `no-quorum`; default 2,000. */
+  /** How long a request waits for the store before it fails with `no-quorum`, or with `busy` in a long queue; default 2,000. */
   readonly timeoutMs?: number;
 };
 
@@ -56,6 +56,8 @@ const optionNames: OptionNames<RateLimitOptions> = {
   timeoutMs: true,
 };
 
+/** How often per `timeoutMs` the waiting requests are checked. */
+const expiryChecks = 20;
 const waitingMax = 100_000;
 /** etcd allows 128 operations in a transaction. */
 const bucketsPerTxnMax = 100;
@@ -111,6 +113,8 @@ export class RateLimiter {
   private failure: ClientError | null = null;
   private lease: { readonly id: bigint; readonly endMs: number; writes: number } | null = null;
   private isWatching = false;
+  private writeStartMs = 0;
+  private cancelExpiry: () => void = () => undefined;
 
   /** Use `client.rateLimit`. */
   constructor(coordinator: Coordinator, name: string, options: RateLimitOptions) {
@@ -229,7 +233,10 @@ export class RateLimiter {
     this.isRefilling = true;
     // Lets the requests of the same task join.
     await Promise.resolve();
-    while (this.hungry.size > 0) {
+    for (let writes = 0; this.hungry.size > 0; writes++) {
+      this.writeStartMs = this.coordinator.clock.nowMs();
+      // The requests of the first write are no older than it, and get its error.
+      if (writes === 1) this.expireRequests();
       const buckets: Bucket[] = [];
       const keys = new Set<string>();
       for (const bucket of this.hungry) {
@@ -250,6 +257,7 @@ export class RateLimiter {
         else this.failAll(error);
       }
     }
+    this.cancelExpiry();
     this.isRefilling = false;
   }
 
@@ -332,6 +340,29 @@ export class RateLimiter {
         request.result.reject(busyError(`${this.subject} is busy: no decision within ${this.timeoutMs} ms`));
     }
     if (bucket.waiting.length > 0) this.hungry.add(bucket);
+  }
+
+  /** Regularly fails the requests that have waited for `timeoutMs` behind other writes. */
+  private expireRequests(): void {
+    const { clock } = this.coordinator;
+    this.cancelExpiry = clock.after(this.timeoutMs / expiryChecks, () => {
+      const nowMs = clock.nowMs();
+      const text = `no decision within ${this.timeoutMs} ms`;
+      // A write that has only just begun says nothing about the cluster.
+      const error =
+        nowMs - this.writeStartMs < this.timeoutMs / 2
+          ? busyError(`${this.subject} is busy: ${text}`)
+          : explain(new ClientError("timeout", text, { outcome: "unknown" }), this.subject);
+      for (const bucket of this.hungry) {
+        const expired = bucket.waiting.filter(({ endMs }) => endMs <= nowMs);
+        if (expired.length === 0) continue;
+        bucket.waiting = bucket.waiting.filter(({ endMs }) => endMs > nowMs);
+        this.waitingCount -= expired.length;
+        for (const { result } of expired) result.reject(error);
+        if (bucket.waiting.length === 0) this.hungry.delete(bucket);
+      }
+      this.expireRequests();
+    });
   }
 
   private failAll(error: ClientError): void {

@@ -3,7 +3,7 @@
  */
 
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
-import { checkFunction, checkInteger } from "../arguments.ts";
+import { checkFunction, checkInteger, checkSignal } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { op } from "../keys/operation.ts";
@@ -121,7 +121,8 @@ export class Semaphore {
     warnOfUnknownOptions("acquire", options, acquireOptionNames);
     const { coordinator } = this;
     const weight = checkInteger("weight", options.weight ?? 1, 1, this.limit);
-    const { waitMs = Number.POSITIVE_INFINITY } = options;
+    const { waitMs = Number.POSITIVE_INFINITY, signal } = options;
+    checkSignal(signal);
     if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
     const canceled = new AbortController();
     const acquired = Promise.withResolvers<Permit | null>();
@@ -133,7 +134,6 @@ export class Semaphore {
         await permit?.release();
       },
     });
-    const { signal } = options;
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
     const { queue, leave } = this.enter();
     const finish = (): void => {

@@ -11,7 +11,8 @@ import { get, put, remove } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
-import type { Coordinator, ErrorListener } from "./coordinator.ts";
+import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
+import { type EntryLease, EntryLeases } from "./entry-leases.ts";
 import { busyError, explain } from "./errors.ts";
 import { grantExpiringLease } from "./expiring-lease.ts";
 import { encodeJson, freeze } from "./json-value.ts";
@@ -70,6 +71,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly options: SharedMapOptions<Value, Input>;
   private readonly staleAfterMs: number;
   private readonly mirror: Mirror;
+  private readonly leases: EntryLeases;
   private readonly cache = new Map<string, Value>();
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
   private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
@@ -103,11 +105,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
         "schema must implement Standard Schema, as those of Zod, Valibot and ArkType do",
       );
     if (options.ttlSeconds !== undefined) checkInteger("ttlSeconds", options.ttlSeconds, 1, ttlSecondsMax);
+    checkErrorListener(options.onError);
     this.staleAfterMs = checkInteger("staleAfterMs", options.staleAfterMs ?? 5_000, 300);
     this.name = name;
     this.coordinator = coordinator;
     this.subject = `map "${name}"`;
     this.options = options;
+    this.leases = new EntryLeases(coordinator.caller);
     this.mirror = new Mirror(coordinator, this.prefix, {
       probeEveryMs: this.staleAfterMs / 3,
       beforeChanges: (changes) => this.apply(changes),
@@ -152,9 +156,10 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.write(key, async (storeKey) => {
       const { text } = await this.encode(key, value);
-      const { revision } = await this.withLease(options, (lease) =>
-        put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease }),
-      );
+      const { revision } = await this.withLease(key, options, async (lease) => ({
+        ...(await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })),
+        succeeded: true,
+      }));
       return revision;
     });
   }
@@ -173,6 +178,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   /**
    * Replaces an entry atomically, and resolves to its new value. `change` gets the store's current value, and returns
    * undefined to delete the entry. It is called again if another replica wrote in between, so it must have no side effects.
+   * Updates of one key in one process wait for each other, so `change` must not wait for another.
    * @throws the error of `change`; ClientError `busy` if other writers prevail for the client's `requestTimeoutMs`
    */
   async update(
@@ -244,7 +250,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     const { mirror } = this;
     if (mirror.signal.aborted) throw new ClientError("closed", `${this.subject} is closed`);
     const revision = await perform(storeKey).catch((error: unknown) => {
-      throw error instanceof ClientError ? explain(error, this.subject) : error;
+      throw error instanceof ClientError ? explain(error, this.subject, { isWrite: true }) : error;
     });
     // The write has succeeded, so a cache that cannot follow is no error. It has become stale by then.
     if (revision === null) await mirror.sync(this.staleAfterMs).catch(() => undefined);
@@ -277,7 +283,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
           .else(op.get(storeKey))
           .commit();
       };
-      const result = await (next === null ? replace(null) : this.withLease(options, replace));
+      const result = await (next === null ? replace(null) : this.withLease(key, options, replace));
       if (result.succeeded) return { revision: result.revision, value: next?.value };
       if (clock.nowMs() >= endMs)
         throw busyError(
@@ -291,7 +297,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   /** Calls `write` with a new lease if the entry has a TTL, and again if that lease has expired before the write arrives. */
-  private async withLease<Result>(
+  private async withLease<Result extends { readonly succeeded: boolean; readonly revision: number }>(
+    key: string,
     { ttlSeconds = this.options.ttlSeconds }: { readonly ttlSeconds?: number | undefined },
     write: (lease: bigint | null) => Promise<Result>,
   ): Promise<Result> {
@@ -299,7 +306,14 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
     for (let attempt = 1; attempt <= leaseAttemptsMax; attempt++) {
       try {
-        return await write(await grantExpiringLease(this.coordinator.caller, ttlSeconds, {}));
+        const endMs = this.coordinator.clock.nowMs() + ttlSeconds * 1_000;
+        const id = await grantExpiringLease(this.coordinator.caller, ttlSeconds, {});
+        const { revision } = this.mirror;
+        const result = await write(id);
+        if (!result.succeeded) this.leases.release({ id, endMs });
+        // After a restore the mirror can be ahead of the store, and then says nothing about this write.
+        else if (result.revision > revision) void this.trackLease(key, { id, endMs }, result.revision);
+        return result;
       } catch (error) {
         if (toClientError(error).code !== "lease-not-found") throw error;
       }
@@ -308,6 +322,14 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       "timeout",
       `${leaseAttemptsMax} writes took longer than the TTL of ${ttlSeconds} s`,
     );
+  }
+
+  /** Waits until the mirror has the write, so that only later changes can replace its lease. */
+  private async trackLease(key: string, lease: EntryLease, revision: number): Promise<void> {
+    const { mirror } = this;
+    if (!(await mirror.until(() => mirror.revision >= revision, this.staleAfterMs))) return;
+    if (mirror.get(this.prefix + key)?.lease === lease.id) this.leases.track(key, lease);
+    else this.leases.release(lease);
   }
 
   /** The schema checks what readers will parse, which differs from the input if that has a Date. */
@@ -355,7 +377,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
         await this.decode(key, change.keyValue).catch((error: unknown) => this.report(error)),
       ]);
     }
-    const applied = decoded.map(([key, value]): MapChange<Value> => {
+    const applied = decoded.map(([key, value], index): MapChange<Value> => {
+      this.leases.noteChange(key, changes[index]?.keyValue?.lease ?? 0n);
       const previous = this.cache.get(key);
       if (value === undefined) this.cache.delete(key);
       else this.cache.set(key, value);

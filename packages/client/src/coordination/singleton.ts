@@ -7,7 +7,13 @@ import { checkFunction, checkInteger } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 import { backOffMs, pause } from "../clock.ts";
 import { acquireFirstPosition, type QueuePosition } from "../locks/queue.ts";
-import { type Coordinator, type ErrorListener, onAbort, releaseTimeoutMs } from "./coordinator.ts";
+import {
+  type Coordinator,
+  checkErrorListener,
+  type ErrorListener,
+  onAbort,
+  releaseTimeoutMs,
+} from "./coordinator.ts";
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
 
@@ -66,7 +72,7 @@ export class Singleton implements AsyncDisposable {
       restartDelayMs: checkInteger("restartDelayMs", options.restartDelayMs ?? 500, 1),
       stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
     };
-    this.onError = options.onError;
+    this.onError = checkErrorListener(options.onError);
     const remove = coordinator.add("jobs", this);
     this.running = this.run().finally(remove);
   }

@@ -28,6 +28,7 @@ const unknown = 2;
 /** Manages the watches of one client across streams. */
 export class WatchHub {
   private readonly caller: Caller;
+  private readonly followsNewCluster: boolean;
   private readonly subscriptions = new Set<Subscription>();
   private stream: WatchStream | null = null;
   private isConnecting = false;
@@ -42,8 +43,10 @@ export class WatchHub {
   /** The most recent failure, while no stream is open. */
   private trouble: ClientError | null = null;
 
-  constructor(caller: Caller) {
+  /** With `followsNewCluster`, a change of the cluster ends the current watches, and later ones use the new cluster. */
+  constructor(caller: Caller, { followsNewCluster = false } = {}) {
     this.caller = caller;
+    this.followsNewCluster = followsNewCluster;
     conceal(this, "token");
   }
 
@@ -191,6 +194,11 @@ export class WatchHub {
     if (this.clusterId === 0n) this.clusterId = clusterId;
     if (clusterId === 0n || clusterId === this.clusterId) return true;
     const text = `the watch started in cluster ${hex(this.clusterId)}, but cluster ${hex(clusterId)} responds now`;
+    if (this.followsNewCluster) {
+      this.clusterId = clusterId;
+      this.finishAll(new ClientError("cluster-changed", text));
+      return false;
+    }
     const remedy =
       "revisions of different clusters cannot be compared: read everything again with a new client";
     this.finish(subscription, new ClientError("cluster-changed", text, { remedy }));

@@ -27,6 +27,8 @@ export type ReplicaView = {
   readonly nowMs: number;
   /** When this replica's program created the schedule. */
   readonly sinceMs: number;
+  /** The highest {@link doneUntil} that this replica has seen, which outlives a deletion or a restore of the record. */
+  readonly doneMs: number;
   /** Whether the record has had this replica's expression. Until then the replica writes it. */
   readonly isRegistered: boolean;
   readonly mayClaim: boolean;
@@ -58,7 +60,7 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
     version: 1,
     cron,
     timezone,
-    cursor: view.sinceMs,
+    cursor: Math.max(view.sinceMs, view.doneMs),
     next: null,
     active: [],
     history: [],
@@ -66,7 +68,9 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   // A new expression has missed nothing before it was deployed.
   const isOwn = state.cron === cron && state.timezone === timezone;
   const before = isOwn ? state : { ...state, cron, timezone, cursor: Math.max(state.cursor, view.sinceMs) };
-  state = before;
+  // A record from a backup lacks the later claims. At-least-once repeats them, because their effects may be gone too.
+  const isRestored = rules.delivery === "at-most-once" && before.cursor < view.doneMs;
+  state = isRestored ? { ...before, cursor: view.doneMs } : before;
   const ended: ActiveRun[] = [];
   for (const run of before.active) {
     if (run.lease === null) continue;
@@ -80,6 +84,11 @@ export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, vie
   if (stored !== null && state === before && (isOwn || view.isRegistered))
     return { state: stored, ended, claimed, wakeAtMs: view.mayClaim ? wakeTime(state, rules) : null };
   return { state: { ...state, next: slots.next(state.cursor) }, ended, claimed, wakeAtMs: null };
+}
+
+/** The time up to which no slot of this record may start again without it. */
+export function doneUntil({ cursor, active }: ScheduleState, { delivery }: ScheduleRules): number {
+  return delivery === "at-most-once" ? cursor : Math.min(cursor, ...active.map(({ slot }) => slot - 1));
 }
 
 function lost(endedAt: number): RunOutcome {

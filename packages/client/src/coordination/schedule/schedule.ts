@@ -6,7 +6,6 @@
  * drops nor repeats it.
  */
 
-import { inspect } from "node:util";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkChoice, checkFunction, checkInteger } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
@@ -14,11 +13,16 @@ import { backOffMs, pause } from "../../clock.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
-import { type Coordinator, type ErrorListener, releaseTimeoutMs } from "../coordinator.ts";
-import { explain, lostError, stoppedError } from "../errors.ts";
+import {
+  type Coordinator,
+  checkErrorListener,
+  type ErrorListener,
+  releaseTimeoutMs,
+} from "../coordinator.ts";
+import { explain, lostError, messageOf, stoppedError } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
 import { Mirror } from "../mirror.ts";
-import { nextStep, type RunOutcome, type ScheduleRules, type Step } from "./schedule-rules.ts";
+import { doneUntil, nextStep, type RunOutcome, type ScheduleRules, type Step } from "./schedule-rules.ts";
 import { type ActiveRun, parseState, type RunStatus, runId, type ScheduleState } from "./schedule-state.ts";
 import { Slots } from "./slots.ts";
 
@@ -135,6 +139,7 @@ export class Schedule implements AsyncDisposable {
   private readonly remove: () => void;
   private lease: Lease | null = null;
   private isRegistered = false;
+  private doneMs = 0;
   /** Counts what the loop must react to besides the record. */
   private wakeUps = 0;
   private stopping: Promise<void> | null = null;
@@ -154,7 +159,7 @@ export class Schedule implements AsyncDisposable {
     this.coordinator = coordinator;
     this.subject = `schedule "${name}"`;
     this.job = job;
-    this.onError = options.onError;
+    this.onError = checkErrorListener(options.onError);
     this.remove = coordinator.add("jobs", this);
     this.mirror = new Mirror(coordinator, this.prefix, { probeEveryMs });
     this.running = this.run();
@@ -165,7 +170,7 @@ export class Schedule implements AsyncDisposable {
     try {
       await this.mirror.sync(this.coordinator.caller.settings.requestTimeoutMs);
     } catch (error) {
-      throw explain(error, this.subject);
+      throw this.mirror.signal.aborted ? stoppedError(this.subject) : explain(error, this.subject);
     }
     const state = this.readState();
     const active = (state?.active ?? []).filter(({ lease }) => lease !== null).toReversed();
@@ -176,7 +181,7 @@ export class Schedule implements AsyncDisposable {
         ...{ endedAt: endedAt === null ? null : new Date(endedAt), detail },
       }),
     );
-    const next = this.rules.slots.next(state?.cursor ?? this.sinceMs);
+    const next = this.rules.slots.next(state?.cursor ?? Math.max(this.sinceMs, this.doneMs));
     return { next: next === null ? null : new Date(next), runs };
   }
 
@@ -265,12 +270,15 @@ export class Schedule implements AsyncDisposable {
   private plan(state: ScheduleState | null, nowMs: number): Step {
     const { rules, runs } = this;
     this.isRegistered ||= state?.cron === rules.cron && state.timezone === rules.timezone;
+    // Never in the future, so that deleting the record still undoes a clock's jump ahead.
+    this.doneMs = Math.min(nowMs, Math.max(this.doneMs, state === null ? 0 : doneUntil(state, rules)));
     // A job that ignores its aborted signal still overlaps with the next one.
     const isFree = rules.overlap === "allow" || [...runs.values()].every(({ outcome }) => outcome !== null);
     return nextStep(state, rules, {
       replica: this.coordinator.replica,
       nowMs,
       sinceMs: this.sinceMs,
+      doneMs: this.doneMs,
       isRegistered: this.isRegistered,
       mayClaim: isFree && this.stopping === null,
       lease: this.lease?.id.toString(16) ?? "",
@@ -339,7 +347,7 @@ export class Schedule implements AsyncDisposable {
       (error: unknown) => {
         if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return finish("lost", "");
         this.report(error);
-        finish("failed", (error instanceof Error ? error.message : inspect(error)).slice(0, detailLengthMax));
+        finish("failed", messageOf(error).slice(0, detailLengthMax));
       },
     );
     const local: LocalRun = { hold, end, lease: lease.id.toString(16), finished, outcome: null };

@@ -1,0 +1,138 @@
+/**
+ * The coordination primitives on a store that has authentication, is slow, is replaced or is never compacted.
+ */
+
+import assert from "node:assert/strict";
+import { suite, type TestContext, test } from "node:test";
+import { until } from "@quorate/member/test/until";
+import { Caller } from "../src/calls/caller.ts";
+import { newGrpcConnection } from "../src/calls/grpc-connection.ts";
+import { HistoryLimit } from "../src/coordination/history-limit.ts";
+import { type Client, type ClientOptions, connect, type Hold } from "../src/index.ts";
+import { resolveSettings } from "../src/settings.ts";
+import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
+import { ManualClock } from "./manual-clock.ts";
+import { Proxy } from "./proxy.ts";
+
+const longWindow = { windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
+
+async function etcdFor(context: TestContext): Promise<EtcdCluster> {
+  const etcd = await startEtcd();
+  context.after(() => etcd.stop());
+  return etcd;
+}
+
+async function clientFor(context: TestContext, options: ClientOptions): Promise<Client> {
+  const client = await connect(options);
+  context.after(() => client.destroy());
+  return client;
+}
+
+async function proxyFor(context: TestContext, { endpoints }: EtcdCluster, port = 0): Promise<Proxy> {
+  const proxy = new Proxy(endpoints[0] ?? "");
+  proxy.port = port;
+  await proxy.start();
+  context.after(() => proxy.stop());
+  return proxy;
+}
+
+suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 60_000 }, () => {
+  test("the primitives need a permission for their prefix only, and name it if it is missing", async (context) => {
+    const { endpoints } = await etcdFor(context);
+    const { auth } = await clientFor(context, { endpoints });
+    for (const name of ["root", "app"]) {
+      await auth.addUser(name, "secret");
+      await auth.addRole(name);
+      await auth.grantRole(name, name);
+    }
+    await auth.grantPermission("app", "readwrite", { prefix: "/app/" });
+    await auth.enable();
+    const credentials = { username: "app", password: "secret" };
+    const client = await clientFor(context, { endpoints, credentials, coordination: { prefix: "/app/" } });
+
+    const [elected, ran] = [Promise.withResolvers<Hold>(), Promise.withResolvers<Hold>()];
+    client.singleton("one", elected.resolve, { onError: elected.reject });
+    client.schedule("job", "* * * * * *", ran.resolve, { onError: ran.reject });
+    await Promise.all([elected.promise, ran.promise]);
+    assert.equal(await client.semaphore("pool", { limit: 1 }).run(() => "done"), "done");
+    assert.equal(await client.counter("hits").add(2), 2);
+    const map = await client.map<number>("sums");
+    await map.set("sum", 1, { ttlSeconds: 3_600 });
+    await map.update("sum", (sum = 0) => sum + 1);
+    await map.sync();
+    assert.equal(map.get("sum"), 2);
+    const limiter = client.rateLimit("api", { limit: 1, ...longWindow });
+    assert.equal((await limiter.consume()).isAllowed, true);
+    await limiter.reset();
+    assert.equal((await limiter.consume()).isAllowed, true);
+    await client.close();
+
+    const stranger = await clientFor(context, { endpoints, credentials });
+    assert.equal(await stranger.count({ prefix: "/app/singleton/" }), 0);
+    await assert.rejects(stranger.map("sums"), {
+      code: "permission-denied",
+      message: /^map "sums" .*coordination\.prefix/,
+    });
+  });
+
+  test("a map follows a cluster that has replaced the first one, without polling", async (context) => {
+    const [first, second] = await Promise.all([etcdFor(context), etcdFor(context)]);
+    const proxy = await proxyFor(context, first);
+    const clock = new ManualClock();
+    const client = await clientFor(context, { endpoints: [proxy.url], clock });
+    // Opening a map waits for no timer either.
+    const map = await client.map<number>("flags", { staleAfterMs: 3_600_000 });
+    await map.set("old", 1);
+    const writer = await clientFor(context, { endpoints: second.endpoints });
+    await writer.put("/quorate/map/flags/new", "1");
+    await proxy.stop();
+    await proxyFor(context, second, proxy.port);
+    await until(() => {
+      clock.advance(20);
+      return map.has("new");
+    });
+    // The clock stands still, so only a watch can deliver this.
+    await writer.put("/quorate/map/flags/new", "2");
+    await until(() => map.get("new") === 2);
+    assert.equal(map.has("old"), false);
+  });
+
+  test("a request of a rate limit that queues behind a slow write fails after timeoutMs", async (context) => {
+    const etcd = await etcdFor(context);
+    const proxy = await proxyFor(context, etcd);
+    const clock = new ManualClock();
+    const client = await clientFor(context, { endpoints: [proxy.url], clock });
+    const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 600_000 });
+    await limiter.consume("warm");
+    const slow = limiter.consume("slow");
+    await Promise.resolve();
+    const queued = limiter.consume("queued");
+    clock.freeze(100_000);
+    await slow;
+    proxy.isSilent = true;
+    clock.advance(530_000);
+    await assert.rejects(queued, { code: "no-quorum", message: /600000 ms/ });
+  });
+
+  test("a store that keeps a million revisions causes one warning, and a compacted one none", async (context) => {
+    const { endpoints } = await etcdFor(context);
+    const client = await clientFor(context, { endpoints });
+    const { revision: compacted } = await client.put("key", "1");
+    const { revision: kept } = await client.put("key", "2");
+    await client.compact(kept);
+    const warnings: string[] = [];
+    const listener = (warning: Error & { code?: string }): void => {
+      if (warning.code === "QUORATE_HISTORY_GROWS") warnings.push(warning.message);
+    };
+    process.on("warning", listener);
+    context.after(() => process.off("warning", listener));
+    const caller = new Caller(resolveSettings({ endpoints }, newGrpcConnection));
+    context.after(() => caller.close());
+    // A million real writes take minutes, so the test only reports their revisions.
+    for (const oldest of [compacted, kept]) new HistoryLimit(caller).noteWrite("key", oldest + 1_000_000);
+    await until(() => warnings.length > 0);
+    await client.put("key", "a round trip later");
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0] ?? "", /--auto-compaction-retention/);
+  });
+});
