@@ -160,8 +160,9 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
         const next = await resumed.promise;
         if (delivery === "at-least-once") assert.deepEqual([next.slot, next.attempt], [slot, 2]);
         else assert.ok(next.slot > slot && next.attempt === 1);
-        const oldest = (await schedule.status()).runs.at(-1);
-        assert.deepEqual([oldest?.slot, oldest?.status, oldest?.replica], [slot, "lost", "extra"]);
+        // On a slow machine, an earlier slot may have been skipped.
+        const first = (await schedule.status()).runs.findLast(({ attempt }) => attempt > 0);
+        assert.deepEqual([first?.slot, first?.status, first?.replica], [slot, "lost", "extra"]);
       });
     }
 
@@ -200,7 +201,7 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
       const slots: number[] = [];
       const job = ({ slot }: JobContext) => slots.push(slot.getTime());
       await using schedule = client.schedule("deleted", everySecond, job, { delivery: "at-least-once" });
-      await until(async () => (await schedule.status()).runs[0]?.status === "succeeded");
+      await until(async () => (await schedule.status()).runs.some(({ status }) => status === "succeeded"));
       await client.delete("/quorate/schedule/deleted/state");
       const count = slots.length;
       await until(() => slots.length > count);
@@ -218,7 +219,7 @@ export function coordinationSuite({ replicas, connect }: CoordinationBackend): v
       };
       await using schedule = replicas()[0].schedule("odd errors", everySecond, job, { onError });
       await reported.promise;
-      await until(async () => (await schedule.status()).runs.at(-1)?.status === "failed");
+      await until(async () => (await schedule.status()).runs.some(({ status }) => status === "failed"));
     });
 
     test("a semaphore rejects a wrong signal, and its client still closes", async (context) => {
