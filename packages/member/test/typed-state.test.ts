@@ -305,8 +305,7 @@ test("mistakes in a definition are reported, by the compiler where it can", () =
     message: /^initial.pattern is an instance of RegExp/,
   });
   assert.throws(start({ bytes: new Uint8Array(70_000) }), /load larger data with commands/);
-  // A command that keeps its name and takes another input makes the type an error message.
-  holder.upgrade({
-    commands: { put: (_, value: string) => void value },
-  }) satisfies `the command put ${string}`;
+  // A command that keeps its name and takes another input makes the required type an error message.
+  type Changed = Parameters<typeof holder.upgrade<{ put(state: unknown, value: string): undefined }>>[0];
+  true satisfies Changed["commands"] extends `the command put ${string}` ? true : false;
 });

@@ -42,8 +42,8 @@ type ChangedSignatures<Before, After> = {
 }[keyof Before & keyof After];
 
 /** Either version may run a command during a rolling deploy, so its types must be the same in both. Otherwise this is an error message. */
-type Upgraded<State, Before, After> = [ChangedSignatures<Before, After>] extends [never]
-  ? Machine<State, After>
+type SameSignatures<Before, After> = [ChangedSignatures<Before, After>] extends [never]
+  ? unknown
   : `the command ${ChangedSignatures<Before, After> & string} has another input or result type than before, and needs a new name`;
 
 /** One version of a machine's code, without its types. */
@@ -66,8 +66,10 @@ export type Machine<State, Commands> = MachineVersion & {
    */
   upgrade<NextCommands extends object, Next = State>(next: {
     readonly migrate?: (state: State) => Next;
-    readonly commands: NextCommands & MachineCommands<NoInfer<Next>>;
-  }): Upgraded<Next, Commands, NextCommands>;
+    readonly commands: NextCommands &
+      MachineCommands<NoInfer<Next>> &
+      NoInfer<SameSignatures<Commands, NextCommands>>;
+  }): Machine<Next, NextCommands>;
 };
 
 /** The argument of {@link defineMachine}. */
