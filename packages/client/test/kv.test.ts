@@ -152,3 +152,18 @@ suite("keys", { skip: noEtcd }, () => {
     });
   });
 });
+
+test("a transaction with only comparisons needs a quorum", { skip: noEtcd, timeout: 60_000 }, async (t) => {
+  const etcd = await startEtcd(2);
+  t.after(() => etcd.stop());
+  const client = await connect({ endpoints: etcd.endpoints.slice(0, 1) });
+  t.after(() => client.destroy());
+  const { revision } = await client.put("holder", "me");
+  const isHeld = client.txn().if(compare.createRevision("holder").equals(revision));
+  assert.deepEqual(await isHeld.commit(), { revision, succeeded: true, results: [] });
+  const isFree = client.txn().if(compare.missing("holder"));
+  assert.deepEqual(await isFree.commit(), { revision, succeeded: false, results: [] });
+
+  await etcd.members[1]?.kill();
+  await assert.rejects(isHeld.commit({ timeoutMs: 500 }), ClientError);
+});

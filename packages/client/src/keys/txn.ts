@@ -14,7 +14,7 @@ import {
 } from "@quorate/etcd-api";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
-import { expect, type Operation, type Results, revisionOf } from "./operation.ts";
+import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
 import { type Bytes, type Selection, toBytes, toWireRange } from "./selection.ts";
 
 type Operations = readonly Operation<unknown>[];
@@ -75,9 +75,17 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
   }
 
   /**
-   * Executes the transaction. It is retried like a write, or like a read if it contains no write. Throws ClientError.
+   * Executes the transaction. It is retried like a write, or like a read if it contains no write. It is linearizable unless it
+   * consists of serializable reads. Throws ClientError.
    */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
+    const [first] = this.compares;
+    if (first !== undefined && this.success.length + this.failure.length === 0) {
+      // etcd evaluates a transaction without operations on the member's local state, which may be stale. One read prevents that.
+      const read = op.range({ key: first.key }, { countOnly: true });
+      const { revision, succeeded } = await this.else(read).commit(options);
+      return { revision, succeeded, results: [] } as unknown as TxnResult<Then, Else>;
+    }
     return this.read(await this.caller.unary(kvService.methods.txn, this.toRequest(), options));
   }
 
