@@ -54,7 +54,7 @@ function printHeader(...cells: readonly string[]): void {
   console.log(`|${"---|".repeat(cells.length)}`);
 }
 
-/** Each round is a new process without a compile cache. */
+/** Each round is a new process. The first round, which fills the caches, is not counted. */
 function measureStart(scratch: string): void {
   const program = `
     const [startMs, startCpu] = [performance.now(), process.cpuUsage()];
