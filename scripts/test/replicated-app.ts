@@ -66,7 +66,10 @@ export function describeReplicatedApp(
         await replicas.until(kind, () => replicas.events.some(({ event }) => event === kind));
       await checkRateLimit(replicas);
       for (const replica of replicas.all) assert.equal(await replicas.stop(replica, "SIGTERM"), 0);
-      assert.equal(replicas.lines.length, 1, replicas.lines.join("\n"));
+      // These warnings are correct on a busy machine.
+      const slowness = / quorate: (?:slow write to the write-ahead log|the process stalled)$/;
+      const lines = replicas.lines.filter((line) => !slowness.test(line));
+      assert.equal(lines.length, 1, lines.join("\n"));
     });
 
     test("keeps its guarantees through kills, pauses, wiped disks and a rolling deploy", {
