@@ -67,7 +67,7 @@ export function describeReplicatedApp(
       await checkRateLimit(replicas);
       for (const replica of replicas.all) assert.equal(await replicas.stop(replica, "SIGTERM"), 0);
       // These warnings are correct on a busy machine.
-      const slowness = / quorate: (?:slow write to the write-ahead log|the process stalled)$/;
+      const slowness = / quorate: .* event=(?:disk-slow|process-stalled) /;
       const lines = replicas.lines.filter((line) => !slowness.test(line));
       assert.equal(lines.length, 1, lines.join("\n"));
     });

@@ -4,9 +4,9 @@
 
 import { Worker } from "node:worker_threads";
 import type { ServerLog } from "@quorate/server";
-import { escapeText } from "../log/escape-text.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
+import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
 
 /** A graceful stop takes a few seconds at most, unless the disk hangs. */
@@ -17,30 +17,6 @@ const remedies: Partial<Record<JoinErrorCode, string>> = {
   "address-in-use": "Each replica on a machine needs its own port and clientPort",
   "data-locked": "Each replica needs its own dataDir",
 };
-
-const repeatAfterMs = 60_000;
-const recentLinesMax = 100;
-
-/** Such a line has the level `info`, but without it a start that cannot finish would hang in silence. */
-function isWaiting(fields: Readonly<Record<string, unknown>> | undefined): boolean {
-  return fields?.["event"] === "join-waiting";
-}
-
-/** Writes warnings, errors and what a start waits for to standard error, each text at most once a minute. */
-function standardErrorLog(): ServerLog {
-  const writtenMs = new Map<string, number>();
-  return {
-    write(level, message, fields) {
-      if (level !== "warn" && level !== "error" && !isWaiting(fields)) return;
-      // The caller has seen a slow request itself, and the registry's lines repeat the member's in other terms.
-      if (/^(?:request-slow|registry-)/.test(String(fields?.["event"]))) return;
-      if (performance.now() < (writtenMs.get(message) ?? -repeatAfterMs) + repeatAfterMs) return;
-      if (writtenMs.size >= recentLinesMax) writtenMs.clear();
-      writtenMs.set(message, performance.now());
-      process.stderr.write(`quorate: ${escapeText(message)}\n`);
-    },
-  };
-}
 
 /** A member in a worker thread. The thread keeps the process alive until it is stopped. */
 export class MemberHandle {

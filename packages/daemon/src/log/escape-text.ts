@@ -13,3 +13,12 @@ export function escapeText(text: string): string {
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
   });
 }
+
+/** The value of a field in a line for people: escaped, and quoted if it could be misread. */
+export function valueText(value: unknown): string {
+  const text = typeof value === "string" || typeof value === "bigint" ? String(value) : JSON.stringify(value);
+  // An ID such as 12e45 is quoted, or a reader would take it for a number.
+  return (/^[^\s"=]+$/.test(text) && !/^\d+(?:e\d+)?$/.test(text)) || typeof value !== "string"
+    ? escapeText(text)
+    : escapeText(JSON.stringify(text));
+}

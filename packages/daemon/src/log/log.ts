@@ -5,7 +5,7 @@ import type { ServerLog } from "@quorate/server";
 import pino from "pino";
 import { environmentError } from "../daemon-error.ts";
 import type { LogLevel, LogSettings, LogTarget } from "../settings/log-settings.ts";
-import { escapeText } from "./escape-text.ts";
+import { escapeText, valueText } from "./escape-text.ts";
 import { LogSink } from "./log-sink.ts";
 
 /**
@@ -177,12 +177,4 @@ export function consoleLine(line: Readonly<Record<string, unknown>>, isColoured:
   ].join(" ");
   const message = escapeText(String(line["msg"]));
   return `${head} ${fields.length === 0 ? message : `${message.padEnd(messageWidth)} ${fields.join(" ")}`}`;
-}
-
-function valueText(value: unknown): string {
-  const text = typeof value === "string" ? value : JSON.stringify(value);
-  // An ID such as 12e45 is quoted, or a reader would take it for a number.
-  return (/^[^\s"=]+$/.test(text) && !/^\d+(?:e\d+)?$/.test(text)) || typeof value !== "string"
-    ? escapeText(text)
-    : escapeText(JSON.stringify(text));
 }

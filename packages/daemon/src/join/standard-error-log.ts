@@ -1,0 +1,41 @@
+/**
+ * The default log of an embedded member, which shares standard error with the application.
+ */
+
+import type { ServerLog } from "@quorate/server";
+import { escapeText, valueText } from "../log/escape-text.ts";
+import type { LogFields } from "../log/log.ts";
+
+const repeatAfterMs = 60_000;
+const recentLinesMax = 100;
+
+/** Such a line has the level `info`, but without it a start that cannot finish would hang in silence. */
+export function isWaiting(fields: LogFields): boolean {
+  return fields["event"] === "join-waiting";
+}
+
+/** Writes warnings, errors and what a start waits for to standard error, each message at most once a minute. */
+export function standardErrorLog(): ServerLog {
+  const writtenMs = new Map<string, number>();
+  return {
+    write(level, message, fields = {}) {
+      if (level !== "warn" && level !== "error" && !isWaiting(fields)) return;
+      // The caller has seen a slow request itself, and the registry's lines repeat the member's in other terms.
+      if (/^(?:request-slow|registry-)/.test(String(fields["event"]))) return;
+      if (performance.now() < (writtenMs.get(message) ?? -repeatAfterMs) + repeatAfterMs) return;
+      if (writtenMs.size >= recentLinesMax) writtenMs.clear();
+      writtenMs.set(message, performance.now());
+      process.stderr.write(`quorate: ${[escapeText(message), ...detailsOf(message, fields)].join(" ")}\n`);
+    },
+  };
+}
+
+/** The fields as `name=value`, without the error text if the message has it already. */
+function detailsOf(message: string, fields: LogFields): string[] {
+  return Object.entries(fields)
+    .filter(
+      ([name, value]) =>
+        value !== undefined && !(name === "error" && typeof value === "string" && message.includes(value)),
+    )
+    .map(([name, value]) => `${name}=${valueText(value)}`);
+}

@@ -1,0 +1,30 @@
+/**
+ * The default log of `join()`.
+ */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { standardErrorLog } from "../src/join/standard-error-log.ts";
+
+test("writes each warning once, with the fields that explain it", { timeout: 10_000 }, (context) => {
+  const write = context.mock.method(process.stderr, "write", () => true);
+  const log = standardErrorLog();
+  log.write("info", "the leader is a", { event: "leader-changed", peer: "a" });
+  for (const durationMs of [350, 420])
+    log.write("warn", "slow write to the write-ahead log", { event: "disk-slow", durationMs });
+  log.write("warn", "a snapshot failed", {
+    event: "snapshot-failed",
+    upTo: 7n,
+    error: "no space\n\u001b[2J",
+  });
+  log.write("error", "the member cannot continue: EIO", { event: "member-failing", error: "EIO" });
+  write.mock.restore();
+  assert.deepEqual(
+    write.mock.calls.map((call) => call.arguments[0]),
+    [
+      "quorate: slow write to the write-ahead log event=disk-slow durationMs=350\n",
+      'quorate: a snapshot failed event=snapshot-failed upTo=7 error="no space\\n\\u001b[2J"\n',
+      "quorate: the member cannot continue: EIO event=member-failing\n",
+    ],
+  );
+});
