@@ -44,6 +44,7 @@ export class QuorateStore {
   /** Null for a limit of 0. The middleware only logs an error of `init`, so each request throws it again. */
   private limiter: RateLimiter | ClientError | null;
   private isInitialized = false;
+  private hasLimitFunction = false;
   /** Hits without a permit in the window that ends at `resetAtMs`, by key; the most recent key is last. */
   private rejected = new Map<string, number>();
   private resetAtMs = 0;
@@ -65,6 +66,7 @@ export class QuorateStore {
     if (this.isInitialized)
       throw this.invalid("already belongs to a limiter", "create a store with its own name for each limiter");
     this.isInitialized = true;
+    this.hasLimitFunction = typeof limit === "function";
     try {
       this.limiter = this.createLimiter(limit, windowMs);
     } catch (error) {
@@ -88,7 +90,8 @@ export class QuorateStore {
     if (this.rejected.size >= rejectedKeysMax)
       this.rejected = new Map([...this.rejected].slice(rejectedKeysMax / 10));
     this.rejected.set(id, rejections);
-    return { totalHits: limit + rejections, resetTime };
+    // A limit function may return more than `limitMax`, and each replica would then allow the difference.
+    return { totalHits: this.hasLimitFunction ? Number.MAX_SAFE_INTEGER : limit + rejections, resetTime };
   }
 
   /** Takes back a request, for `skipSuccessfulRequests` and `skipFailedRequests`. Its permit stays with this replica. */
@@ -107,7 +110,7 @@ export class QuorateStore {
 
   private createLimiter(given: unknown, windowMs: number): RateLimiter | null {
     const { name, limitMax, timeoutMs } = this.options;
-    const isFunction = typeof given === "function";
+    const isFunction = this.hasLimitFunction;
     if (isFunction && limitMax === undefined)
       throw this.invalid("cannot call the limit function", "set its option limitMax to the highest limit");
     // The middleware also accepts fractions, Infinity and numeric strings.

@@ -121,6 +121,11 @@ test("a limit function gives each key its own limit", async (context) => {
   assert.equal(await passing(replicas, 8, "free"), 7);
 });
 
+test("limitMax caps a limit function that returns more", async (context) => {
+  const replicas = await startReplicas(context, { limit: () => 6 }, { limitMax: 4 });
+  assert.equal(await passing(replicas, 5), 4);
+});
+
 test("skipSuccessfulRequests counts only failures", async (context) => {
   const replicas = await startReplicas(context, { limit: 5, skipSuccessfulRequests: true });
   assert.equal(await passing(replicas, 5), 15);
