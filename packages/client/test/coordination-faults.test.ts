@@ -114,6 +114,26 @@ suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 6
     await assert.rejects(queued, { code: "no-quorum", message: /600000 ms/ });
   });
 
+  test("an idle rate limit closes its watch, and follows resets again when it is used", async (context) => {
+    const { endpoints } = await etcdFor(context);
+    const clock = Object.assign(new ManualClock(), { wallMs: (): number => clock.nowMs() });
+    const limiterFor = async () =>
+      (await clientFor(context, { endpoints, clock })).rateLimit("api", { limit: 1, windowMs: 5_000 });
+    const [limiter, other] = [await limiterFor(), await limiterFor()];
+    const hasWatchers = async (count: number): Promise<boolean> => {
+      const metrics = await (await fetch(`${endpoints[0]}/metrics`)).text();
+      return metrics.includes(`\netcd_debugging_mvcc_watcher_total ${count}\n`);
+    };
+    await limiter.consume();
+    await until(() => hasWatchers(1));
+    clock.advance(10_000);
+    await until(() => hasWatchers(0));
+    assert.equal((await limiter.consume()).isAllowed, true);
+    assert.equal((await limiter.consume()).isAllowed, false);
+    await other.reset();
+    await until(async () => (await limiter.consume()).isAllowed);
+  });
+
   test("a store that keeps a million revisions causes one warning, and a compacted one none", async (context) => {
     const { endpoints } = await etcdFor(context);
     const client = await clientFor(context, { endpoints });

@@ -11,6 +11,7 @@ import { createHash } from "node:crypto";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkInteger } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
+import { pause } from "../clock.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
@@ -67,6 +68,10 @@ const keyLengthMax = 200;
 const clockSkewMsMax = 30_000;
 /** The expiry of a lease deletes its keys in one revision. */
 const writesPerLeaseMax = 10_000;
+/** A limiter that has not been used for this long after the end of a window frees its watch and its buckets. */
+const idleMs = 1_000;
+/** The longest wait between two checks for that, after which a change of the wall clock is noticed. */
+const idleCheckMsMax = 60_000;
 const windowMsMax = 366 * 86_400_000;
 
 type Request = {
@@ -398,19 +403,35 @@ export class RateLimiter {
 
   private async watchResets(startRevision: number): Promise<void> {
     this.isWatching = true;
+    const ended = new AbortController();
+    void this.endWhenIdle(ended);
     try {
       const options = {
         key: `${this.prefix}reset`,
         startRevision,
         without: "deletes",
         onCompacted: "restart",
+        signal: ended.signal,
       } as const;
       for await (const { keyValue } of new Watch(this.coordinator.watches, options).events())
         this.forget(keyValue.text(), keyValue.modRevision);
     } catch {
       // The next transaction starts another watch. A missed reset only keeps a key limited until its window ends.
     }
+    ended.abort();
     this.isWatching = false;
+  }
+
+  /** A limiter has no `close`, and a program may create one per tenant. The next transaction starts another watch. */
+  private async endWhenIdle(watching: AbortController): Promise<void> {
+    const { coordinator } = this;
+    const leftMs = (): number => this.startMs + this.windowMs + idleMs - coordinator.wallMs();
+    while (this.isRefilling || leftMs() > 0) {
+      await pause(coordinator.clock, Math.min(idleCheckMsMax, Math.max(idleMs, leftMs())), watching.signal);
+      if (watching.signal.aborted) return;
+    }
+    this.buckets = new Map();
+    watching.abort();
   }
 
   private forget(key: string, revision: number): void {
