@@ -74,8 +74,13 @@ export class Client implements AsyncDisposable {
     this.caller = caller;
     this.watches = new WatchHub(caller);
     this.leases = new LeaseHub(caller);
-    this.deps = { caller, watches: this.watches, leases: this.leases };
     this.coordinator = new Coordinator(caller);
+    this.deps = {
+      caller,
+      watches: this.watches,
+      leases: this.leases,
+      beforeClose: (stop) => this.coordinator.add("rest", { stop }),
+    };
     this.cluster = new Cluster(caller);
     this.maintenance = new Maintenance(caller);
     this.auth = new Auth(caller);
@@ -316,8 +321,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client. Singletons, schedules and permits are stopped first, and pass to other replicas. Then watches end
-   * without an error and pending calls fail with `closed`. Leases from `lease` and `lock` are not revoked.
+   * Closes the client. Singletons, schedules and permits are stopped first, and pass to other replicas, and waiters
+   * leave the queues of locks and elections. Then watches end without an error and pending calls fail with `closed`.
+   * Leases from `lease` and those of held locks are not revoked.
    */
   async close(): Promise<void> {
     const stopping = this.coordinator.stop();

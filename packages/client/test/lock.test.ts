@@ -78,6 +78,22 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.ok(lock.fencingToken > held.fencingToken);
   });
 
+  test("a client that closes leaves the queues in which it waits, and keeps the locks that it holds", async () => {
+    const closing = await connect({ endpoints: etcd.endpoints });
+    await closing.lock("kept", { ttlSeconds: 3_600 });
+    await using ahead = await client.lock("awaited");
+    const waits = [
+      closing.withLock("awaited", () => assert.fail("the lock is held"), { ttlSeconds: 3_600 }),
+      closing.campaign("awaited", "me", { ttlSeconds: 3_600 }),
+    ].map((wait) => assert.rejects(wait, { code: "closed" }));
+    await queued("awaited", 3);
+    await closing.close();
+    await Promise.all(waits);
+    assert.equal(await client.count({ prefix: "awaited/" }), 1);
+    assert.ok(ahead.isHeld());
+    assert.equal(await client.count({ prefix: "kept/" }), 1);
+  });
+
   test("a key that a failed release left under a shared lease is not taken for a new hold", async () => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const third = await connect({ endpoints: etcd.endpoints });

@@ -27,6 +27,11 @@ export type QueueDeps = {
   readonly caller: Caller;
   readonly watches: WatchHub;
   readonly leases: LeaseHub;
+  /**
+   * Makes the client's `close` call `stop` and wait for it, and returns the function that undoes this. Throws ClientError
+   * `closed`, `busy`. Absent for a singleton, which cancels its own wait.
+   */
+  readonly beforeClose?: (stop: () => Promise<void>) => () => void;
 };
 
 /** Options for waiting in the queue of a lock or an election. */
@@ -90,7 +95,28 @@ export async function acquireFirstPosition(
   value: Bytes,
   options: QueueOptions,
 ): Promise<HeldPosition> {
-  const wait = new Wait(deps.caller, options);
+  const closing = new AbortController();
+  const settled = Promise.withResolvers<void>();
+  // The key of a waiter that only disconnects would block everyone behind it until its lease expires.
+  const remove = deps.beforeClose?.(() => {
+    closing.abort();
+    return settled.promise;
+  });
+  try {
+    return await joinAndWait(deps, name, value, options, new Wait(deps.caller, options, closing.signal));
+  } finally {
+    remove?.();
+    settled.resolve();
+  }
+}
+
+async function joinAndWait(
+  deps: QueueDeps,
+  name: Bytes,
+  value: Bytes,
+  options: QueueOptions,
+  wait: Wait,
+): Promise<HeldPosition> {
   const { ttlSeconds = defaultTtlSeconds } = options;
   let lease: Lease;
   try {
@@ -200,17 +226,19 @@ async function deleteLater(caller: Caller, lease: Lease, key: Uint8Array): Promi
 class Wait {
   readonly signal: AbortSignal;
   private readonly caller: Caller;
+  private readonly closing: AbortSignal;
   private readonly options: QueueOptions;
   private readonly late = new AbortController();
   private readonly cancelTimer: () => void;
 
-  constructor(caller: Caller, options: QueueOptions) {
+  constructor(caller: Caller, options: QueueOptions, closing: AbortSignal) {
     this.caller = caller;
+    this.closing = closing;
     this.options = options;
     const { waitMs, signal } = options;
     const hasLimit = waitMs !== undefined && waitMs > 0 && Number.isFinite(waitMs);
     this.cancelTimer = hasLimit ? caller.settings.clock.after(waitMs, () => this.late.abort()) : () => {};
-    const signals = [this.late.signal, caller.lifetime];
+    const signals = [this.late.signal, closing, caller.lifetime];
     this.signal = AbortSignal.any(signal === undefined ? signals : [...signals, signal]);
   }
 
@@ -229,7 +257,7 @@ class Wait {
     const { signal } = this.options;
     if (signal?.aborted) throw canceledError(signal, null);
     if (this.late.signal.aborted) throw this.lateError();
-    if (this.caller.lifetime.aborted) throw closedError();
+    if (this.closing.aborted || this.caller.lifetime.aborted) throw closedError();
   }
 
   lateError(): ClientError {
