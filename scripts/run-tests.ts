@@ -65,6 +65,8 @@ function findTests(target: string): string[] {
 
 /** Whether a test, or a module of tests that it uses, asks how much it should do. */
 function isDrillFile(file: string): boolean {
+  // The pattern below also matches imports in the text of a fixture.
+  if (!existsSync(file)) return false;
   const source = readFileSync(file, "utf8");
   if (Object.keys(drillSizes).some((name) => source.includes(name))) return true;
   return [...source.matchAll(/ from "(\.\.?\/[\w-]+\.ts)";$/gm)].some(([, module = ""]) =>
