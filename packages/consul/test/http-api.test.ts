@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { definiteError, indeterminateError } from "@quorate/member";
+import { StoreError } from "@quorate/store";
 import { Fields, parseBody } from "../src/http/fields.ts";
 import { jsonNumber } from "../src/http/json.ts";
 import type { ConsulRequest } from "../src/http/request.ts";
@@ -114,6 +115,19 @@ describe("errors", () => {
       await told(failing(indeterminateError("timeout", "x")), "GET /v1/a"),
       /^500 No cluster leader .*may or may not have/,
     );
+  });
+
+  it("of a store that is damaged, closed or without a key name that cause, and are not logged as bugs", async () => {
+    for (const [code, text, reports] of [
+      ["corrupt", /^500 corrupt cluster$/, 0],
+      ["closed", /^500 server stopped$/, 0],
+      ["encryption-key", /^500 details$/, 0],
+      ["invariant", /^500 .*internal server error/, 1],
+    ] as const) {
+      const kit = failing(new StoreError(code, "details"));
+      assert.match(await told(kit, "GET /v1/a"), text);
+      assert.equal(kit.reports.length, reports, code);
+    }
   });
 
   it("that nobody foresaw are told to the log, not to the client", async () => {

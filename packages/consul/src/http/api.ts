@@ -4,7 +4,8 @@
  */
 
 import { MemberError } from "@quorate/member";
-import { RpcCode, RpcError } from "@quorate/server";
+import { RpcCode, RpcError, toRpcError } from "@quorate/server";
+import { StoreError } from "@quorate/store";
 import { type BlockingDeps, BlockingQueries } from "./blocking.ts";
 import { ConsulRequest, type RequestHead, splitUrl } from "./request.ts";
 import { badRequest, ConsulError, type ConsulResponse, textResponse } from "./response.ts";
@@ -126,6 +127,9 @@ export class Api {
     if (error instanceof ConsulError) return error;
     if (error instanceof MemberError) return ofMember(error);
     if (error instanceof RpcError) return ofStore(error);
+    // A member that is damaged, is stopping or lacks an encryption key has reported that itself.
+    const status = error instanceof StoreError ? toRpcError(error) : null;
+    if (status !== null && status.code !== RpcCode.unknown) return ofStore(status);
     this.environment.report(splitUrl(head.url).path, error);
     return new ConsulError(500, "this request failed with an internal server error; see the server's log");
   }
