@@ -68,6 +68,7 @@ export type Application = {
   pause(): () => void;
   /** Ends the process without warning: none of its timers fire again, and its calls never settle. */
   kill(): void;
+  isAlive(): boolean;
 };
 
 /** Control of the network and the hardware, which only the simulator has. */

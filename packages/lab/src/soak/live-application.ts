@@ -75,6 +75,10 @@ export class LiveApplication implements Application {
   kill(): void {
     this.gate.die();
   }
+
+  isAlive(): boolean {
+    return this.gate.isAlive;
+  }
 }
 
 /** A clock whose timers pass through a gate, and are cancelled when it dies. */

@@ -51,7 +51,7 @@ export class ClusterRun {
       const setUp = this.setUp(round, founders);
       await this.within(recoveryMsMax, "X1", () => "the new cluster does not serve", setUp);
     } finally {
-      await release(state);
+      await this.release(state);
     }
   }
 
@@ -98,7 +98,7 @@ export class ClusterRun {
       await Promise.all([work, phases()]);
     } finally {
       state.active.abort();
-      await release(state);
+      await this.release(state);
     }
     return own.isRolledBack;
   }
@@ -163,6 +163,18 @@ export class ClusterRun {
       );
   }
 
+  private async release({ clients, applications }: RoundState): Promise<void> {
+    // A graceful close waits for a response or a timeout, and a killed process gets neither.
+    const closing = [...clients].map(async ([client, application]) =>
+      application.isAlive() ? client.close() : client.destroy(),
+    );
+    try {
+      await this.within(checksMsMax, "X2", () => "a client does not close", Promise.all(closing));
+    } finally {
+      for (const application of applications) application.kill();
+    }
+  }
+
   private async within(
     limitMs: number,
     invariant: string,
@@ -185,9 +197,4 @@ export class ClusterRun {
 
 async function settle({ operations }: RoundState): Promise<void> {
   while (operations.size > 0) await Promise.allSettled(operations);
-}
-
-async function release({ clients, applications }: RoundState): Promise<void> {
-  await Promise.all([...clients].map((client) => client.close()));
-  for (const application of applications) application.kill();
 }

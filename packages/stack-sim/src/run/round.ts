@@ -79,7 +79,7 @@ export const users = {
 export class RoundState {
   readonly active = new AbortController();
   readonly healed = Promise.withResolvers<void>();
-  readonly clients = new Set<Client>();
+  readonly clients = new Map<Client, Application>();
   readonly applications = new Set<Application>();
   /** What must finish before the cluster counts as healed. */
   readonly operations = new Set<Promise<unknown>>();
@@ -196,7 +196,7 @@ export class Round {
     options: Partial<ClientOptions> = {},
   ): Client {
     const client = createClient(this.clientOptions(application, user, options));
-    this.state.clients.add(client);
+    this.state.clients.set(client, application);
     return client;
   }
 

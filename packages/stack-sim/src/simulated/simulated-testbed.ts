@@ -147,6 +147,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
       kill: () => {
         if (this.applications.delete(application)) gate.die();
       },
+      isAlive: () => gate.isAlive,
     };
     this.applications.add(application);
     return application;

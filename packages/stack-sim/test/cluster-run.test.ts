@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { featuresOf, stackPlan } from "../src/plan.ts";
+import { ClusterRun } from "../src/run/cluster-run.ts";
+import type { Recorder, Round } from "../src/run/round.ts";
+import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+import type { Application } from "../src/testbed.ts";
+
+const ignore = (): void => undefined;
+
+/** Runs a round in which a process waits for a lock and is then harmed. Returns the violations. */
+async function roundWithWaiter(
+  harm: (waiter: Application, testbed: SimulatedTestbed) => void,
+): Promise<string[]> {
+  const drawn = stackPlan(1, { members: 1, hasFaults: false });
+  const plan = { ...drawn, settings: {}, workload: { ...drawn.workload, parameters: {} } };
+  const violations: string[] = [];
+  const recorder: Recorder = {
+    violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
+    ...{ note: ignore, mark: ignore, call: ignore },
+  };
+  const testbed = new SimulatedTestbed(plan, recorder, null, null);
+  const { time, streams } = testbed.world;
+  const contend = async (round: Round): Promise<void> => {
+    const holder = round.client(round.startApplication("holder"));
+    await holder.lock("job");
+    const waiter = round.startApplication("waiter");
+    const client = round.client(waiter);
+    void round.attempt(client.lock("job", { lease: await client.lease({ ttlSeconds: 60 }) }));
+    while ((await holder.getAll("job")).length < 2) await round.sleep(10);
+    harm(waiter, testbed);
+  };
+  const run = new ClusterRun({ testbed, recorder, features: featuresOf(plan), streams, memory: new Map() }, [
+    { name: "waiter", percent: 100, invariants: {}, run: contend },
+  ]);
+  let isOver = false;
+  const done = run
+    .start(testbed.machines.slice(0, 1))
+    .then(() => run.round(100, { begin: ignore, end: ignore }))
+    .finally(() => (isOver = true));
+  done.catch(ignore);
+  await time.run(200_000_000, () => isOver);
+  time.end();
+  testbed.tcp.end();
+  assert.ok(isOver, "the round did not end");
+  if (violations.length === 0) await done;
+  return violations;
+}
+
+test("a round ends although a process was killed while it waited for a lock", async () => {
+  assert.deepEqual(await roundWithWaiter((waiter) => waiter.kill()), []);
+});
+
+test("a client that waits for a lock closes although the cluster is unreachable", async () => {
+  assert.deepEqual(await roundWithWaiter((waiter, testbed) => testbed.disconnect(waiter)), []);
+});
+
+test("a client of a live process that never closes is reported as a violation", async () => {
+  assert.deepEqual(await roundWithWaiter((waiter) => waiter.pause()), [
+    "X2: after 120 s, a client does not close",
+  ]);
+});
