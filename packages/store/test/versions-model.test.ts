@@ -62,20 +62,51 @@ class Run {
     else this.read();
   }
 
+  /** Bumps the revision after a deletion, as a restore does, and creates deleted keys again before compaction has run. */
+  bump(): void {
+    this.put(keyOf(0));
+    this.delete(0, 1 + this.below(keyCount));
+    this.store.leap(1000);
+    this.revision += 1000;
+    this.compacted = this.revision;
+    const hash = this.store.hashKv(this.compacted);
+    this.put(keyOf(0));
+    if (this.below(2) === 0) this.putSome();
+    this.settle();
+    this.put(keyOf(1));
+    this.settle();
+    this.crash();
+    const all = { key: b(keyOf(0)), rangeEnd: b(keyOf(keyCount)), revision: this.compacted };
+    const result = this.store.range(rangeRequest(all));
+    assert.ok(result.ok && hash.ok);
+    assert.deepEqual(
+      result.response.kvs.map((kv) => `${text(kv.key)}=${text(kv.value)}`),
+      this.expected(0, keyCount, this.compacted),
+    );
+    assert.partialDeepStrictEqual(this.store.hashKv(this.compacted), {
+      response: { hash: hash.response.hash, historyHash: hash.response.historyHash },
+    });
+  }
+
   /** After a full compaction, exactly the live keys and the last revision's deletions are stored. */
   finish(): void {
     this.put(keyOf(0));
     this.compact(this.revision);
-    do {
-      this.store.flush();
-      this.backend.settle();
-    } while (!this.store.compactStep(500) || this.store.pendingEntries > 0 || this.store.flushing);
+    this.settle();
     const live = this.expected(0, keyCount, this.revision);
     const stored = storedVersions(this.backend);
     assert.deepEqual(stored.map((kv) => `${text(kv.key)}=${text(kv.value)}`).sort(), live);
     assert.equal(indexedKeys(this.backend).length, live.length);
     const apart = stored.filter(({ value }) => value.length > (this.tuning.inlineValueBytes ?? 0));
     assert.equal(allRecords(this.backend).filter(({ key }) => key[1] === Table.values).length, apart.length);
+  }
+
+  /** Completes physical compaction and all commits. */
+  private settle(): void {
+    do {
+      this.store.flush();
+      this.backend.settle();
+    } while (!this.store.compactStep(500) || this.store.pendingEntries > 0 || this.store.flushing);
   }
 
   private open(): Store {
@@ -119,6 +150,10 @@ class Run {
   private deleteSome(): void {
     const low = this.below(2) * this.below(keyCount);
     const high = Math.min(keyCount, low + 1 + this.below(this.below(2) === 0 ? 20 : 2 * keyCount));
+    this.delete(low, high);
+  }
+
+  private delete(low: number, high: number): void {
     const doomed = this.expected(low, high, this.revision);
     this.apply(deleteRangeRequest({ key: b(keyOf(low)), rangeEnd: b(keyOf(high)) }));
     if (doomed.length > 0) this.revision++;
@@ -178,5 +213,19 @@ test("keys are read correctly at every revision, through merges, compaction, cra
       run.finish();
     }),
     property(8),
+  );
+});
+
+test("a bumped revision is read and hashed like any other, after compaction has removed the deletions before it", () => {
+  fc.assert(
+    fc.property(fc.noShrink(fc.integer()), fc.noShrink(tuning), (seed, sizes) => {
+      const run = new Run(seed, sizes);
+      for (let round = 0; round < 3; round++) {
+        run.bump();
+        for (let left = 10; left > 0; left--) run.act();
+      }
+      run.finish();
+    }),
+    property(4),
   );
 });

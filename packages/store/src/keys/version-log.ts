@@ -137,18 +137,24 @@ export class VersionLog {
   }
 
   /**
-   * The sequence number that separates the versions up to a revision from later ones. The revision must be at least the compacted
-   * revision minus one.
+   * The sequence number of the first version above a revision, or {@link nextSequence}. The revision must be at least the compacted
+   * revision minus one. That number need not follow the last one up to the revision: a bumped revision has no versions of its own,
+   * so compaction can remove tombstones between the two.
    */
   after(revision: number): number {
-    const { tail } = this;
+    const { tail, directory } = this;
     const isInTail = tail.count > 0 && revisionAt(tail, 0) <= revision;
-    const place = isInTail ? tailPlace : this.directory.findBy(Column.revision, revision);
-    if (place === nowhere) return 1;
-    const block = this.blockAt(place);
-    let slot = block.count - 1;
-    while (revisionAt(block, slot) > revision) slot--;
-    return sequenceAt(block, slot) + 1;
+    const place = isInTail ? tailPlace : directory.findBy(Column.revision, revision);
+    if (place !== nowhere) {
+      const block = this.blockAt(place);
+      let slot = block.count;
+      while (revisionAt(block, slot - 1) > revision) slot--;
+      if (slot < block.count) return sequenceAt(block, slot);
+      if (isInTail) return this.nextSequence;
+    }
+    const following = place === nowhere ? directory.first : directory.next(place);
+    if (following !== nowhere) return directory.get(following, Column.sequence);
+    return tail.count > 0 ? sequenceAt(tail, 0) : this.nextSequence;
   }
 
   /** Replaces a version's value with an encrypted one. */
