@@ -107,12 +107,15 @@ export function leaderOf(cluster: ClusterView): KnownMember | null {
   return cluster.members.find(({ id }) => id === most?.[0]) ?? null;
 }
 
-/** Counts the voters. `without` and `removed` suppose that a member is down, or has been removed. */
+/** Counts the healthy voters. `without` and `removed` suppose that a member is down, or has been removed. */
 export function majorityOf(
   cluster: ClusterView,
   { without = "", removed = "", added = 0 }: { without?: string; removed?: string; added?: number } = {},
 ): Majority {
-  const up = cluster.members.filter((member) => member.id !== without && isUp(cluster, member));
+  const leader = leaderOf(cluster);
+  const links = leader !== null && isFresh(leader) ? (leader.view?.links ?? []) : [];
+  const excluded = new Set([without, ...links.filter(({ isUnhealthy }) => isUnhealthy).map(({ to }) => to)]);
+  const up = cluster.members.filter((member) => !excluded.has(member.id) && isUp(cluster, member));
   const voters = cluster.voters.map((set) => set.filter((id) => id !== removed));
   return countMajority(voters, new Set(up.map(({ id }) => id)), added);
 }
@@ -181,7 +184,8 @@ export function judge(cluster: ClusterView, fetched: readonly FindingView[] = []
   );
   const leader = leaderOf(cluster);
   const leads = `${nameOf(cluster, leader?.id ?? "")} is the leader`;
-  const distance = toleranceText(majorityOf(cluster));
+  const majority = majorityOf(cluster);
+  const distance = leader === null && majority.spare >= 0 ? "Writes need a leader." : toleranceText(majority);
   if (worst === undefined && leader !== null)
     return { level: "good", title: `All is well: ${leads}`, details: [distance] };
   if (worst === undefined) return { level: "warning", title: "No leader is known", details: [distance] };

@@ -28,6 +28,8 @@ export type LinkView = {
   readonly answeredAgoMs: number | null;
   /** How far the peer's clock is ahead, if the offset exceeds the tolerance. */
   readonly clockOffMs: number | null;
+  /** At the leader: present if the peer is unreachable or does not keep up with the log. */
+  readonly isUnhealthy?: true;
   /** At the leader: the number of entries that the peer lacks. */
   readonly lag: number | null;
   /** Why the peer cannot be reached. */

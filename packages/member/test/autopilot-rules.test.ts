@@ -5,17 +5,18 @@ import { type ClusterView, decide, type Observed } from "../src/autopilot/decide
 import { autopilotTimingDefault } from "../src/forming/settings.ts";
 
 const conditions = {
-  stable: { healthyMs: 60_000, silentMs: null },
+  stable: { healthyMs: 60_000, silentMs: null, failingMs: null },
   new: { healthyMs: 100, silentMs: null },
   behind: { healthyMs: null, silentMs: null },
   silent: { healthyMs: null, silentMs: 1000 },
   dead: { healthyMs: null, silentMs: 60_000 },
+  flapping: { healthyMs: 15_000, silentMs: null, failingMs: 60_000 },
 } as const;
 
 const members = fc.array(
   fc.record({
     isVoter: fc.boolean(),
-    condition: fc.constantFrom("stable", "stable", "stable", "new", "behind", "silent", "dead"),
+    condition: fc.constantFrom("stable", "stable", "stable", "new", "behind", "silent", "dead", "flapping"),
     placement: fc.option(fc.record({ zone: fc.constantFrom("", "x", "y", "z"), leaderPriority: fc.nat(2) }), {
       freq: 8,
     }),
@@ -30,7 +31,7 @@ const views = fc.tuple(members, fc.integer({ min: 1, max: 5 })).map(
     wantedVoters,
     timing: autopilotTimingDefault,
     members: drawn.map(({ isVoter, condition, placement }, at) => ({
-      ...{ id: at + 1, label: `m${at + 1}`, isVoter: isVoter || at === 0, placement },
+      ...{ id: at + 1, label: `m${at + 1}`, isVoter: isVoter || at === 0, placement, failingMs: null },
       ...conditions[at === 0 ? "stable" : condition],
     })),
   }),
@@ -76,7 +77,8 @@ test("decisions end, keep the number of voters, and leave no standby idle beside
           !isVoter && placement !== null && healthyMs === conditions.stable.healthyMs,
       );
       const hasDead = voters.some(
-        ({ placement, silentMs }) => placement !== null && silentMs === conditions.dead.silentMs,
+        ({ placement, silentMs, failingMs }) =>
+          placement !== null && (silentMs === conditions.dead.silentMs || failingMs !== null),
       );
       assert.ok(!hasStandby || (!hasDead && voters.length >= view.wantedVoters));
     }),

@@ -45,6 +45,7 @@ test("a member's figures are those of its status", async () => {
     voters: ids,
     startedVoters: ids,
     connectedVoters: ids,
+    healthyVoters: ids,
   });
   cluster.cutOff(other);
   await cluster.advance(5000);

@@ -88,6 +88,8 @@ export type Infrastructure = {
   hasData(machine: ServerMachine): boolean;
   /** The member of a server that has started; null if there is none. */
   memberOf(machine: ServerMachine): Member<unknown> | null;
+  /** Makes writes to a machine's disk fail or hang, until the returned function is called or the faults end. */
+  breakDisk(machine: ServerMachine, fault: "full" | "stalled"): () => void;
   /** Damages a file, whether or not the server runs. */
   overwrite(machine: ServerMachine, path: string, position: number, bytes: Uint8Array): void;
   /** Damages a record of the database; false if there is none, or a commit is in progress. */

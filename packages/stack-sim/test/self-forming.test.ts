@@ -295,3 +295,44 @@ scenario("a standby notices that the quorum is lost, like a voter", async (clust
   cluster.start(followers);
   await cluster.until(() => cluster.running.length === 4);
 });
+
+for (const upMs of [300, 2500]) {
+  scenario(`a voter that crashes ${upMs} ms after every start loses its vote for good`, async (cluster) => {
+    cluster.machines("c")[0]?.flags.set("leader-priority", "1");
+    await cluster.form("abcd");
+    const roles: string[] = [];
+    for (const endMs = cluster.nowMs + 6 * deadVoterMs; cluster.nowMs < endMs; await cluster.sleep(upMs)) {
+      if (cluster.nowMs > endMs - 3 * deadVoterMs) roles.push(cluster.roles);
+      await cluster.stop("c", "kill");
+      cluster.start("c");
+    }
+    assert.deepEqual([...new Set(roles)], ["abd+c"]);
+    assert.ok(cluster.logged(/c has been stalled or restarting for \d+ s, so d takes the vote of c/));
+    await cluster.until(() => cluster.leader?.name === "c");
+  });
+}
+
+for (const fault of ["full", "stalled"] as const) {
+  scenario(`a voter with a ${fault} disk is not counted, and loses its vote`, async (cluster) => {
+    await cluster.form("abcd");
+    const victim = cluster.machines(followerOf(cluster))[0] ?? assert.fail();
+    const repair = cluster.testbed.breakDisk(victim, fault);
+    await cluster.sleep(3000);
+    for (const member of cluster.running) assert.equal(failureTolerance(member.health()), 0, member.name);
+    await cluster.until(() => cluster.standbys === victim.name && toleranceOf(cluster) === 1, deadVoterMs);
+    repair();
+    await cluster.until(() => cluster.running.length === 4);
+  });
+}
+
+scenario("voters that are restarted once each keep their votes", async (cluster) => {
+  await cluster.form("abcd");
+  for (const name of "abc") {
+    await cluster.stop(name, "kill");
+    await cluster.sleep(deadVoterMs / 2);
+    cluster.start(name);
+    await cluster.sleep(1000);
+  }
+  await cluster.sleep(2 * deadVoterMs);
+  assert.equal(cluster.logged(/takes the vote/), false);
+});

@@ -18,6 +18,7 @@ import { definiteError, MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { AutopilotState, Candidate, MemberInfo, NewMember } from "../replica/roster.ts";
 import { type ClusterView, type Decision, decide, decideHandover } from "./decide.ts";
+import { FailureHistory } from "./failure-history.ts";
 
 export type AutopilotDeps = {
   readonly engine: Engine;
@@ -42,6 +43,9 @@ export class Autopilot {
   /** Kept on followers too, so that the times survive a change of leader. */
   private readonly aliveSinceMs = new Map<NodeId, number>();
   private readonly silentSinceMs = new Map<NodeId, number>();
+  private readonly failures = new Map<NodeId, FailureHistory>();
+  /** The clock of `failures`. It runs only while there is a leader, because nobody can make progress without one. */
+  private ledMs = 0;
   /** The members that are known to be stopping, each with the incarnation of that process. */
   private readonly stopping = new Map<NodeId, number | null>();
   private observeAtMs = 0;
@@ -57,6 +61,7 @@ export class Autopilot {
     const { node, clock, replica } = engine;
     if (clock.now() < this.observeAtMs) return;
     this.observeAtMs = clock.now() + observeEveryMs;
+    if (engine.progress.hasLeader) this.recordFailures();
     const view = this.observe();
     if (node.role !== Role.leader || this.isActing || changer.isBusy || node.isChangePending) return;
     const state = replica.roster.autopilot;
@@ -85,6 +90,17 @@ export class Autopilot {
     return decision === null ? null : this.carryOut(decision);
   }
 
+  private recordFailures(): void {
+    const { engine, timing } = this.deps;
+    const stalled = engine.progress.stalled();
+    this.ledMs += observeEveryMs;
+    for (const { id } of engine.replica.roster.list()) {
+      const history = this.failures.get(id) ?? new FailureHistory(timing);
+      this.failures.set(id, history);
+      history.observe(this.ledMs, stalled.includes(id), this.incarnationOf(id));
+    }
+  }
+
   private observe(): ClusterView {
     const { engine, checks, timing } = this.deps;
     const { id: self, node, clock, conditions, replica, limits } = engine;
@@ -96,11 +112,13 @@ export class Autopilot {
       else if (!sinceMs.has(id)) sinceMs.set(id, nowMs);
       return holds ? nowMs - (sinceMs.get(id) as number) : null;
     };
-    for (const byId of [this.aliveSinceMs, this.silentSinceMs, this.stopping])
+    for (const byId of [this.aliveSinceMs, this.silentSinceMs, this.failures, this.stopping])
       for (const id of byId.keys()) if (roster.get(id) === undefined) byId.delete(id);
     const members = roster.list().map((member) => {
       const { id, placement = null } = member;
       const isAlive = id === self || conditions.health(id) === "alive";
+      const { isFailing = false, failingMs = null } = this.failures.get(id) ?? {};
+      if (isFailing) this.aliveSinceMs.delete(id);
       const aliveMs = durationOf(this.aliveSinceMs, id, isAlive);
       const isStopping = this.stopping.get(id) === this.incarnationOf(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= limits.promotionLagMax);
@@ -108,7 +126,7 @@ export class Autopilot {
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is cut off.
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       return {
-        ...{ id, label: labelOf(member), isVoter, placement },
+        ...{ id, label: labelOf(member), isVoter, placement, failingMs },
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
       };

@@ -13,10 +13,12 @@ export type Observed = {
   readonly isVoter: boolean;
   /** Null for a member that an operator manages. It counts, but is never changed. */
   readonly placement: Placement | null;
-  /** For how long it has been reachable; null if it is not, or has not caught up. */
+  /** For how long it has been healthy without a restart; null if it is not, or has not caught up. */
   readonly healthyMs: number | null;
   /** For how long it has not responded at all; null if it responds, if only while it receives a snapshot. */
   readonly silentMs: number | null;
+  /** For how long it has been stalled or failing repeatedly; null if it is neither. */
+  readonly failingMs: number | null;
 };
 
 export type ClusterView = {
@@ -109,7 +111,10 @@ class Rules {
   shed(): Decision | null {
     const { voters, view } = this;
     if (voters.length <= view.wantedVoters) return null;
-    const worst = this.movable.find(({ healthyMs }) => healthyMs === null) ?? this.weakest()[0];
+    const worst =
+      this.movable.find(({ healthyMs }) => healthyMs === null) ??
+      this.movable.find(({ failingMs }) => failingMs !== null) ??
+      this.weakest()[0];
     const healthy = voters.filter((voter) => voter !== worst && voter.healthyMs !== null);
     if (worst === undefined || healthy.length < majoritySize(voters.length - 1)) return null;
     const reason = `the cluster has ${voters.length} voters and ${view.wantedVoters} are wanted, so ${worst.label} becomes a standby`;
@@ -117,8 +122,17 @@ class Rules {
   }
 
   replaceDeadVoter(): Decision | null {
-    const dead = this.movable.find(({ silentMs }) => (silentMs ?? -1) >= this.view.timing.deadVoterMs);
-    return dead === undefined ? null : this.swap(dead, this.stable, describeSilence(dead));
+    const { deadVoterMs } = this.view.timing;
+    const dead = this.movable.find(({ silentMs }) => (silentMs ?? -1) >= deadVoterMs);
+    if (dead !== undefined) return this.swap(dead, this.stable, describeSilence(dead));
+    const failing = this.movable.find(({ failingMs }) => (failingMs ?? -1) >= deadVoterMs);
+    if (failing === undefined) return null;
+    const seconds = Math.round((failing.failingMs ?? 0) / 1000);
+    return this.swap(
+      failing,
+      this.stable,
+      `${failing.label} has been stalled or restarting for ${seconds} s`,
+    );
   }
 
   removeDeadStandby(): Decision | null {
@@ -194,8 +208,8 @@ class Rules {
     );
   }
 
-  private isStable({ healthyMs }: Observed): boolean {
-    return healthyMs !== null && healthyMs >= this.view.timing.stableMs;
+  private isStable({ healthyMs, failingMs }: Observed): boolean {
+    return failingMs === null && healthyMs !== null && healthyMs >= this.view.timing.stableMs;
   }
 }
 

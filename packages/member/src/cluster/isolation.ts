@@ -173,14 +173,15 @@ export class Isolation {
     await waitFor(engine, isBack, 2 * (electionTicks + electionSpreadTicks) * tickMs + 1000);
   }
 
-  /** Null if enough other voters respond now. Earlier responses do not count, because they may predate an isolation. */
+  /** Null if enough other voters are healthy and respond now. Earlier responses may predate an isolation. */
   private async risk(id: NodeId): Promise<MemberError | null> {
     const { engine } = this.deps;
     const { voters, votersOutgoing } = engine.node.config;
     if (!voters.includes(id) && !votersOutgoing.includes(id)) return null;
     const others = [...new Set([...voters, ...votersOutgoing])].filter((voter) => voter !== id);
     const answers = await Promise.all(others.map((voter) => this.isPresent(voter)));
-    const present = new Set(others.filter((_voter, position) => answers[position]));
+    const responding = others.filter((_voter, position) => answers[position]);
+    const present = new Set(engine.progress.healthy(responding));
     const nameOf = (each: NodeId): string =>
       describeMember(engine.replica.roster.get(each) ?? { id: each, name: "" });
     for (const group of [voters, votersOutgoing]) {
@@ -190,7 +191,10 @@ export class Isolation {
       const missing = group.filter((voter) => voter !== id && !present.has(voter));
       const reasons = [
         `without member ${nameOf(id)}, ${count} of ${group.length} voters are left, and ${needed} are needed: writes would stop`,
-        ...missing.map((voter) => `member ${nameOf(voter)} does not respond`),
+        ...missing.map(
+          (voter) =>
+            `member ${nameOf(voter)} does not ${responding.includes(voter) ? "keep up with the log" : "respond"}`,
+        ),
       ];
       return definiteError("refused", `the member was not isolated: ${reasons.join("; ")}`, { reasons });
     }

@@ -12,6 +12,8 @@ import type { AutopilotState, MemberInfo } from "../replica/roster.ts";
 /** One peer as this member sees it. */
 export type PeerStatus = MemberInfo & {
   readonly health: PeerHealth | "self";
+  /** Whether it is reachable and keeps up with the leader's log. False without a leader. */
+  readonly isHealthy: boolean;
   readonly role: "voter" | "learner" | "leaving";
   /** Leader only: the highest index known to be durable at the peer. */
   readonly match: number | null;
@@ -81,10 +83,12 @@ export type MemberHealth = {
   readonly startedVoters: readonly NodeId[];
   /** Voters that currently respond, including this member. */
   readonly connectedVoters: readonly NodeId[];
+  /** Voters that are reachable and keep up with the leader's log. There are none without a leader. */
+  readonly healthyVoters: readonly NodeId[];
 };
 
 /** See {@link MemberHealth}. */
-export function describeHealth({ id, node, conditions, replica }: Engine): MemberHealth {
+export function describeHealth({ id, node, conditions, replica, progress }: Engine): MemberHealth {
   const { voters, learners } = node.config;
   const own = replica.roster.get(id);
   return {
@@ -99,18 +103,20 @@ export function describeHealth({ id, node, conditions, replica }: Engine): Membe
     voters,
     startedVoters: voters.filter((voter) => voter === id || voter === node.lead || replica.isActive(voter)),
     connectedVoters: voters.filter((voter) => voter === id || conditions.health(voter) === "alive"),
+    healthyVoters: progress.healthy(voters),
   };
 }
 
 /** How many more voters may fail before the quorum is lost, as one member sees it; 0 also if it is lost already. */
-export function failureTolerance({ voters, connectedVoters }: MemberHealth): number {
-  return Math.max(0, connectedVoters.length - majoritySize(voters.length));
+export function failureTolerance({ voters, healthyVoters }: MemberHealth): number {
+  return Math.max(0, healthyVoters.length - majoritySize(voters.length));
 }
 
 /** See {@link MemberStatus}. */
 export function describeStatus(engine: Engine, name: string): MemberStatus {
   const { id, conditions, replica, transport } = engine;
   const status = engine.status();
+  const healthy = engine.progress.healthy(replica.roster.list().map((info) => info.id));
   return {
     id,
     name,
@@ -132,6 +138,7 @@ export function describeStatus(engine: Engine, name: string): MemberStatus {
       return {
         ...info,
         health: info.id === id ? "self" : conditions.health(info.id),
+        isHealthy: healthy.includes(info.id),
         role: roleIn(status.config, info.id),
         match: status.progress.get(info.id)?.match ?? null,
         roundTripMs: stats?.srttMs ?? null,

@@ -2,7 +2,7 @@
  * The safety checks that the leader runs before it proposes a membership change.
  *
  * The rules for additions and removals are etcd's strict reconfiguration check: the members that have started and are
- * reachable *now* must form a quorum after the change, or the cluster would stall in the middle of it.
+ * healthy *now* must form a quorum after the change, or the cluster would stall in the middle of it.
  */
 
 import { majoritySize, type NodeId } from "@quorate/raft";
@@ -73,7 +73,7 @@ export class MembershipChecks {
     return members.find(({ addresses }) => addresses.some((address) => addressKey(address) === key));
   }
 
-  /** Null if the started and reachable members would form a quorum after a voter is added. */
+  /** Null if the started and healthy members would form a quorum after a voter is added. */
   additionRisk(): MemberError | null {
     if (!this.isStrict) return null;
     const { config } = this.engine.node;
@@ -91,9 +91,9 @@ export class MembershipChecks {
         `with one more member, ${needed} of ${size} must be running, but only ${started.length} have ever started (not ${missing.join(", ")}); start those first`,
       );
     }
-    const reached = started.filter((id) => this.isReached(id));
+    const reached = this.engine.progress.healthy(started);
     if (reached.length >= needed) return null;
-    const missing = started.filter((id) => !this.isReached(id));
+    const missing = started.filter((id) => !reached.includes(id));
     return definiteError(
       "unhealthy",
       `with one more member, ${needed} of ${size} must respond, but only ${reached.length} do (not ${missing.join(", ")}); bring those back or replace them first`,
@@ -125,7 +125,7 @@ export class MembershipChecks {
     if (!this.isStrict) return null;
     const needed = majoritySize(remaining.length);
     const started = remaining.filter((voter) => this.isStarted(voter));
-    const alive = started.filter((voter) => this.isAlive(voter));
+    const alive = this.engine.progress.healthy(started);
     if (alive.length >= needed) return null;
     const unreached = remaining.filter((voter) => !alive.includes(voter));
     return definiteError(
@@ -159,11 +159,12 @@ export class MembershipChecks {
     );
   }
 
-  /** How many entries a member lags behind; Infinity if it has not responded recently. */
+  /** How many entries a member lags behind; Infinity if it is not healthy. */
   lag(id: NodeId): number {
     const { progress, lastIndex } = this.engine.status();
     const known = progress.get(id);
-    if (known === undefined || known.match === 0 || !this.isReached(id)) return Number.POSITIVE_INFINITY;
+    if (known === undefined || known.match === 0 || !this.engine.progress.isHealthy(id))
+      return Number.POSITIVE_INFINITY;
     return lastIndex - known.match;
   }
 
@@ -173,18 +174,9 @@ export class MembershipChecks {
     if (id === engine.id || engine.replica.isActive(id)) return true;
     return (engine.status().progress.get(id)?.match ?? 0) > 0;
   }
-
-  /** A new leader has responses from its followers before the failure detector has classified them. */
-  private isReached(id: NodeId): boolean {
-    return this.isAlive(id) || this.engine.status().progress.get(id)?.recentActive === true;
-  }
-
-  private isAlive(id: NodeId): boolean {
-    return id === this.engine.id || this.engine.conditions.health(id) === "alive";
-  }
 }
 
 /** Formats a lag for a message. */
 export function describeLag(lag: number): string {
-  return Number.isFinite(lag) ? `${lag} entries behind` : "no response from it yet";
+  return Number.isFinite(lag) ? `${lag} entries behind` : "no response from it yet, or no progress";
 }

@@ -166,6 +166,7 @@ export class PeerServer {
   private async answer(peer: NodeId, kind: number, bytes: Uint8Array): Promise<Uint8Array> {
     switch (kind) {
       case requestKind.probe:
+        this.engine.progress.noteReport(peer, bytes);
         if (this.isolation.isLeaving)
           throw new TransportError("refused", "this member is being isolated", false);
         if (!this.engine.isRunning || this.management.isStopping)

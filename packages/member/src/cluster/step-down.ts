@@ -87,6 +87,8 @@ function objections(engine: Engine, to: NodeId, commit: number, isPresent: Prese
   const others = config.voters.filter((id) => id !== engine.id);
   const silent = others.filter((id) => !isPresent(id));
   if (silent.length > 0) found.push(`member ${silent.join(", ")} does not respond to heartbeats`);
+  const stalled = others.filter((id) => id !== to && !silent.includes(id) && !engine.progress.isHealthy(id));
+  if (stalled.length > 0) found.push(`member ${stalled.join(", ")} does not keep up with the log`);
   const known = progress.get(to);
   const lag = lastIndex - (known?.match ?? 0);
   if (lag > stepDownLagMax)
@@ -177,12 +179,13 @@ export async function transferLeadership(engine: Engine, to: NodeId): Promise<No
   }
   if (to === engine.id) return to;
   const { isPresent } = new LivenessPoll(engine);
-  const hasAnswered = await waitFor(engine, () => isPresent(to) || null, patienceMs(engine));
+  const isReady = (): true | null => (isPresent(to) && engine.progress.isHealthy(to)) || null;
+  const hasAnswered = await waitFor(engine, isReady, patienceMs(engine));
   checkLeading(engine);
   if (hasAnswered === null) {
     throw definiteError(
       "unhealthy",
-      `leadership was not transferred to member ${to}, which does not respond`,
+      `leadership was not transferred to member ${to}, which does not ${isPresent(to) ? "keep up with the log" : "respond"}`,
     );
   }
   const lead = await handOver(engine, to, false);

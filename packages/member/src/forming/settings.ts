@@ -9,9 +9,9 @@ import { addressesPolledMax, votersMax } from "./messages.ts";
 
 /** The times after which the autopilot acts, in milliseconds. */
 export type AutopilotTiming = {
-  /** How long a member must be reachable before it gets a vote or the leadership. Default 10 s. */
+  /** How long a member must be healthy before it gets a vote or the leadership. Default 10 s. */
   readonly stableMs: number;
-  /** How long a voter must be silent before a standby takes its vote. Default 30 s. */
+  /** How long a voter must be unhealthy, or keep restarting, before a standby takes its vote. Default 30 s. */
   readonly deadVoterMs: number;
   /** How long a standby must be silent before it is removed. Default 24 h. */
   readonly deadStandbyMs: number;

@@ -42,6 +42,7 @@ import { LeadershipWatch } from "./leadership-watch.ts";
 import type { LinkErrors } from "./link-errors.ts";
 import { LogWriter, type WriteReport } from "./log-writer.ts";
 import { PeerLinks } from "./peer-links.ts";
+import { ProgressMonitor } from "./progress-monitor.ts";
 import { Proposals } from "./proposals.ts";
 import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
@@ -72,6 +73,7 @@ export class Engine implements LoopContext {
 
   readonly node: RawNode;
   readonly conditions: Conditions;
+  readonly progress: ProgressMonitor;
   readonly proposals: Proposals;
   readonly incarnationGuard: IncarnationGuard;
   readonly links: PeerLinks;
@@ -134,6 +136,8 @@ export class Engine implements LoopContext {
       noteActive: (id) => this.proposals.submit({ kind: "member-active", id }, deps.limits.requestTimeoutMs),
     });
     const { conditions } = this;
+    this.progress = new ProgressMonitor(this, conditions);
+    conditions.polled.push(this.progress);
     this.ticker = new Ticker(this, conditions);
     this.proposals = new Proposals(this, conditions);
     this.flusher = new StateFlusher(this);
@@ -376,7 +380,7 @@ export class Engine implements LoopContext {
       // Time comes first: leases and promises are dated and checked against it, however late this iteration is.
       this.ticker.count(beat.quietTicks + beat.ticks);
       this.takeFinished();
-      this.takeInbox();
+      this.takeInbox(nowMs);
       this.reads.ask(nowMs);
       this.proposals.send();
       this.ticker.act();
@@ -406,12 +410,13 @@ export class Engine implements LoopContext {
     this.send(outgoing);
   }
 
-  private takeInbox(): void {
+  private takeInbox(nowMs: number): void {
     if (this.inbox.length === 0) return;
     const { inbox } = this;
     this.inbox = [];
     const { tracer } = this;
     for (const message of inbox) {
+      this.progress.noteMessage(message, nowMs);
       if (tracer !== null) tracer.receive(message);
       this.check(this.node.step(message));
     }

@@ -70,7 +70,7 @@ export function configurations(member: Pick<Member<unknown>, "history">): readon
 function linksOf(member: Member<unknown>): readonly LinkView[] {
   const links = new Map(member.links().map((link) => [link.id, link]));
   const { peers, lastIndex } = member.status();
-  return peers.flatMap(({ id, health, match, trouble, clockOffsetMs, isClockOff }) => {
+  return peers.flatMap(({ id, health, isHealthy, match, trouble, clockOffsetMs, isClockOff }) => {
     if (health === "self") return [];
     const link = links.get(id);
     return [
@@ -82,6 +82,7 @@ function linksOf(member: Member<unknown>): readonly LinkView[] {
         answeredAgoMs: link?.answeredAgoMs ?? null,
         clockOffMs: isClockOff ? clockOffsetMs : null,
         lag: match === null ? null : lastIndex - match,
+        ...(match === null || isHealthy ? {} : { isUnhealthy: true as const }),
         trouble,
       },
     ];

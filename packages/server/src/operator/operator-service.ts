@@ -72,6 +72,8 @@ export type AutopilotView = {
     /** A learner, unlike a standby, is managed by an operator. */
     readonly role: "leader" | "voter" | "standby" | "learner";
     readonly status: NodeStatus;
+    /** Whether it is reachable and keeps up with the leader's log. */
+    readonly isHealthy: boolean;
     readonly zone: string;
     readonly leaderPriority: number;
   })[];
@@ -220,6 +222,7 @@ export class OperatorService {
           ...this.named(peer.id),
           role: roleOf(peer),
           status: this.statusOf(peer),
+          isHealthy: peer.isHealthy,
           zone: peer.placement?.zone ?? "",
           leaderPriority: peer.placement?.leaderPriority ?? 0,
         })),

@@ -196,6 +196,13 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return machine.member;
   }
 
+  breakDisk({ machine: { disk } }: SimulatedMachine, fault: "full" | "stalled"): () => void {
+    const full = { kind: "error", code: "full", methods: ["write"] } as const;
+    const trouble = { what: fault === "full" ? full : ({ kind: "stall" } as const), perMillion: 1_000_000 };
+    disk.begin(trouble);
+    return () => disk.end(trouble);
+  }
+
   overwrite(machine: SimulatedMachine, path: string, position: number, bytes: Uint8Array): void {
     machine.damageCount++;
     machine.machine.disk.memory.tamper(path, { write: bytes, position });

@@ -81,11 +81,11 @@ function show({ output }: CommandContext, view: AutopilotView, lines: readonly s
 const headings = ["ID", "Name", "Role", "Status", "Zone", "Leader Priority"];
 
 function rowsOf({ members }: AutopilotView): string[][] {
-  return members.map(({ id, name, role, status, zone, leaderPriority }) => [
+  return members.map(({ id, name, role, status, isHealthy, zone, leaderPriority }) => [
     id,
     name,
     role,
-    status,
+    status === "active" && isHealthy === false ? "unhealthy" : status,
     zone,
     String(leaderPriority),
   ]);
