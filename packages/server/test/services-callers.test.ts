@@ -5,9 +5,10 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { authService } from "@quorate/etcd-api";
-import { putRequest } from "@quorate/store";
+import { putRequest, systemPrincipal } from "@quorate/store";
+import { authSettingsDefault, readJwtKeys } from "../src/auth/auth-settings.ts";
 import { Callers } from "../src/services/callers.ts";
-import { authKit, loginAs, passwordOf } from "./auth-kit.ts";
+import { addUsers, authKit, loginAs, passwordOf } from "./auth-kit.ts";
 import { bytesOf, failureOf, ServerKit as Kit, type ServerKit } from "./server-kit.ts";
 
 const peer = "10.0.0.9:1234";
@@ -59,7 +60,7 @@ it("a token or a name with its password says who asks, and the store judges by t
   );
 });
 
-it("a login is remembered, and made again when its token has gone", async () => {
+it("a password is accepted without a log entry, until it is changed", async () => {
   const kit = await authKit();
   const server = kit.server();
   const callers = new Callers(server.core);
@@ -73,4 +74,61 @@ it("a login is remembered, and made again when its token has gone", async () => 
   await server.call(authService.methods.userChangePassword, { name: "rita", password: "new" }, root);
   assert.match(await failureOf(put(kit, callers, password, "a1")), /authentication failed/);
   assert.equal(await put(kit, callers, "rita:new", "a1"), "rita");
+});
+
+const rita = `rita:${passwordOf("rita")}`;
+
+it("with signed tokens, a correct password is accepted while unrelated roles are added", async () => {
+  const keys = readJwtKeys("HS256", { publicKey: null, privateKey: Buffer.alloc(64, 1) });
+  const token = { kind: "jwt", method: "HS256", ttlMs: 60_000, leewayMs: 0, ...keys } as const;
+  const kit = await authKit({ settings: { auth: { ...authSettingsDefault, bcryptCost: 4, token } } });
+  const { core, storeMember } = kit.server();
+  const callers = new Callers(core);
+  let isDone = false;
+  const addRoles = async (): Promise<void> => {
+    for (let count = 0; !isDone; count++)
+      await storeMember.execute(
+        { kind: "auth-role-add", name: `role-${count}` },
+        { principal: systemPrincipal },
+      );
+  };
+  const admitOften = async (): Promise<void> => {
+    for (let left = 20; left > 0; left--) {
+      assert.equal((await callers.admit({ what: "GET a", credentials: rita, peer })).user, "rita");
+      await storeMember.confirm({});
+    }
+  };
+  await kit.time.run(Promise.all([addRoles(), admitOften().finally(() => (isDone = true))]));
+});
+
+it("concurrent requests with one correct password are not throttled as guesses", async () => {
+  const kit = await authKit();
+  const callers = new Callers(kit.server().core);
+  const admissions = Array.from({ length: 100 }, () =>
+    callers.admit({ what: "GET a", credentials: rita, peer }),
+  );
+  for (const { user } of await kit.time.run(Promise.all(admissions))) assert.equal(user, "rita");
+});
+
+it("a request in progress continues exactly as long as its password is correct", async () => {
+  const kit = await Kit.started();
+  const server = kit.server();
+  await addUsers(server);
+  const caller = await kit.time.run(
+    new Callers(server.core).admit({ what: "PUT a", credentials: rita, peer }),
+  );
+  const write = () =>
+    kit.time.run(
+      caller.ask((options) => server.storeMember.execute(putRequest({ key: bytesOf("a") }), options)),
+    );
+  await server.call(authService.methods.authEnable, {});
+  assert.equal((await write()).kind, "put");
+  const root = await loginAs(server, "root");
+  const setPassword = (password: string) =>
+    server.call(authService.methods.userChangePassword, { name: "rita", password }, root);
+  await setPassword(passwordOf("rita"));
+  assert.equal((await write()).kind, "put");
+  await setPassword("new");
+  assert.match(await failureOf(write()), /authentication failed/);
+  assert.match(await failureOf(write()), /authentication failed/);
 });

@@ -1,5 +1,5 @@
 /**
- * Resolves a client's credentials (a token, a certificate, or a password for the registry) to an identity.
+ * Resolves a client's credentials (a token, a certificate, or a password) to an identity.
  *
  * As in etcd, a token takes precedence over a certificate, and an invalid token is an error even with a valid
  * certificate. Certificates do not identify gateway callers.

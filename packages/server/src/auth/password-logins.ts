@@ -1,17 +1,17 @@
 /**
- * Password authentication for registry requests, against this member's own copy of the users.
+ * Authenticates requests that carry a name and a password instead of a token: those of the registry, and those of other APIs such
+ * as Consul's.
  *
- * The registry serves without a quorum, and a login needs one. A registry request may therefore carry a name and a password
- * instead of a token. Nothing is issued in return, so there is nothing that another API could accept or that could outlive a
- * password change. A correct password is remembered by a keyed digest, because bcrypt is slow by design.
+ * Nothing is issued in return, so there is nothing that another API could accept, that could outlive a password change, or that a
+ * change of other users could outdate. A correct password is remembered by a keyed digest, because bcrypt is slow by design. The
+ * first comparison needs a quorum, as a login does, except for the registry, which serves without one.
  */
 
 import { createHmac } from "node:crypto";
 import type { CallContext } from "@quorate/rpc";
 import type { AuthView } from "@quorate/store";
 import type { FillRandom } from "../encryption/value-cipher.ts";
-import { etcdError } from "../protocol/error-table.ts";
-import { usesLocalUsers } from "./access-table.ts";
+import { outsidePath, usesLocalUsers } from "./access-table.ts";
 import type { LoginService } from "./login-service.ts";
 
 /** The dependencies of {@link PasswordLogins}. */
@@ -19,6 +19,8 @@ export type PasswordLoginsDeps = {
   readonly view: AuthView;
   readonly fillRandom: FillRandom;
   readonly login: Pick<LoginService, "recognize">;
+  /** Resolves when everything acknowledged before is applied here. */
+  readonly confirm: () => Promise<unknown>;
   /** Waits briefly for acknowledged changes to be applied here, if there is a leader. Never rejects. */
   readonly catchUp: () => Promise<void>;
 };
@@ -26,10 +28,10 @@ export type PasswordLoginsDeps = {
 /** Passwords that are remembered. */
 const loginsMax = 10_000;
 
-/** The `name:password` of a registry request, from `authorization: Basic …`; null: it has none, or is no registry request. */
+/** The `name:password` of a request, from `authorization: Basic …`; null: it has none, or its API takes only tokens. */
 export function credentialsOf(context: CallContext): string | null {
   // A browser may add this header by itself to a request that another site makes to the gateway.
-  if (context.via === "gateway" || !usesLocalUsers(context)) return null;
+  if (context.via === "gateway" || !(context.path === outsidePath || usesLocalUsers(context))) return null;
   const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
   const credentials = Buffer.from(encoded ?? "", "base64").toString();
   return credentials.includes(":") ? credentials : null;
@@ -60,7 +62,7 @@ export class PasswordLogins {
   /**
    * Calls `identified` with the user's name at a moment when the password is the user's current one on this member; without
    * waiting if it was verified before.
-   * @throws RpcError `authentication failed`, `too many requests`
+   * @throws RpcError `authentication failed`, `too many requests`; MemberError
    */
   verify<Value>(
     credentials: string,
@@ -68,19 +70,18 @@ export class PasswordLogins {
     identified: (user: string) => Value,
   ): Value | Promise<Value> {
     const [user, password] = splitCredentials(credentials);
-    const digest = createHmac("sha256", this.key).update(credentials).digest("base64");
+    // A comparison without a quorum counts only for the registry.
+    const scope = usesLocalUsers(context) ? "local" : "confirmed";
+    const digest = createHmac("sha256", this.key).update(`${scope} ${credentials}`).digest("base64");
     if (this.isCurrent(digest, user)) return identified(user);
     if (this.rejections.has(context)) throw this.rejections.get(context);
     const pending =
       this.pending.get(digest) ??
-      this.compare(digest, user, password, context.peer).finally(() => this.pending.delete(digest));
+      this.compare(digest, user, password, context).finally(() => this.pending.delete(digest));
     this.pending.set(digest, pending);
     return pending.then(
-      () => {
-        // The password may have changed while it was compared.
-        if (!this.isCurrent(digest, user)) throw etcdError("authenticationFailed");
-        return identified(user);
-      },
+      // The password may have been set again while it was compared.
+      () => this.verify(credentials, context, identified),
       (error: unknown) => {
         this.rejections.set(context, error);
         throw error;
@@ -94,10 +95,10 @@ export class PasswordLogins {
     return matched !== undefined && hash !== null && Buffer.compare(matched, hash) === 0;
   }
 
-  private async compare(digest: string, user: string, password: string, peer: string): Promise<void> {
+  private async compare(digest: string, user: string, password: string, context: CallContext): Promise<void> {
     this.verified.delete(digest);
-    await this.deps.catchUp();
-    const { passwordHash } = await this.deps.login.recognize(user, password, peer);
+    await (usesLocalUsers(context) ? this.deps.catchUp() : this.deps.confirm());
+    const { passwordHash } = await this.deps.login.recognize(user, password, context.peer);
     const [oldest] = this.verified.keys();
     if (this.verified.size >= loginsMax && oldest !== undefined) this.verified.delete(oldest);
     if (passwordHash !== null) this.verified.set(digest, passwordHash);

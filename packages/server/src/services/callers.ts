@@ -2,11 +2,9 @@
  * Authenticates requests of other APIs than gRPC and its gateway, with the same users, tokens, rate limits and audit
  * log.
  *
- * Such an API may receive a password with every request, whereas etcd's clients log in once. Comparing a password is
- * slow by design, so a login is cached under a digest of the credentials while its token is valid.
+ * Such an API may receive a password with every request, whereas etcd's clients log in once; see `password-logins.ts`.
  */
 
-import { createHmac } from "node:crypto";
 import type { RegistryCaller } from "@quorate/registry-server";
 import type { CallContext } from "@quorate/rpc";
 import type { Result } from "@quorate/store";
@@ -46,21 +44,15 @@ export type AdmittedCaller = Caller & { readonly registry: RegistryCaller };
 
 /** Never aborted: other APIs cancel their own requests. */
 const { signal } = new AbortController();
-/** The maximum number of cached logins. */
-const loginsMax = 1000;
 
 /** Authenticates requests of other APIs, such as Consul's. */
 export class Callers {
   /** Which web pages may call. */
   readonly origins: OriginGuard;
   private readonly core: BaseCore;
-  private readonly key: Uint8Array;
-  /** Tokens by digest of the credentials, least recently used first. */
-  private readonly logins = new Map<string, string>();
 
   constructor(core: BaseCore) {
     this.core = core;
-    this.key = core.fillRandom(new Uint8Array(32));
     this.origins = originGuardOf(core.settings);
   }
 
@@ -112,6 +104,13 @@ export class Callers {
     try {
       return await core.asCaller(context, operation);
     } catch (error) {
+      if (error === etcdError("invalidAuthToken") && context.identity?.by === "password") {
+        // The user's password was set meanwhile, possibly to the same text.
+        const fresh: CallContext = { ...context, identity: null };
+        await core.access.admit(outsidePath, {}, fresh);
+        context.identity = fresh.identity;
+        return this.ask(context, operation);
+      }
       if (error !== etcdError("permissionDenied") || !(await core.access.catchUp())) throw error;
       return core.asCaller(context, operation);
     }
@@ -137,7 +136,7 @@ export class Callers {
    */
   private async recognizeRoot(request: OutsideRequest, credentials: string): Promise<CallContext> {
     const { login, access } = this.core;
-    const context = contextOf(request, null);
+    const context = contextOf(request);
     const [name, password] = splitCredentials(credentials);
     return this.recorded(request, context, async () => {
       context.identity = await login.recognize(name, password, request.peer);
@@ -149,52 +148,7 @@ export class Callers {
 
   /** Authenticates the request and returns its context. */
   private async identify(request: OutsideRequest): Promise<CallContext> {
-    const { credentials } = request;
-    const isPassword = credentials !== null && credentials.includes(":") && this.core.access.view.enabled;
-    if (!isPassword) return this.enter(request, credentials);
-    if (request.isForRegistry === true) return this.enter(request, null, credentials);
-    const digest = createHmac("sha256", this.key).update(credentials).digest("base64");
-    const known = this.logins.get(digest);
-    if (known !== undefined) {
-      try {
-        const context = await this.enter(request, known);
-        this.remember(digest, known);
-        return context;
-      } catch (error) {
-        this.logins.delete(digest);
-        // A signed token is outdated by any change of users or roles.
-        if (error !== etcdError("invalidAuthToken") && error !== etcdError("oldAuthRevision")) throw error;
-      }
-    }
-    const token = await this.login(credentials, request);
-    this.remember(digest, token);
-    return this.enter(request, token);
-  }
-
-  private async login(credentials: string, request: OutsideRequest): Promise<string> {
-    const { login, audit, requestTimeoutMs } = this.core;
-    const [name, password] = splitCredentials(credentials);
-    try {
-      return await login.authenticate(name, password, request.peer, requestTimeoutMs);
-    } catch (error) {
-      audit.refused(request, contextOf(request, null), error);
-      throw error;
-    }
-  }
-
-  private remember(digest: string, token: string): void {
-    this.logins.delete(digest);
-    const [oldest] = this.logins.keys();
-    if (this.logins.size >= loginsMax && oldest !== undefined) this.logins.delete(oldest);
-    this.logins.set(digest, token);
-  }
-
-  private async enter(
-    request: OutsideRequest,
-    token: string | null,
-    credentials: string | null = null,
-  ): Promise<CallContext> {
-    const context = contextOf(request, token, credentials);
+    const context = contextOf(request);
     await this.recorded(request, context, async () => this.core.access.admit(outsidePath, request, context));
     return context;
   }
@@ -213,15 +167,12 @@ export class Callers {
   }
 }
 
-function contextOf(
-  { peer, isForRegistry = false }: OutsideRequest,
-  token: string | null,
-  credentials: string | null = null,
-): CallContext {
+function contextOf({ peer, credentials, isForRegistry = false }: OutsideRequest): CallContext {
+  const isPassword = credentials?.includes(":") === true;
   const metadata = (name: string): string | null => {
-    if (name === "token") return token;
+    if (name === "token") return isPassword ? null : credentials;
     if (name === outsideRegistryMark) return isForRegistry ? "true" : null;
-    if (name !== "authorization" || credentials === null) return null;
+    if (name !== "authorization" || !isPassword) return null;
     return `Basic ${Buffer.from(credentials).toString("base64")}`;
   };
   return {
