@@ -5,9 +5,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { commit, testBackendContract, walk } from "./backend-contract.ts";
-import { openLmdb } from "./temp-folder.ts";
+import { largePageBytes, openLmdb } from "./temp-folder.ts";
 
 testBackendContract("lmdb", openLmdb);
+testBackendContract("lmdb with pages of 16 KiB", () => openLmdb(largePageBytes));
 
 test("lmdb: what was committed is there after closing and opening, long keys included", async () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { changesOf } from "../src/backend/backend.ts";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
-import { chooseMap } from "../src/backend/lmdb-map.ts";
+import { chooseMap, fallbackMap } from "../src/backend/lmdb-map.ts";
 import {
   type Command,
   CompareTarget,
@@ -94,6 +94,37 @@ test("the map is a third of the free address space, twice the file at least, or 
     () => choose(3 * gibibyte, 2 * gibibyte),
     /map of 4096 MiB for data\.mdb \(64 GiB without a limit\).*2048 MiB/,
   );
+});
+
+test(
+  "a map that the system refuses is replaced by a smaller, fixed one, at every start",
+  options,
+  async (context) => {
+    // An exbibyte exceeds the address space of every machine.
+    const settings = { path: join(tempFolder(context), "data"), disk: diskOf(), mapBytes: 2 ** 60 };
+    for (const starts of [1, 2]) {
+      const backend = new LmdbBackend(settings);
+      const { capacityBytes } = backend;
+      assert.ok(capacityBytes !== undefined && capacityBytes < settings.mapBytes);
+      assert.equal(await commit(backend, `before ${starts}`), null);
+      await backend.defragment();
+      assert.equal(await commit(backend, `after ${starts}`), null);
+      assert.equal(backend.count(b("\xfe"), null), 2 * starts);
+      await backend.close();
+    }
+  },
+);
+
+test("the fallback is half of the largest granted map, twice the file at least, or an error with a remedy", () => {
+  const choose = (grantedMib: number, fileMib: number): number =>
+    fallbackMap(65_536 * mebibyte, (bytes) => (bytes > grantedMib * mebibyte ? null : fileMib * mebibyte))
+      .bytes / mebibyte;
+  assert.deepEqual(
+    [choose(3000, 0), choose(3000, 700), choose(3000, 1400), choose(64, 0)],
+    [1024, 1400, 2800, 64],
+  );
+  assert.throws(() => choose(3000, 1600), /refuses the memory map .* 3200 MiB.*ulimit -v/);
+  assert.throws(() => choose(63, 0), /refuses the memory map .* 64 MiB/);
 });
 
 test("reads that fail on a value that does not decrypt give their readers back", options, async (context) => {

@@ -1,11 +1,24 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { open } from "lmdb";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 
-/** Opens LMDB in a folder of its own that goes when it is closed. */
-export function openLmdb(): { readonly backend: LmdbBackend; readonly close: () => Promise<void> } {
+/** The page size of Apple silicon, and of the files that releases up to 557648e created there. */
+export const largePageBytes = 16_384;
+
+/** Creates an empty LMDB file, which keeps this page size whoever opens it. */
+export function createLmdbFile(path: string, pageSize: number): void {
+  void open({ path, noSubdir: true, overlappingSync: false, pageSize }).close();
+}
+
+/** Opens LMDB in a folder of its own that goes when it is closed. `pageBytes`: by default, the backend chooses. */
+export function openLmdb(pageBytes?: number): {
+  readonly backend: LmdbBackend;
+  readonly close: () => Promise<void>;
+} {
   const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
+  if (pageBytes !== undefined) createLmdbFile(join(folder, "state"), pageBytes);
   const backend = new LmdbBackend({ path: join(folder, "state"), mapBytes: 256 * 1024 * 1024 });
   return {
     backend,

@@ -92,7 +92,7 @@ export async function startMemberOn(
   const storeMember = await startStoreMemberOn(host, { ...chosen, ...wiring, exitOnFailure });
   const { sizeLimitBytes } = storeMember.store;
   if (sizeLimitBytes !== null) {
-    const text = `the address space is limited (ulimit -v), so LMDB's map is smaller than 64 GiB: writes are rejected when the database file reaches ${Math.floor(sizeLimitBytes / 2 ** 20)} MiB`;
+    const text = `the address space is limited (by ulimit -v, an emulator or a sandbox), so LMDB's map is smaller than 64 GiB: writes are rejected when the database file reaches ${Math.floor(sizeLimitBytes / 2 ** 20)} MiB`;
     log("configuration-warning", text);
   }
   return { storeMember, clusterId };

@@ -47,7 +47,7 @@ export type LmdbBackendOptions = {
   readonly path: string;
   /**
    * Address space to reserve, in bytes: the largest size that the state can reach without remapping. Default 64 GiB;
-   * costs neither memory nor disk.
+   * costs neither memory nor disk. If the system refuses it, a smaller map is used, which does not grow.
    */
   readonly mapBytes?: number;
   /**
@@ -75,8 +75,6 @@ export class LmdbBackend implements Backend {
   readonly isPersistent = true;
   readonly copiesChanges = true;
   private readonly path: string;
-  readonly capacityBytes: number | undefined;
-  private readonly map: LmdbMap;
   private readonly addressSpace: (path: string) => AddressSpace | null;
   private readonly isDraft: boolean;
   private readonly disk: LmdbDisk | null;
@@ -95,13 +93,17 @@ export class LmdbBackend implements Backend {
   constructor(options: LmdbBackendOptions) {
     this.path = options.path;
     this.addressSpace = options.addressSpace ?? (() => null);
-    this.map = chooseMap(this.path, options.mapBytes ?? defaultMapBytes, this.addressSpace(this.path));
-    this.capacityBytes = this.map.isFixed ? this.map.bytes : undefined;
+    const map = chooseMap(this.path, options.mapBytes ?? defaultMapBytes, this.addressSpace(this.path));
     this.isDraft = options.isDraft ?? false;
     this.disk = options.disk ?? null;
     this.afterClose = options.afterClose ?? null;
-    this.file = this.open(this.path);
+    this.file = this.open(this.path, map);
     this.file.seedFreeListNow();
+  }
+
+  get capacityBytes(): number | undefined {
+    const { map } = this.file;
+    return map.isFixed ? map.bytes : undefined;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -210,8 +212,8 @@ export class LmdbBackend implements Backend {
     });
   }
 
-  private open(path: string): LmdbFile {
-    return new LmdbFile(path, this.map, this.isDraft, (error) =>
+  private open(path: string, map: LmdbMap): LmdbFile {
+    return new LmdbFile(path, map, this.isDraft, (error) =>
       this.explain(error, "free some space, then start the member again"),
     );
   }
@@ -230,7 +232,7 @@ export class LmdbBackend implements Backend {
     // loop.
     let holder: Awaited<ReturnType<LmdbDisk["open"]>>;
     try {
-      checkMapFits(path, this.map.bytes, this.addressSpace(path));
+      checkMapFits(path, old.map.bytes, this.addressSpace(path));
       await removeFile(disk, path);
       await old.copyCompacted(path);
       const copy = await disk.open(path, "write");
@@ -239,7 +241,7 @@ export class LmdbBackend implements Backend {
       } finally {
         await copy.close();
       }
-      dense = this.open(path);
+      dense = this.open(path, old.map);
       await dense.seedFreeList();
       holder = await disk.open(this.path, "write");
     } catch (error) {

@@ -7,13 +7,19 @@ import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import { type BackendSizes, type Changes, type PinnedView, pinnedView } from "./backend.ts";
 import { walkingOptions } from "./lmdb-codec.ts";
-import type { LmdbMap } from "./lmdb-map.ts";
+import { fallbackMap, type LmdbMap } from "./lmdb-map.ts";
 import { LongKeyWriter, segmentBytes, type Table, type Tables, TableView } from "./lmdb-tables.ts";
 
 /** A name that no table has. */
 const passingKey = Uint8Array.of(1);
 
-const pageBytes = 4096;
+/**
+ * The page size of a new file; an existing file keeps its own. The store's blocks fill such a page. LMDB's default, the page size of
+ * the machine, is 16 KiB on Apple silicon, where the same data would take nearly twice the space.
+ */
+const newPageBytes = 4096;
+/** ENOMEM. */
+const mapRefusedCode = 12;
 /** For branch pages and the list of free pages. */
 const mapSlackBytes = 2 * 1024 * 1024;
 
@@ -22,9 +28,11 @@ export class LmdbFile {
   readonly path: string;
   readonly view: TableView;
   private readonly explain: (error: unknown) => string;
-  private readonly map: LmdbMap;
+  /** Smaller than the requested map if the system refused that. */
+  readonly map: LmdbMap;
   private readonly root: RootDatabase;
   private readonly tables: Tables;
+  private readonly pageBytes: number;
   private nextSpace: number;
   private measured: BackendSizes | null = null;
   private pins = 0;
@@ -33,21 +41,9 @@ export class LmdbFile {
   /** Opens or creates the file; `explain` puts LMDB's errors into words. Throws `io`. */
   constructor(path: string, map: LmdbMap, isDraft: boolean, explain: (error: unknown) => string) {
     this.path = path;
-    this.map = map;
     this.explain = explain;
     try {
-      this.root = open({
-        path,
-        noSubdir: true,
-        overlappingSync: false,
-        noSync: isDraft,
-        // Commits are batched explicitly here; lmdb's automatic batching would add a promise that cannot be observed.
-        eventTurnBatching: false,
-        mapSize: map.bytes,
-        maxDbs: 4,
-        keyEncoding: "binary",
-        encoding: "binary",
-      });
+      [this.root, this.map] = openMapped(path, map, isDraft);
       const table = (name: string): Table =>
         this.root.openDB<Uint8Array, Uint8Array>({
           name,
@@ -61,6 +57,7 @@ export class LmdbFile {
     } catch (error) {
       throw new StoreError("io", `cannot open ${path}: ${explain(error)}`, error);
     }
+    this.pageBytes = (this.root.getStats() as PageStats).pageSize;
     const [last] = this.tables.long.getKeys({ reverse: true, limit: 1 });
     this.nextSpace = last === undefined ? 1 : readU32be(last, 0) + 1;
     this.tables.longKeys = this.tables.long.getKeysCount({ start: Uint8Array.of(0), limit: 1 });
@@ -170,7 +167,7 @@ export class LmdbFile {
     });
     // Pages may be half full, and each record may cause an existing page to be copied.
     const { totalBytes } = this.sizes();
-    const copiedBytes = Math.min(totalBytes, records * pageBytes);
+    const copiedBytes = Math.min(totalBytes, records * this.pageBytes);
     return totalBytes + 2 * bytes + copiedBytes + mapSlackBytes > this.map.bytes;
   }
 
@@ -211,6 +208,42 @@ export class LmdbFile {
   }
 }
 
+function openMapped(path: string, wanted: LmdbMap, isDraft: boolean): [RootDatabase, LmdbMap] {
+  const openWith = (mapSize: number): RootDatabase =>
+    open({
+      path,
+      noSubdir: true,
+      overlappingSync: false,
+      noSync: isDraft,
+      // Commits are batched explicitly here; lmdb's automatic batching would add a promise that cannot be observed.
+      eventTurnBatching: false,
+      mapSize,
+      pageSize: newPageBytes,
+      maxDbs: 4,
+      keyEncoding: "binary",
+      encoding: "binary",
+    });
+  const openUnlessRefused = (mapBytes: number): RootDatabase | null => {
+    try {
+      return openWith(mapBytes);
+    } catch (error) {
+      if (error instanceof Error && "code" in error && error.code === mapRefusedCode) return null;
+      throw error;
+    }
+  };
+  const root = openUnlessRefused(wanted.bytes);
+  if (root !== null) return [root, wanted];
+  const map = fallbackMap(wanted.bytes, (mapBytes) => {
+    const probe = openUnlessRefused(mapBytes);
+    if (probe === null) return null;
+    const { lastPageNumber, pageSize } = probe.getStats() as FileStats;
+    // Without pending writes, the file is unmapped before this call returns.
+    probe.close().catch(ignore);
+    return (lastPageNumber + 1) * pageSize;
+  });
+  return [openWith(map.bytes), map];
+}
+
 /**
  * The promises that lmdb returns for single writes. They add nothing to the batch's result, but if a commit fails,
  * their unhandled rejections would crash the process. Most writes of a batch share one.
@@ -247,12 +280,14 @@ type PageStats = {
   readonly overflowPages: number;
 };
 
+type FileStats = PageStats & { readonly lastPageNumber: number };
+
 function usedPages(stats: PageStats): number {
   return stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
 }
 
 function measure(root: RootDatabase, tables: Tables): BackendSizes {
-  const whole = root.getStats() as PageStats & { readonly lastPageNumber: number };
+  const whole = root.getStats() as FileStats;
   const used =
     usedPages(whole) +
     usedPages(tables.state.getStats() as PageStats) +
@@ -285,7 +320,7 @@ export function explainLmdbFailure(error: unknown, file: FailedFile, whenFull: s
   const code = error instanceof Error && "code" in error ? error.code : undefined;
   const text = error instanceof Error ? error.message : String(error);
   if (code === mapFullCode) {
-    return `${file.path} has outgrown the address space of this process: raise its limit (ulimit -v), then start the member again`;
+    return `${file.path} has outgrown the address space of this process: raise its limit (ulimit -v) or, if it has none, add memory; then start the member again`;
   }
   const isFull =
     noSpaceCodes.has(code) ||

@@ -26,9 +26,36 @@ export function chooseMap(path: string, wantedBytes: number, space: AddressSpace
   if (space === null) return { bytes: wantedBytes, isFixed: false };
   const available = Math.min(space.freeBytes / 3, (space.freeBytes - startBytes) / 2);
   const share = Math.min(wantedBytes, Math.max(mapBytesMin, available));
-  const bytes = Math.ceil(Math.max(share, 2 * space.fileBytes) / mebibyte) * mebibyte;
+  const bytes = wholeMebibytes(Math.max(share, 2 * space.fileBytes));
   checkMapFits(path, bytes, space, startBytes);
   return { bytes, isFixed: true };
+}
+
+/**
+ * Chooses a map after the system has refused one for a reason that it does not report, as an emulator or a sandbox may. It takes half
+ * of the largest map that is granted, which leaves room for the heap and a defragmentation, or twice the file if that is more. The map
+ * is fixed, because LMDB crashes if it cannot grow one.
+ * @param probe Maps and unmaps the file. Returns the size of the file in bytes, or null if the map is refused.
+ * @throws StoreError `io` if no sufficient map is granted
+ */
+export function fallbackMap(refusedBytes: number, probe: (mapBytes: number) => number | null): LmdbMap {
+  let neededBytes = mapBytesMin;
+  for (let bytes = refusedBytes / 2; bytes >= mapBytesMin; bytes /= 2) {
+    const fileBytes = probe(wholeMebibytes(bytes));
+    if (fileBytes === null) continue;
+    neededBytes = wholeMebibytes(Math.max(mapBytesMin, bytes / 2, 2 * fileBytes));
+    if (neededBytes <= bytes || probe(neededBytes) !== null) return { bytes: neededBytes, isFixed: true };
+    break;
+  }
+  throw new StoreError(
+    "io",
+    `the system refuses the memory map that LMDB needs (twice the size of the file, and at least ${neededBytes / mebibyte} MiB): ` +
+      "raise ulimit -v (systemd: LimitAS) or, if there is no such limit, add memory",
+  );
+}
+
+function wholeMebibytes(bytes: number): number {
+  return Math.ceil(bytes / mebibyte) * mebibyte;
 }
 
 /** @throws StoreError `io` if a map of this size would not leave enough for the rest of the process */
