@@ -130,6 +130,8 @@ export const logEvents = {
   "repair-started": ["warn", "A repair of the data has begun", "number", "error"],
   "repair-waiting": ["error", "No peer can supply what the repair needs; it keeps trying", "error"],
   repaired: ["warn", "The repair has ended; `kept` lists the damaged files", "number", "from", "kept"],
+  "tail-waiting": ["info", "A restarted member delays an election for peers that may have longer logs"],
+  "tail-lost": ["warn", "The log has lost acknowledged entries, which are replicated again", "index"],
   "state-migration": ["info", "The state of an earlier release is converted at startup", "step", "percent"],
   "snapshot-needed": ["info", "A follower is too far behind for the log", "peer"],
   "snapshot-transfer": ["info", "A snapshot transfer began or ended", "peer", "step"],

@@ -38,6 +38,7 @@ import { describeMember } from "./replica/roster.ts";
 import { checkNewMember, latestSnapshot, loadReplica } from "./replica/state-loading.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
 import { type StartLimits, throwIfAborted, withStartSignal } from "./start-signal.ts";
+import { encodeTail, noTail } from "./tail-survey.ts";
 import { resolveTiming, type Timing, type TimingProfile } from "./timing.ts";
 import type { MemberTracer } from "./tracer.ts";
 
@@ -248,6 +249,7 @@ async function assemble<Result>(
       leaseReads: settings.leaseReads ?? false,
       tracer,
       incarnation: opened.incarnation,
+      isRestarted: !opened.isNew,
       events: emit,
       messageEvents: settings.messageEvents ?? true,
       onFailure: (error) => {
@@ -397,6 +399,7 @@ class Gate {
         // While this member opens its log, it cannot tell what it knows: the requester must retry.
         if (kind === requestKind.freshness && this.bootstrap !== null)
           return encodeBootstrapResponse(this.bootstrap.answer(peer, decodeBootstrapRequest(bytes)));
+        if (kind === requestKind.tail && this.bootstrap !== null) return encodeTail(noTail, null);
         throw starting();
       },
       onInquiry: async (bytes) => {

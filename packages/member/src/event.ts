@@ -79,6 +79,10 @@ export type MemberEvent =
       readonly kept: readonly string[];
       readonly durationMs: number;
     }
+  /** This restarted member delays an election, because these peers may have entries that the candidate lacks. */
+  | { readonly kind: "tail-waiting"; readonly peers: readonly string[] }
+  /** The log has lost acknowledged entries up to `index`. They are replicated again after an election. */
+  | { readonly kind: "tail-lost"; readonly index: number }
   /** `damaged`: in how many of those three the round found damage. */
   | {
       readonly kind: "scrub-finished";

@@ -20,6 +20,8 @@ export const requestKind = {
   application: 5,
   /** From a member with damaged data; see `repair/messages.ts`. */
   repair: 6,
+  /** Where does your log end? See `tail-survey.ts`. */
+  tail: 7,
 } as const;
 
 /** Where proposals were put: consecutive entries of one term. */

@@ -94,6 +94,7 @@ test("a member under repair votes once per term, durably, and only for a log tha
     transport,
     clock,
     promiseMs: 300,
+    supports: () => true,
     onFailure: assert.ifError,
   });
   const ask = (type: MessageType, fields: Partial<Message>): void =>

@@ -563,6 +563,11 @@ export class Raft implements AckedIndexes, CoreView {
     this.becomeFollower(this.currentTerm, none);
   }
 
+  /** Becomes a follower in the term after `term`, unless that has passed. */
+  leaveTerm(term: number): void {
+    if (term >= this.currentTerm) this.becomeFollower(term + 1, none);
+  }
+
   private forgetLeader(): Outcome {
     if (this.settings.readMode === "lease") {
       this.emit?.({ kind: "forget-leader-refused" });

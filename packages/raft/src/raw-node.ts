@@ -222,6 +222,11 @@ export class RawNode {
     this.raft.setElectionWindow(lowTicks, spreadTicks);
   }
 
+  /** Moves on to the term after `term`, so that the leader of `term` steps down at its next contact. @internal */
+  leaveTerm(term: number): void {
+    this.raft.leaveTerm(term);
+  }
+
   /** Makes a follower forget its leader, which another channel found dead, so that it may vote at once. */
   forgetLeader(): Outcome {
     return this.stepOwn(makeMessage(MessageType.MsgForgetLeader, { from: this.raft.id }));
@@ -309,6 +314,11 @@ export class RawNode {
 
   get lastIndex(): number {
     return this.raft.lastIndex;
+  }
+
+  /** The term of an entry; 0 if the log does not have it. @internal */
+  termAt(index: number): number {
+    return this.raft.log.termOrZero(index);
   }
 
   /** Leader: whether a membership change would be rejected now, because an earlier one may not be applied yet. */

@@ -174,6 +174,16 @@ const memberLines: Table<EventOf<"member">> = {
     `the repair is waiting: ${reason}. Start the other members; if no good copy exists, restore a backup, or start with --auto-repair=false to serve what is intact`,
     { error: reason },
   ],
+  "tail-waiting": ({ peers }) => [
+    "tail-waiting",
+    `delaying the election for a limited time: ${peers.join(", ")} may have log entries that the candidate lacks`,
+    {},
+  ],
+  "tail-lost": ({ index }) => [
+    "tail-lost",
+    `the log has lost acknowledged entries up to ${index}, and gets them back from the other members. Check the disk, unless an older copy of the data was put back`,
+    { index },
+  ],
   repaired: ({ number, from, fetchedEntries, kept, durationMs }) => [
     "repaired",
     `repaired this member's data with ${stateSources[from]}; check its disk`,

@@ -10,6 +10,7 @@ import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
 import { decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
 import type { AutopilotState, Candidate } from "../replica/roster.ts";
+import { encodeTail } from "../tail-survey.ts";
 import { tickMs } from "../timing.ts";
 import { ApplicationRequests } from "./application-requests.ts";
 import { type BootstrapRequest, decodeBootstrapRequest, encodeBootstrapResponse } from "./bootstrap.ts";
@@ -180,6 +181,8 @@ export class PeerServer {
         );
       case requestKind.application:
         return this.application.answer(peer, bytes);
+      case requestKind.tail:
+        return encodeTail(this.engine.tailGuard.tail, this.engine.incarnationGuard.incarnation);
       case requestKind.repair:
         return this.answerRepair(bytes);
       default:

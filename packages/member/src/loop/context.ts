@@ -42,6 +42,8 @@ export type EngineDeps = Environment & {
    * `bootstrap.ts`.
    */
   readonly incarnation: number | null;
+  /** Whether an earlier process has written the log. */
+  readonly isRestarted: boolean;
   readonly events: EventSink | null;
   /** Whether `events` receives an event for every Raft message. */
   readonly messageEvents: boolean;

@@ -12,6 +12,7 @@ import {
   none,
   type Outcome,
   RawNode,
+  Role,
   type Snapshot,
   type Status,
 } from "@quorate/raft";
@@ -48,6 +49,7 @@ import { Reads } from "./reads.ts";
 import { Recovery } from "./recovery.ts";
 import { Snapshotter } from "./snapshotter.ts";
 import { StateFlusher } from "./state-flusher.ts";
+import { TailGuard } from "./tail-guard.ts";
 import { Ticker } from "./ticker.ts";
 
 /** The consistency level of a read. */
@@ -76,6 +78,7 @@ export class Engine implements LoopContext {
   readonly progress: ProgressMonitor;
   readonly proposals: Proposals;
   readonly incarnationGuard: IncarnationGuard;
+  readonly tailGuard: TailGuard;
   readonly links: PeerLinks;
   private readonly deps: EngineDeps;
   private readonly writer: LogWriter;
@@ -126,6 +129,7 @@ export class Engine implements LoopContext {
       onDamagedEntry: (index) => (this.damagedEntry = index),
     });
     this.node = new RawNode(coreConfig(deps, this.snapshotter.storage));
+    this.tailGuard = new TailGuard(this, incarnation, deps.isRestarted);
     this.leadership = new LeadershipWatch(this.node.term);
     this.heartbeats = new HeartbeatWatch(deps.timing.heartbeatTicks * tickMs, (peers, lateMs) =>
       this.emit({ kind: "heartbeat-late", peers, lateMs }),
@@ -418,7 +422,8 @@ export class Engine implements LoopContext {
     for (const message of inbox) {
       this.progress.noteMessage(message, nowMs);
       if (tracer !== null) tracer.receive(message);
-      this.check(this.node.step(message));
+      const admitted = this.tailGuard.filter(message);
+      if (admitted !== null) this.check(this.node.step(admitted));
     }
   }
 
@@ -436,6 +441,7 @@ export class Engine implements LoopContext {
     this.reads.poll(nowMs, longWorkMs);
     this.recovery.expire(nowMs);
     this.conditions.poll(nowMs, this.writer.busySinceMs);
+    this.tailGuard.poll();
     this.flusher.poll(nowMs);
     this.snapshotter.poll(nowMs);
     this.writer.rest(nowMs);
@@ -491,6 +497,7 @@ export class Engine implements LoopContext {
     if (!this.leadership.note(lead, term, role)) return;
     const nowMs = this.clock.now();
     if (isTermNew || lead !== none) this.reads.retryForNewTerm(term);
+    if (role === Role.leader) this.tailGuard.noteElected();
     this.conditions.noteLead(lead, nowMs);
     this.emit({ kind: "leader-changed", lead, term, role });
     this.leadership.tell();

@@ -2,13 +2,14 @@
  * The links of a member under repair: it asks its peers, serves those that are under repair too, and votes.
  */
 
-import type { NodeId } from "@quorate/raft";
+import type { Message, NodeId } from "@quorate/raft";
 import type { DamagedLog } from "@quorate/storage";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import type { MemberSeams } from "../assemble.ts";
 import { FormatError } from "../format.ts";
 import { decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { requestKind } from "../peer-requests.ts";
+import { encodeTail, noTail, TailSurvey } from "../tail-survey.ts";
 import { piece, sourceOf } from "./log-chain.ts";
 import {
   decodeRepairRequest,
@@ -44,6 +45,7 @@ const searchEveryMs = 1000;
 export class RepairPeers {
   /** Why each peer's latest request failed. */
   readonly problems = new Map<NodeId, string>();
+  readonly tailSurvey: TailSurvey;
   private readonly deps: RepairPeersDeps;
   private readonly addresses: Map<NodeId, readonly string[]>;
   private incarnation: number | null;
@@ -60,8 +62,20 @@ export class RepairPeers {
     this.incarnation = incarnation;
     this.reconstructor = deps.reconstructor;
     const onFailure = (error: unknown): void => void (this.failure ??= { error });
+    const survey = new TailSurvey({
+      transport,
+      clock,
+      incarnation,
+      term: log.hardState.term,
+      electionMs: promiseMs,
+    });
+    this.tailSurvey = survey;
+    const supports = (request: Message): boolean => {
+      survey.poll(() => true);
+      return survey.awaited(survey.noteCandidate(request), transport.peers()).length === 0;
+    };
     if (incarnation !== null)
-      this.witness = new Witness({ log, incarnation, transport, clock, promiseMs, onFailure });
+      this.witness = new Witness({ log, incarnation, transport, clock, promiseMs, supports, onFailure });
     transport.start(this.handlers());
     transport.setPeers(this.addresses);
   }
@@ -70,6 +84,7 @@ export class RepairPeers {
   async survey(): Promise<ReadonlyMap<NodeId, RepairStatus>> {
     if (this.failure !== null) throw this.failure.error;
     this.search();
+    this.tailSurvey.poll(() => true);
     const statuses = new Map<NodeId, RepairStatus>();
     const peers = this.deps.seams.transport.peers();
     const responses = await Promise.all(
@@ -133,7 +148,7 @@ export class RepairPeers {
   }
 
   private handlers(): TransportHandlers {
-    const { self, seams } = this.deps;
+    const { self, seams, log, incarnation } = this.deps;
     const ignore = (): void => undefined;
     return {
       onMessage: (message) => this.witness?.receive(message),
@@ -141,6 +156,7 @@ export class RepairPeers {
       onSnapshotResult: ignore,
       onSnapshotProgress: ignore,
       onRequest: async (_peer, kind, bytes) => {
+        if (kind === requestKind.tail) return encodeTail({ ...noTail, ...log.last }, incarnation);
         if (kind !== requestKind.repair || this.incarnation === null) throw underRepair();
         return this.answer(decodeRepairRequest(bytes, this.incarnation), this.incarnation);
       },

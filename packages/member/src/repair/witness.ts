@@ -16,6 +16,8 @@ export type WitnessDeps = {
   readonly clock: MemberClock;
   /** For so long after the start, or after a leader's message, a leader's lease may rest on this member's promise not to vote. */
   readonly promiseMs: number;
+  /** Whether the peers' logs permit a vote for the sender of this request. */
+  readonly supports: (request: Message) => boolean;
   /** A vote could not be written. */
   readonly onFailure: (error: unknown) => void;
 };
@@ -32,18 +34,18 @@ export class Witness {
   }
 
   receive(message: Message): void {
-    const { log, clock, promiseMs, onFailure } = this.deps;
+    const { log, clock, promiseMs, supports, onFailure } = this.deps;
     const { last, hardState } = log;
     const { type, from, term, logTerm, index } = message;
     if (last === null || !this.guard.admits(message) || term < hardState.term) return;
     if (type === MessageType.MsgHeartbeat || type === MessageType.MsgApp) this.heardAtMs = clock.now();
+    if ((type !== MessageType.MsgPreVote && type !== MessageType.MsgVote) || !supports(message)) return;
     if (clock.now() - this.heardAtMs < promiseMs) return;
     const mayVote = term > hardState.term || hardState.vote === none || hardState.vote === from;
     const isUpToDate = logTerm > last.term || (logTerm === last.term && index >= last.index);
     if (!mayVote || !isUpToDate) return;
     if (type === MessageType.MsgPreVote) this.grant(MessageType.MsgPreVoteResp, message);
-    else if (type === MessageType.MsgVote)
-      log.promise(term, from).then(() => this.grant(MessageType.MsgVoteResp, message), onFailure);
+    else log.promise(term, from).then(() => this.grant(MessageType.MsgVoteResp, message), onFailure);
   }
 
   private grant(type: MessageType, { from, to, term }: Message): void {

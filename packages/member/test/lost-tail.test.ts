@@ -1,0 +1,161 @@
+/** Members whose disks silently lose the end of the log. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { TransportError } from "@quorate/transport";
+import { assembleMember } from "../src/assemble.ts";
+import { requestKind } from "../src/peer-requests.ts";
+import { electionTimeoutMs, VirtualCluster } from "./virtual-cluster.ts";
+import { logDirectory, type VirtualHost } from "./virtual-host.ts";
+
+/** Copies a host's log. The returned function writes the copy back, which zeroes every later batch. */
+function copyLog({ disk }: VirtualHost): () => void {
+  const paths = disk.names(logDirectory).map((name) => `${logDirectory}/${name}`);
+  const files = paths.map((path) => ({ path, write: disk.contents(path).slice() }));
+  return () => {
+    for (const { path, write } of files) disk.tamper(path, { write });
+  };
+}
+
+/** All three are down, and only `intact` still has the acknowledged write. It would be the last to campaign. */
+async function afterLoss(seed: number, isCopyClean = false) {
+  const cluster = await VirtualCluster.started({ seed });
+  const intact = await cluster.leader();
+  const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();
+  if (isCopyClean) await cluster.run(damaged.stop());
+  const putBack = copyLog(damaged);
+  if (isCopyClean) damaged.start();
+  await cluster.converged();
+  behind.crash();
+  await cluster.propose(intact.name, "kept");
+  intact.crash();
+  damaged.crash();
+  putBack();
+  intact.settings = { timing: { electionMinMs: 40_000, electionMaxMs: 50_000 } };
+  return { cluster, intact, damaged, behind };
+}
+
+/** Makes a host reject requests for its tail, as a member does that is starting or runs an earlier release. */
+function rejectTailRequests(host: VirtualHost): void {
+  host.program = (settings, seams) => {
+    const start = seams.transport.start.bind(seams.transport);
+    seams.transport.start = (handlers) =>
+      start({
+        ...handlers,
+        onRequest: (peer, kind, ...rest) =>
+          kind === requestKind.tail
+            ? Promise.reject(new TransportError("refused", "unknown request", false))
+            : handlers.onRequest(peer, kind, ...rest),
+      });
+    return assembleMember(settings, seams);
+  };
+}
+
+for (const isCopyClean of [false, true]) {
+  test(`a log that lost its end ${isCopyClean ? "to a cleanly stopped copy" : "in a crash"} loses no write while an intact one is reachable`, async () => {
+    for (const seed of [1, 2, 3]) {
+      const { cluster } = await afterLoss(seed, isCopyClean);
+      cluster.startAll();
+      await cluster.ready(3 * electionTimeoutMs);
+      assert.deepEqual(await cluster.converged(), ["kept"]);
+    }
+  });
+}
+
+test("the wait for a silent voter counts from the return of the others", async () => {
+  const { cluster, intact, damaged, behind } = await afterLoss(4);
+  damaged.start();
+  await cluster.advance(40_000);
+  behind.start();
+  await cluster.advance(1500);
+  intact.start();
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+});
+
+test("a reachable voter that does not report its tail is awaited until it campaigns", async () => {
+  const { cluster, intact } = await afterLoss(5);
+  rejectTailRequests(intact);
+  intact.settings = { timing: { electionMinMs: 8000, electionMaxMs: 9000 } };
+  cluster.startAll();
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+});
+
+test("after a power failure, two members elect a leader without the third after a bounded wait", async () => {
+  const cluster = await VirtualCluster.started();
+  await cluster.propose("a", "kept");
+  for (const host of cluster.up()) host.crash();
+  for (const name of "ab") cluster.host(name).start();
+  await cluster.ready(2000 + 3 * electionTimeoutMs);
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+  assert.equal(cluster.events.of("tail-waiting", "a").length, 1);
+});
+
+test("a restarted follower delays no election, after it has heard the leader or when the last leader responds", async () => {
+  const cluster = await VirtualCluster.started();
+  const restartFollower = async (downMs: number): Promise<void> => {
+    const [follower = assert.fail()] = cluster.followers();
+    follower.crash();
+    await cluster.advance(downMs);
+    follower.start();
+    await cluster.ready(3 * electionTimeoutMs);
+  };
+  await restartFollower(0);
+  (await cluster.leader()).crash();
+  await cluster.ready(3 * electionTimeoutMs);
+  await restartFollower(1000);
+  assert.deepEqual(cluster.events.of("tail-waiting"), []);
+});
+
+test("a follower that returns to its leader with an older log gets its entries back", async () => {
+  const cluster = await VirtualCluster.started();
+  const [damaged = assert.fail()] = cluster.followers();
+  const putBack = copyLog(damaged);
+  await cluster.propose(damaged.name, "kept");
+  await cluster.advance(20);
+  damaged.crash();
+  putBack();
+  damaged.start();
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+  assert.deepEqual([damaged.failure, cluster.events.of("tail-lost").length], [null, 1]);
+});
+
+test("overwritten entries that an older log brings back are not applied", async () => {
+  const cluster = await VirtualCluster.started();
+  const damaged = await cluster.leader();
+  await cluster.advance(500);
+  cluster.cutOff(damaged);
+  for (let count = 0; count < 9; count++)
+    damaged.running.propose(new TextEncoder().encode("overwritten")).catch(() => undefined);
+  await cluster.advance(20);
+  damaged.crash();
+  const putBack = copyLog(damaged);
+  await cluster.propose((await cluster.leader()).name, "kept");
+  cluster.heal();
+  damaged.start();
+  await cluster.converged();
+  await cluster.advance(20);
+  damaged.crash();
+  putBack();
+  await cluster.advance(200);
+  damaged.start();
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+  assert.equal(damaged.failure, null);
+});
+
+test("a member that has learned of its loss elects nobody without those entries, however long it waits", async () => {
+  const cluster = await VirtualCluster.started();
+  const intact = await cluster.leader();
+  const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();
+  const putBack = copyLog(damaged);
+  behind.crash();
+  await cluster.propose(intact.name, "kept");
+  damaged.crash();
+  putBack();
+  damaged.start();
+  assert.ok(await cluster.clock.until(() => cluster.events.of("tail-lost").length > 0, 1000));
+  intact.crash();
+  behind.start();
+  await cluster.advance(40_000);
+  intact.start();
+  assert.deepEqual(await cluster.converged(), ["kept"]);
+});
