@@ -49,6 +49,7 @@ import type { Member } from "./member.ts";
 import { definiteError } from "./member-error.ts";
 import { memberLimitsDefault } from "./options.ts";
 import type { RepairSeams } from "./repair/damage-watch.ts";
+import { idInState } from "./repair/local-data.ts";
 import { startRepaired } from "./repair/node-repair.ts";
 import { placeOfState, type RepairableState } from "./repair/repairable-state.ts";
 import type { StateMachine } from "./replica/state-machine.ts";
@@ -203,14 +204,18 @@ export function startWithRepairs<Settings extends NodeSettings, Started>(
   return withStartSignal(host.clock, settings, (signal) => {
     const limited = { ...settings, signal, startTimeoutMs: undefined };
     const readOwnIdentity = async (): Promise<Identity | null> => {
-      const stored = await readMemberIdentityOn(host.disk, settings.dataDir);
+      const stored = await readIntactIdentity(host.disk, settings.dataDir);
       const token = settings.token ?? "quorate";
       const clusterId = settings.clusterId ?? clusterIdOf(token);
       const memberId =
-        readForming(settings) === null ? await ownId(host.disk, settings, token) : stored?.memberId;
-      return stored === null || memberId === undefined ? null : { clusterId, memberId };
+        stored === null
+          ? await idInState(machine, settings.name)
+          : readForming(settings) === null
+            ? await ownId(host.disk, settings, token)
+            : stored.memberId;
+      return memberId === undefined ? null : { clusterId, memberId };
     };
-    const openSeams = (): Promise<MemberSeams> => openNodeSeamsOn(host, settings);
+    const openSeams = (id: NodeId): Promise<MemberSeams> => openNodeSeamsOn(host, { ...settings, id });
     const context = { host, settings: limited, machine, readIdentity: readOwnIdentity, openSeams };
     return startRepaired(context, (repairs) => start(limited, repairs));
   });
@@ -229,7 +234,7 @@ export async function makeWayForNewMember(
   const { disk } = host;
   const { dataDir } = settings;
   const forming = readForming(settings);
-  const identity = forming === null ? null : await readMemberIdentityOn(disk, dataDir);
+  const identity = forming === null ? null : await readIntactIdentity(disk, dataDir);
   if (forming === null || identity === null) return;
   const id = identity.memberId;
   if (!(await isSetAside(disk, dataDir, id)) && !(await wasRemoved(host, settings, forming, identity)))
@@ -414,6 +419,14 @@ export async function readMemberIdentityOn(disk: Disk, dataDir: string): Promise
     if (error instanceof DiskError && error.code === "not-found") return null;
     throw error;
   }
+}
+
+/** Null for a damaged identity too, which the start repairs or reports. @internal */
+export function readIntactIdentity(disk: Disk, dataDir: string): Promise<Identity | null> {
+  return readMemberIdentityOn(disk, dataDir).catch((error: unknown) => {
+    if (error instanceof StorageError && error.code === "corrupt") return null;
+    throw error;
+  });
 }
 
 /** The file that identifies a member's directory, and the location of a store member's log. */

@@ -9,8 +9,8 @@ import {
   directory,
   entries,
   identity,
-  isError,
   logOf,
+  openStore,
   stopAt,
   takeSnapshot,
   withStore,
@@ -126,12 +126,32 @@ function withBadSector(disk: Disk, path: string, sector: number): Disk {
   return Object.assign(Object.create(disk) as Disk, { open });
 }
 
-test("a lost last segment leaves the end unknown, and lost votes end the repair", async () => {
+test("a lost last segment leaves the end unknown, and so do lost votes", async () => {
   const { disk, segments } = await sample(true);
   await disk.remove(segments.at(-1) ?? "");
   assert.equal((await salvaged(disk.attach())).last, null);
   disk.flip(`${directory}/state-a`, 30, 1);
-  await assert.rejects(DamagedLog.open(disk.attach(), directory, identity), isError("corrupt"));
+  assert.equal((await salvaged(disk.attach())).last, null);
+  const { disk: other } = await sample(true);
+  for (const name of ["state-a", "state-b"]) other.flip(`${directory}/${name}`, 30, 1);
+  assert.equal((await salvaged(other.attach())).last, null);
+});
+
+test("the end of a truncated log is known if unused space remains, or if the log was closed", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: { term: 3, vote: 7, commit: 0 }, entries: entries(1, 3, 1) });
+  const lastAfterCut = async (size: number): Promise<number | undefined> => {
+    const damaged = disk.fork();
+    damaged.tamper(`${directory}/log-0000000000000001`, { size });
+    return (await salvaged(damaged.attach())).last?.index;
+  };
+  const ends = () => Promise.all([1536, 1024, 600, 0].map(lastAfterCut));
+  assert.deepEqual(await ends(), [2, undefined, undefined, undefined]);
+  await store.close();
+  assert.deepEqual(await ends(), [2, 2, 2, 2]);
+  await openStore(disk);
+  assert.deepEqual(await ends(), [2, undefined, undefined, undefined]);
 });
 
 test("a crash at any step of the replacement loses no entry and no vote", async () => {

@@ -9,7 +9,7 @@ import {
   type NodeSettings,
   nodeSettingNames,
   openNodeSeamsOn,
-  readMemberIdentityOn,
+  readIntactIdentity,
   recordChosenPort,
   startWithRepairs,
 } from "@quorate/member/node";
@@ -110,7 +110,7 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
   const stateDir = joinPath(dataDir, "state");
   const { disk } = host;
   const restored = await readRestoredOn(disk, dataDir);
-  await checkWhole(disk, dataDir, restored !== null || (await readMemberIdentityOn(disk, walDir)) !== null);
+  await checkWhole(disk, dataDir, restored !== null || (await readIntactIdentity(disk, walDir)) !== null);
   const names = namesToJoin(given.join);
   const settings = { ...given, ...restored, ...(names === null ? {} : { join: names }) };
   // A server keeps the registry's journal beside the state.

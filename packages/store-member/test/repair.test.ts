@@ -1,7 +1,16 @@
 /** Members that repair their damaged files from each other. */
 
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from "node:fs";
 import { test } from "node:test";
 import { until } from "@quorate/member/test/until";
 import { replaceStoredText } from "@quorate/store/test/stored-state";
@@ -77,7 +86,11 @@ test("a lost database is fetched from a peer that has no quorum, and a failing d
 
 test("a member that has lost the end of its log waits for a leader, and says so", async (context) => {
   const cluster = await DamagedCluster.started(context);
+  const marks = ["state-a", "state-b"].map((name) => cluster.path("a", "log", name));
+  const beforeStop = marks.map((path) => [path, readFileSync(path)] as const);
   await cluster.stop("abc");
+  // As after a crash: a clean stop records where the log ends.
+  for (const [path, bytes] of beforeStop) writeFileSync(path, bytes);
   rmSync(lastSegment(cluster, "a"));
   await cluster.start("b");
   const starting = cluster.start("a");
@@ -126,4 +139,49 @@ test("without autoRepair, a damaged log ends the start and nothing is changed", 
   const before = readdirSync(cluster.path("a", "log"));
   await assert.rejects(cluster.start("a"), { name: "StorageError", code: "corrupt" });
   assert.deepEqual(readdirSync(cluster.path("a", "log")), before);
+});
+
+test("two of three logs that were shortened after a clean stop are repaired", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("abc");
+  truncateSync(lastSegment(cluster, "a"), statSync(lastSegment(cluster, "a")).size - 512);
+  truncateSync(lastSegment(cluster, "b"), 700);
+  await cluster.start("abc");
+  await cluster.verify();
+});
+
+test("garbled lock files do not stop a start", async (context) => {
+  const cluster = await DamagedCluster.started(context, {}, false);
+  await cluster.stop("a");
+  for (const file of ["log/lock", "state/data.mdb-lock"])
+    writeFileSync(cluster.path("a", file), "garbage".repeat(999));
+  await cluster.start("a");
+  await cluster.verify();
+});
+
+test("one of two voters that has lost its log is repaired from the other", async (context) => {
+  const cluster = await DamagedCluster.started(context, {}, false);
+  await cluster.member("a").member.removeMember(cluster.member("c").member.id);
+  await cluster.stop("c");
+  await cluster.write(1);
+  await cluster.stop("a");
+  rmSync(cluster.path("a", "log"), { recursive: true });
+  await cluster.start("a");
+  await cluster.verify();
+});
+
+test("an older log beside a newer state elects nobody who lacks its lost entries", async (context) => {
+  const cluster = await DamagedCluster.started(context, {}, false);
+  await cluster.stop("ac");
+  cpSync(cluster.path("a", "log"), cluster.path("copy"), { recursive: true });
+  await cluster.start("a");
+  await cluster.write(3);
+  await cluster.stop("ab");
+  rmSync(cluster.path("a", "log"), { recursive: true });
+  cpSync(cluster.path("copy"), cluster.path("a", "log"), { recursive: true });
+  const starting = cluster.start("ac");
+  await until(() => cluster.eventsOf("a", "repair-waiting")[0] && cluster.eventsOf("c", "quorum-lost")[0]);
+  await cluster.start("b");
+  await starting;
+  await cluster.verify();
 });

@@ -9,7 +9,7 @@ import {
   type Host,
   isWildcard,
   lookUpMemberOn,
-  readMemberIdentityOn,
+  readIntactIdentity,
   type TlsFiles,
 } from "@quorate/member/node";
 import {
@@ -117,7 +117,7 @@ async function identity(
   if (restored !== null) return restored;
   const peers = initialCluster.map(({ name, peerUrls }) => ({ name, addresses: peerUrls.map(peerAddress) }));
   // Only the log proves an earlier start: the other directories exist after any attempt.
-  const known = await readMemberIdentityOn(host.disk, settings.walDir ?? join(settings.dataDir, "log"));
+  const known = await readIntactIdentity(host.disk, settings.walDir ?? join(settings.dataDir, "log"));
   if (settings.join !== undefined)
     return { clusterId: known?.clusterId ?? settings.joinClusterId ?? clusterIdOf(clusterToken) };
   if (known !== null && known.clusterId !== clusterIdOf(clusterToken)) {

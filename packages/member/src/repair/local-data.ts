@@ -6,6 +6,7 @@ import { emptyConfState, type NodeId, type SnapshotMetadata } from "@quorate/raf
 import type { DamagedLog } from "@quorate/storage";
 import { HeadSplitter } from "../replica/replica-head.ts";
 import { Roster } from "../replica/roster.ts";
+import { sourceOf } from "./log-chain.ts";
 import type { PendingRepair } from "./repair-history.ts";
 import type { RepairableState, StatePlace } from "./repairable-state.ts";
 
@@ -42,6 +43,7 @@ export async function readLocalData(
     if (!(error instanceof Error && machine?.isDamage(error))) throw error;
     stateHealth = "damaged";
   }
+  if (state !== null && isLogOlder(log, state)) log.last = null;
   const heads = [state, ...[...splitters.values()].map(({ head }) => head)].filter((head) => head !== null);
   const [latest] = heads.toSorted((one, other) => other.index - one.index);
   const roster = new Roster();
@@ -58,6 +60,22 @@ export async function readLocalData(
     peers: new Map(members.map(({ id, addresses }) => [id, addresses])),
     roster,
   };
+}
+
+/** Whether the log lacks the last entry that was applied, and so may lack any number of later ones. */
+function isLogOlder({ last, fragments }: DamagedLog, { index, term }: StatePlace): boolean {
+  const newest = fragments.at(-1);
+  const logged = newest === undefined ? 0 : sourceOf(newest).term(index);
+  return last === null || index > last.index || (logged !== 0 && logged !== term);
+}
+
+/** The ID that a machine's own disk records for a name, if it is whole and lists other members too. */
+export async function idInState(machine: RepairableState | null, name: string): Promise<NodeId | undefined> {
+  const state = await machine?.place();
+  const roster = new Roster();
+  if (state) roster.decode(state.roster);
+  const members = roster.list();
+  return members.length > 1 ? members.find((member) => member.name === name)?.id : undefined;
 }
 
 /** The configuration that an encoded roster ends with. @throws FormatError */

@@ -30,9 +30,9 @@ export type RepairContext = {
   readonly settings: Omit<MemberSettings<unknown>, "stateMachine"> & { readonly dataDir: string };
   /** Null for a machine that is kept in snapshots. */
   readonly machine: RepairableState | null;
-  /** Null if the directory has no log. */
+  /** Null if neither the log nor the state says which member this is. */
   readonly readIdentity: () => Promise<Identity | null>;
-  readonly openSeams: () => Promise<MemberSeams>;
+  readonly openSeams: (id: number) => Promise<MemberSeams>;
 };
 
 /** A start can find damage in the log first, and then in the state. */
@@ -104,8 +104,6 @@ async function repairOpenLog(
   const startedAtMs = clock.now();
   const number = history.count + 1;
   const local = await readLocalData(self, log, machine, damage);
-  // The whole directory was replaced by an older copy, so votes may be lost too.
-  if (log.last !== null && (local.state?.index ?? 0) > log.last.index) return false;
   const addresses = new Map(local.peers);
   // The roster in a snapshot may predate the other members.
   for (const peer of peerSpecs(settings.peers)) {
@@ -117,7 +115,7 @@ async function repairOpenLog(
     settings.profile ?? "default",
     settings.timing,
   );
-  const seams = await openSeams();
+  const seams = await openSeams(self);
   let peers: RepairPeers | null = null;
   try {
     const reconstructor =

@@ -87,8 +87,11 @@ export class Repair {
       if (!hasPeers) return null;
       throwIfAborted(signal, `it is repairing its data: ${reason}`);
       const removed = removal();
-      if (removed !== null)
+      if (removed !== null) {
+        // The next start of a self-forming member then sets the data aside.
+        await this.deps.log.restoreIdentity();
         throw definiteError("removed", `this member was removed from the cluster: ${removed}`);
+      }
       const statuses = await peers.survey();
       result = await this.round(statuses);
       if (result !== null) break;
@@ -152,15 +155,24 @@ export class Repair {
 
   /** Taking over the log of a leader whose term is not older is what replication would do, and needs nothing of the own one. */
   private async followLeader(floor: number, statuses: Statuses): Promise<void> {
-    const { log } = this.deps;
-    for (const { leaderLast } of statuses.values()) {
+    const { log, local, peers } = this.deps;
+    for (const [peer, { leaderLast }] of statuses) {
+      const tail = peers.tailSurvey.tails.get(peer);
+      // One of two voters cannot be elected alone, but it has every committed entry.
+      if (this.own === null && local.peers.size === 1 && tail?.voters === 2 && this.adopted === null)
+        await this.adopt(peer, { index: tail.index, term: tail.term });
       if (leaderLast === null || leaderLast.term < log.hardState.term) continue;
-      if (leaderLast.term === this.adopted?.last.term) continue;
-      if (leaderLast.term > log.hardState.term) await log.promise(leaderLast.term, none);
-      this.adopted = new LogChain(leaderLast);
-      this.adopted.extendFrom(this.sources);
+      if (leaderLast.term !== this.adopted?.last.term) await this.adopt(peer, leaderLast);
     }
     if (this.adopted !== null) await this.fetchEntries(this.adopted, floor, statuses);
+  }
+
+  private async adopt(peer: NodeId, last: LogStart): Promise<void> {
+    const { log } = this.deps;
+    // A vote in that term may be among what was lost, so no other candidate may get one.
+    if (last.term > log.hardState.term) await log.promise(last.term, peer);
+    this.adopted = new LogChain(last);
+    this.adopted.extendFrom(this.sources);
   }
 
   private logAfter(base: LogStart): LogFragment | null {

@@ -42,38 +42,38 @@ function checkAgainstLog(durable: DurableState, log: MemberLog): void {
   const { appliedIndex, appliedTerm } = durable;
   const last = log.storage.lastIndex();
   if (appliedIndex > last) {
-    throw definiteError(
-      "refused",
-      `the state on disk has everything up to entry ${appliedIndex}, but the log ends at ${last}: acknowledged entries were lost from the log; replace this member with a new one with an empty directory`,
+    throw mismatch(
+      `the state on disk has everything up to entry ${appliedIndex}, but the log ends at ${last}: acknowledged entries were lost from the log`,
+      "replace this member with a new one with an empty directory",
     );
   }
   if (appliedIndex === 0 || !isCovered(durable, log)) return;
   const term = log.storage.term(appliedIndex);
   if (term !== appliedTerm) {
-    throw definiteError(
-      "refused",
-      `the state on disk ends with entry ${appliedIndex} of term ${appliedTerm}, and the log has term ${term} there: they do not belong together; restore this member's own files, or replace it with a new member`,
+    throw mismatch(
+      `the state on disk ends with entry ${appliedIndex} of term ${appliedTerm}, and the log has term ${term} there: they do not belong together`,
+      "restore this member's own files, or replace it with a new member",
     );
   }
 }
 
 function stateLost({ appliedIndex }: DurableState, { metadata }: Snapshot): Error {
   const what = `the state on disk ends at entry ${appliedIndex}, but it had been durable up to entry ${metadata.index}, and the log was compacted up to there: the state's file was lost, or replaced by an older one`;
-  return definiteError(
-    "refused",
-    `${what}; put it back, or replace this member with a new one with an empty directory`,
-    {
-      cause: Object.assign(new Error(what), { code: "state-lost" }),
-    },
-  );
+  return mismatch(what, "put it back, or replace this member with a new one with an empty directory");
+}
+
+/** The cause's code starts a repair; the remedy is for a member that cannot have one. */
+function mismatch(what: string, remedy: string): Error {
+  const cause = Object.assign(new Error(what), { code: "state-lost" });
+  return definiteError("refused", `${what}; ${remedy}`, { cause });
 }
 
 /** Rejects a state on disk that has no log. @throws MemberError `refused` */
 export function checkNewMember({ durable }: StateMachine): void {
   if ((durable?.appliedIndex ?? 0) === 0) return;
-  throw definiteError(
-    "refused",
-    `there is no log, but a state on disk up to entry ${durable?.appliedIndex}: the log was lost, or the state belongs to another member; remove the state's file if this member is new, or replace the member`,
+  throw mismatch(
+    `there is no log, but a state on disk up to entry ${durable?.appliedIndex}: the log was lost, or the state belongs to another member`,
+    "remove the state's file if this member is new, or replace the member",
   );
 }
 

@@ -131,7 +131,13 @@ export class NodeDisk implements HostDisk {
       database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
     } catch (error) {
       database?.close();
-      const busy = error instanceof Error && "errcode" in error && error.errcode === 5;
+      const code = error instanceof Error && "errcode" in error ? error.errcode : null;
+      // SQLITE_CORRUPT and SQLITE_NOTADB. SQLite has read the file, so nobody holds the lock.
+      if ((code === 11 || code === 26) && fs.statSync(path).size > 0) {
+        await settle<void>(path, (done) => fs.truncate(path, done));
+        return this.lock(directory);
+      }
+      const busy = code === 5;
       throw new DiskError(
         busy ? "locked" : "io",
         path,

@@ -166,13 +166,13 @@ export class LogWriter {
     return this.mark();
   }
 
-  /** Resolves when nothing is in flight; then the mark is written. */
+  /** Resolves when nothing is in flight; then the last mark is written. Nothing may be appended afterwards. */
   async drain(): Promise<void> {
     while (this.running !== null || this.marking !== null) {
       await this.running?.catch(() => undefined);
       await this.marking?.catch(() => undefined);
     }
-    if (this.options.fuse.error === null) await this.confirm();
+    if (this.options.fuse.error === null) await this.mark(true);
   }
 
   private checkPart({ entries, reset }: WriterPart, hardState: HardState): void {
@@ -393,12 +393,12 @@ export class LogWriter {
     return { segmentId: this.options.segments.current.id, offset: this.offset, last: this.written };
   }
 
-  private mark(): Promise<void> {
+  private mark(isClosed = false): Promise<void> {
     const { states, fuse, emit } = this.options;
     const { sequence, accepted, isVoteSingle, end } = this;
     this.isVoteSingle = false;
     const marking = fuse
-      .guard(() => states.write({ hardState: accepted, sequence, durable: sequence, end }), fatal)
+      .guard(() => states.write({ hardState: accepted, sequence, durable: sequence, end, isClosed }), fatal)
       .then(() => {
         this.marked = Math.max(this.marked, sequence);
         emit({ kind: "marked", sequence });

@@ -4,10 +4,11 @@
  * ```
  *   0 magic, version   8 crc of the rest   16 generation (8)   24 term (8)   32 vote (8)   40 commit (8)
  *  48 sequence of the batch that the hard state belongs to (8)     56 durable mark (8)
- *  64 where the marked batch ends: segment (8), offset (8), last index (8), last term (8)      zeros
+ *  64 where the marked batch ends: segment (8), offset (8), last index (8), last term (8)
+ *  96 1 if the log was closed there      zeros
  * ```
  *
- * Only a repair reads the end. Earlier releases ignore it, and write zeros there.
+ * Only a repair reads from byte 64 on. Earlier releases ignore what they do not know, and write zeros there.
  */
 
 import { emptyHardState, type HardState, none } from "@quorate/raft";
@@ -39,6 +40,8 @@ export type StateRecord = {
   readonly durable: number;
   /** Where batch `durable` ends, so that the last entry's identity outlives damage to it. */
   readonly end?: LogEnd | undefined;
+  /** No batch follows `end`. Opening the log clears this in both files. */
+  readonly isClosed?: boolean;
 };
 
 /** One of the two as found: its generation, or what is wrong with it. */
@@ -64,7 +67,13 @@ function encodeState(
   setNumber(view, 48, record.sequence);
   setNumber(view, 56, record.durable);
   const { segmentId = 0, offset = 0, last = { index: 0, term: 0 } } = record.end ?? {};
-  for (const [position, value] of [segmentId, offset, last.index, last.term].entries())
+  for (const [position, value] of [
+    segmentId,
+    offset,
+    last.index,
+    last.term,
+    record.isClosed ? 1 : 0,
+  ].entries())
     setNumber(view, 64 + 8 * position, value);
   view.setUint32(fileHeaderBytes, checksum(bytes, slot, logSeed), true);
 }
@@ -85,7 +94,13 @@ function decodeState(path: string, bytes: Uint8Array, slot: number, logSeed: num
     ok: true,
     path,
     generation: number(0),
-    record: { hardState, sequence: number(4), durable: number(5), ...(end.segmentId === 0 ? {} : { end }) },
+    record: {
+      hardState,
+      sequence: number(4),
+      durable: number(5),
+      ...(end.segmentId === 0 ? {} : { end }),
+      ...(number(10) === 1 ? { isClosed: true } : {}),
+    },
   };
 }
 

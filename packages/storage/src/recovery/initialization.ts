@@ -7,7 +7,7 @@
  */
 
 import { type ConfState, emptyConfState, emptyHardState } from "@quorate/raft";
-import { type Disk, DiskError, joinPath } from "../disk/disk.ts";
+import { type Disk, DiskError, type DiskFile, joinPath } from "../disk/disk.ts";
 import {
   decodeIdentity,
   describeIdentity,
@@ -82,11 +82,21 @@ export async function initializeDirectory(
     last: { index: 0, term: 0 },
     hardState: emptyHardState,
   });
-  await draft.write(encodeIdentity({ identity, confState }), 0);
+  await commitIdentity(disk, directory, draft, { identity, confState });
+}
+
+/** Fills and closes the draft of the identity file, and gives it its name. */
+export async function commitIdentity(
+  disk: Disk,
+  directory: string,
+  draft: DiskFile,
+  contents: IdentityFile,
+): Promise<void> {
+  await draft.write(encodeIdentity(contents), 0);
   await draft.datasync();
   await draft.close();
   await disk.syncDirectory(directory);
-  await disk.rename(draftPath, joinPath(directory, identityName));
+  await disk.rename(joinPath(directory, identityDraftName), joinPath(directory, identityName));
   await disk.syncDirectory(directory);
 }
 

@@ -2,15 +2,22 @@
  * A member's directory while it is repaired: what is intact, the hard state, and the step that makes it a log again.
  */
 
-import { type Entry, type HardState, type SnapshotMetadata } from "@quorate/raft";
+import { type Entry, emptyConfState, type HardState, type SnapshotMetadata } from "@quorate/raft";
 import { type Disk, type DiskLock, isUnreadable, joinPath } from "../disk/disk.ts";
 import { Fuse } from "../fuse.ts";
 import { type Identity, logSeedOf } from "../identity.ts";
-import { parseSnapshotName, segmentName, snapshotName, spareName, viewOf } from "../layout.ts";
+import {
+  identityDraftName,
+  parseSnapshotName,
+  segmentName,
+  snapshotName,
+  spareName,
+  viewOf,
+} from "../layout.ts";
 import { batchBytes, encodeBatch, type LogStart, partBytes, recordHeaderBytes } from "../log/batch-format.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed } from "../log/segment-header.ts";
 import { readStates, StateFiles } from "../log/state-files.ts";
-import { checkIdentity, readIdentity } from "../recovery/initialization.ts";
+import { checkIdentity, commitIdentity, readIdentity } from "../recovery/initialization.ts";
 import { removeIfThere, SnapshotFileReader } from "../snapshots/snapshot-file.ts";
 import { type SnapshotDraft, SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { assertUse, StorageError } from "../storage-error.ts";
@@ -25,6 +32,7 @@ type Parts = {
   readonly disk: Disk;
   readonly directory: string;
   readonly identity: Identity;
+  readonly isIdentityLost: boolean;
   readonly lock: DiskLock;
   readonly states: StateFiles;
   readonly salvaged: Salvaged;
@@ -34,7 +42,8 @@ type Parts = {
 export class DamagedLog {
   /** See {@link Salvaged}. */
   readonly fragments: readonly LogFragment[];
-  readonly last: LogStart | null;
+  /** A repair sets it to null if other files show that the log was longer. */
+  last: LogStart | null;
   private readonly parts: Parts;
   private readonly logSeed: number;
   private readonly snapshots: SnapshotStore;
@@ -53,17 +62,35 @@ export class DamagedLog {
     this.snapshots = new SnapshotStore(options, [], null);
   }
 
-  /** @throws StorageError `corrupt` if the identity or the vote is lost; `wrong-member`, `version` */
+  /** A directory that is missing, or has lost its identity, is taken to be that of `identity`. @throws StorageError `wrong-member`, `version` */
   static async open(disk: Disk, directory: string, identity: Identity): Promise<DamagedLog> {
+    await disk.createDirectory(directory);
     const lock = await disk.lock(directory);
     try {
       const names = await disk.list(directory);
-      checkIdentity(directory, (await readIdentity(disk, directory, names)).identity, identity);
+      const stored = await readIdentity(disk, directory, names).catch(async (error: unknown) => {
+        if (!(error instanceof StorageError && ["wiped", "corrupt"].includes(error.code))) throw error;
+        // With a draft, the directory still counts as empty if the repair is abandoned.
+        if (error.code === "wiped" && !names.includes(identityDraftName)) {
+          await (await disk.open(joinPath(directory, identityDraftName), "create")).close();
+          await disk.syncDirectory(directory);
+        }
+        return null;
+      });
+      if (stored !== null) checkIdentity(directory, stored.identity, identity);
       const logSeed = logSeedOf(identity);
       const found = await readStates(disk, directory, logSeed);
       const salvaged = await salvage(disk, directory, logSeed, found);
       const states = await StateFiles.open(disk, directory, found, logSeed);
-      return new DamagedLog({ disk, directory, identity, lock, states, salvaged });
+      return new DamagedLog({
+        disk,
+        directory,
+        identity,
+        isIdentityLost: stored === null,
+        lock,
+        states,
+        salvaged,
+      });
     } catch (error) {
       await lock.release();
       throw error;
@@ -144,7 +171,20 @@ export class DamagedLog {
         await disk.remove(joinPath(directory, name));
     }
     await disk.syncDirectory(directory);
+    await this.restoreIdentity();
     return kept;
+  }
+
+  /** Writes the identity file if it was lost. Only for an identity that checksums or peers have confirmed. */
+  async restoreIdentity(): Promise<void> {
+    const { disk, directory, identity, isIdentityLost } = this.parts;
+    if (!isIdentityLost) return;
+    const path = joinPath(directory, identityDraftName);
+    await removeIfThere(disk, path);
+    await commitIdentity(disk, directory, await disk.open(path, "create"), {
+      identity,
+      confState: emptyConfState,
+    });
   }
 
   async close(): Promise<void> {

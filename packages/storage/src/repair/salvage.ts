@@ -5,7 +5,7 @@
 
 import { type Entry, emptyHardState, type HardState, makeEntry } from "@quorate/raft";
 import { type Disk, type DiskFile, isUnreadable, joinPath } from "../disk/disk.ts";
-import { alignToSector, parseSegmentName, sectorBytes, segmentName, viewOf } from "../layout.ts";
+import { parseSegmentName, sectorBytes, segmentName, viewOf } from "../layout.ts";
 import {
   batchBytes,
   decodeBatchHeader,
@@ -22,7 +22,7 @@ import {
 } from "../log/segment-header.ts";
 import { type FoundState, mergeHardStates, type StateRecord } from "../log/state-files.ts";
 import { judgeTail } from "../recovery/tail-verdict.ts";
-import { corrupt, StorageError } from "../storage-error.ts";
+import { StorageError } from "../storage-error.ts";
 
 /** Consecutive entries that were part of a member's log at some time. @internal */
 export type LogFragment = {
@@ -35,7 +35,7 @@ export type LogFragment = {
 export type Salvaged = {
   /** In the order in which they were written. */
   readonly fragments: readonly LogFragment[];
-  /** The last entry that may have been acknowledged; null if damage hides which one that is. */
+  /** The last entry that may have been acknowledged; null if damage hides which one that is, or the vote. */
   readonly last: LogStart | null;
   readonly hardState: HardState;
   /** No batch has a higher number. */
@@ -52,9 +52,9 @@ export type Salvaged = {
 /** Stands for the bytes of an unreadable sector. Zeros would look like a torn write. */
 const unreadableByte = 0xff;
 
-/**
- * @throws StorageError `corrupt` if the term and vote may be lost, which no peer can replace; `version`; DiskError
- */
+const noMark: StateRecord = { hardState: emptyHardState, sequence: 0, durable: 0 };
+
+/** @throws StorageError `version`; DiskError */
 export async function salvage(
   disk: Disk,
   directory: string,
@@ -62,8 +62,9 @@ export async function salvage(
   states: readonly FoundState[],
 ): Promise<Salvaged> {
   const records = states.flatMap((state) => (state.ok ? [state.record] : []));
-  const [mark] = records.toSorted((one, other) => other.durable - one.durable);
-  if (mark === undefined) throw voteLost(directory);
+  const [mark = noMark] = records.toSorted(
+    (one, other) => other.durable - one.durable || Number(other.isClosed ?? 0) - Number(one.isClosed ?? 0),
+  );
   const segmentIds = (await disk.list(directory)).map(parseSegmentName).filter((id) => id !== null);
   const scan = new Scan(mark);
   const damaged: string[] = [];
@@ -82,13 +83,17 @@ export async function salvage(
   }
   if (scan.sequence < mark.durable || segmentIds.length === 0) scan.gap();
   // A vote is written to a batch and to one state file, so it is lost only with both.
-  if (scan.isHardStateUncertain && records.length < states.length) throw voteLost(directory);
+  let isVoteLost = records.length === 0 || (scan.isHardStateUncertain && records.length < states.length);
   let { hardState } = scan;
   for (const record of records) {
     const commit = record.sequence <= scan.sequence ? record.hardState.commit : 0;
-    hardState = mergeHardStates(hardState, { ...record.hardState, commit }) ?? conflictingVotes(directory);
+    const merged = mergeHardStates(hardState, { ...record.hardState, commit });
+    isVoteLost ||= merged === null;
+    hardState = merged ?? hardState;
   }
-  const { fragments, last } = scan;
+  const { fragments } = scan;
+  const closedAt = mark.isClosed && scan.sequence <= mark.durable ? mark.end?.last : undefined;
+  const last = isVoteLost ? null : (scan.last ?? closedAt ?? null);
   const sequence = Math.max(scan.sequence, mark.durable);
   return { fragments, last, hardState, sequence, mark, segmentIds, damaged, isWhole: scan.gaps === 0 };
 }
@@ -126,7 +131,8 @@ class Scan implements RecordVisitor {
     const { durable, end } = this.mark;
     const written = bytes.findLastIndex(isWritten) + 1;
     const markedAt = end?.segmentId === id ? end.offset : 0;
-    for (let position = segmentHeaderBytes, isInGap = false; position < written || position <= markedAt; ) {
+    let position = segmentHeaderBytes;
+    for (let isInGap = false; position < written || position <= markedAt; ) {
       // Zeros that reach the mark may have wiped out later batches too.
       const isAtMark =
         position === markedAt && bytes.subarray(position - sectorBytes, position).some(isWritten);
@@ -153,13 +159,10 @@ class Scan implements RecordVisitor {
       this.noteBatch(batch.sequence, batch.hardState);
       position += batchBytes(batch.bodyBytes);
     }
-    // Without the size in the header, only unused space shows that the file was not truncated.
-    if (
-      header === null
-        ? bytes.length < alignToSector(written) + sectorBytes
-        : header.sizeBytes !== bytes.length
-    )
-      this.gap();
+    if (header?.sizeBytes === bytes.length) return;
+    // Unused space after the last batch shows that a truncation has cost no entries.
+    if (position < written || bytes.length < position + sectorBytes) this.gap();
+    else this.gaps++;
   }
 
   gap(): void {
@@ -238,16 +241,4 @@ async function readAround(file: DiskFile, bytes: Uint8Array, position: number): 
     await readAround(file, bytes.subarray(0, half), position);
     await readAround(file, bytes.subarray(half), position + half);
   }
-}
-
-function voteLost(directory: string): StorageError {
-  return corrupt(
-    directory,
-    null,
-    "every copy of this member's term and vote is damaged, and no peer can replace them",
-  );
-}
-
-function conflictingVotes(directory: string): never {
-  throw corrupt(directory, null, "a state file and the log have different votes in the same term");
 }
