@@ -159,7 +159,8 @@ export class Repair {
     for (const [peer, { leaderLast }] of statuses) {
       const tail = peers.tailSurvey.tails.get(peer);
       // One of two voters cannot be elected alone, but it has every committed entry.
-      if (this.own === null && local.peers.size === 1 && tail?.voters === 2 && this.adopted === null)
+      const isComplete = leaderLast === null && local.peers.size === 1 && tail?.voters === 2;
+      if (this.own === null && isComplete && tail.index !== this.adopted?.last.index)
         await this.adopt(peer, { index: tail.index, term: tail.term });
       if (leaderLast === null || leaderLast.term < log.hardState.term) continue;
       if (leaderLast.term !== this.adopted?.last.term) await this.adopt(peer, leaderLast);
