@@ -9,6 +9,7 @@ import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { OperatorSession, onlyAt } from "../operator-session.ts";
 import { damageDatabase, damageLog, damageSnapshot } from "./injection.ts";
 import type { Batch } from "./log-batches.ts";
+import { loseTail, rollBack } from "./rollback.ts";
 
 /** A member gives up on its disk after four repairs. */
 const damagesPerMachineMax = 4;
@@ -25,6 +26,7 @@ export const damageOperator: Workload = {
   invariants: {
     XR1: "a damaged member becomes whole and serves again",
     XR2: "one repair removes the damage",
+    XR3: "a write that one disk silently loses survives while an intact copy is reachable",
   },
   async prepare({ testbed, streams }) {
     // With a short log, a damaged state needs a peer's snapshot.
@@ -47,6 +49,8 @@ export const damageOperator: Workload = {
         );
         await round.think(round.random.between(500, round.activeMs / 2));
       }
+      if (round.random.chance(700_000))
+        await round.exclusively("membership", () => OperatorSession.run(round, application, loseTailOfOne));
     });
     await round.healed;
     for (const end of ends) end();
@@ -69,6 +73,18 @@ function followRepairs(round: Round, machine: ServerMachine, scrubs: Map<ServerM
   });
 }
 
+async function loseTailOfOne(session: OperatorSession): Promise<void> {
+  const { round } = session;
+  const infrastructure = infrastructureOf(round.testbed);
+  // Connections recover from the faults.
+  await round.sleep(1000);
+  const candidates = round.enabledMachines.filter(
+    (one) => infrastructure.damageCount(one) < damagesPerMachineMax,
+  );
+  if (candidates.length > 0 && (await appliedEverywhere(session, 0)) !== null)
+    await loseTail(session, round.random.pick(candidates));
+}
+
 async function damageAndWait(
   session: OperatorSession,
   scrubs: ReadonlyMap<ServerMachine, number>,
@@ -87,6 +103,10 @@ async function damageAndWait(
   const writes = random.pick([0, 12]);
   const applied = await appliedEverywhere(session, writes);
   if (applied === null) return;
+  if (random.chance(250_000)) {
+    await rollBack(session, victims[0] as ServerMachine);
+    return untilWhole(session, scrubs, victims.slice(0, 1), round.nowMs);
+  }
   const stopped = random.sample(victims, random.pick([0, 1, victims.length, victims.length]));
   const how = random.pick(["gracefully", "kill", "power-loss"] as const);
   await Promise.all(stopped.map((one) => one.stop(how)));
@@ -97,14 +117,23 @@ async function damageAndWait(
   // The others move on, and compact their logs.
   if (stopped.length > 0) await round.think(random.below(random.pick([1, 1500])));
   for (const machine of stopped) machine.start();
-  await untilHealed(round, "XR1", async () => {
+  await untilWhole(session, scrubs, victims, damagedAtMs);
+  round.mark(
+    `${victims.length === 1 ? "one member" : "several members"}, ${stopped.length > 0 ? "stopped" : "running"}`,
+  );
+}
+
+async function untilWhole(
+  session: OperatorSession,
+  scrubs: ReadonlyMap<ServerMachine, number>,
+  victims: readonly ServerMachine[],
+  damagedAtMs: number,
+): Promise<void> {
+  await untilHealed(session.round, "XR1", async () => {
     const unverified = victims.filter((one) => (scrubs.get(one) ?? 0) <= damagedAtMs).map(({ name }) => name);
     if (unverified.length > 0) return `no scrub has found the data of ${unverified.join(", ")} whole`;
     return (await appliedEverywhere(session, 0)) === null ? "a member does not serve" : null;
   });
-  round.mark(
-    `${victims.length === 1 ? "one member" : "several members"}, ${stopped.length > 0 ? "stopped" : "running"}`,
-  );
 }
 
 /** Makes some writes, and returns an index that every member has applied; null unless all of them serve, and at least three vote. */

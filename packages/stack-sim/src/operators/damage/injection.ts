@@ -20,7 +20,7 @@ export async function damageLog(
   if (allowed.length === 0) return null;
   const batch = random.pick(allowed);
   const { file, position, end, first, last } = batch;
-  // Zeros in the last batch look like a torn write, so no member could notice the loss.
+  // Zeros in the last batch look like a torn write, and other faults may hide the intact copy; see `loseTail`.
   const mayZero = batch !== batches.at(-1);
   const how = damageFile(round, machine, files, file, random.between(position, end - 1), mayZero);
   round.note(`${machine.name}: ${how}, in entries ${first} to ${last}`);
