@@ -27,8 +27,11 @@ function running(line: string): readonly string[] {
 }
 
 const lacksTools = spawnSync("bash", ["-c", "ps -p $$"]).status === 0 ? false : "no bash or ps in the path";
+const lacksScript =
+  spawnSync("script", ["--version"]).status === 0 ? false : "no script of util-linux in the path";
+const main = join(import.meta.dirname, "../src/main.ts");
 
-describe("a supervised command", { skip: lacksTools, timeout: 60_000 }, () => {
+describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
   let endpoint = "";
   before(async () => {
     [endpoint = ""] = (await startTestServer(await singleSettings())).urls;
@@ -79,7 +82,6 @@ describe("a supervised command", { skip: lacksTools, timeout: 60_000 }, () => {
 
     for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
       test(`is stopped when quorate itself gets ${signal}`, async (context) => {
-        const main = join(import.meta.dirname, "../src/main.ts");
         const service = signal.toLowerCase();
         // As on a busy machine, listing the processes takes longer than the command's grace period.
         const slowTools = await mkdtemp(join(tmpdir(), "quorate-role-"));
@@ -98,6 +100,73 @@ describe("a supervised command", { skip: lacksTools, timeout: 60_000 }, () => {
         await takeRole(service);
         // The watchdog may still be starting on a busy machine.
         await until(() => running(pids).length === 0);
+      });
+    }
+  });
+
+  describe("under a lock", { concurrency: 3 }, () => {
+    const lock = (name: string, at = endpoint): string[] => ["lock", name, "--ttl", "4", "--endpoints", at];
+    /** Returns those of the processes that run when the next holder has the lock. */
+    const runningAtHandover = async (name: string, pids: string): Promise<readonly string[]> => {
+      const next = startCommand(lock(name));
+      await next.printed((text) => text.endsWith("\n"));
+      const left = running(pids);
+      next.interrupt();
+      await next.result;
+      return left;
+    };
+
+    test("is stopped before the next holder starts, when its connection goes silent", async (context) => {
+      const proxy = new Proxy(endpoint);
+      await proxy.start();
+      context.after(() => proxy.stop());
+      const first = startCommand([...lock("silent", proxy.url), "--", ...stubborn]);
+      let pids = "";
+      await first.printed((text) => (pids = text).endsWith("\n"));
+      proxy.isSilent = true;
+      assert.deepEqual(await runningAtHandover("silent", pids), []);
+      const { code, stderr } = await first.result;
+      assert.equal(code, 1);
+      assert.match(stderr, /session expired: the lock is lost/);
+    });
+
+    for (const signal of ["SIGKILL", "SIGSTOP"] as const) {
+      for (const hasTerminal of [false, true]) {
+        const title = `is stopped when quorate itself gets ${signal}, ${hasTerminal ? "and can use its" : "without a"} terminal`;
+        test(title, { skip: hasTerminal && lacksScript }, async (context) => {
+          const name = `${signal}-${hasTerminal}`;
+          const script = `trap "" TERM HUP; sleep 100 & echo $PPID $$ $! ${hasTerminal ? ">/dev/tty" : ""}; wait`;
+          const words = [process.execPath, main, ...lock(name), "--", "sh", "-c", script];
+          const line = `${words.map((word) => `'${word}'`).join(" ")}; read -r _`;
+          const child = hasTerminal
+            ? spawn("script", ["-qc", line, "/dev/null"], { env: { ...process.env, SHELL: "/bin/sh" } })
+            : spawn("sh", ["-c", line], { detached: true });
+          context.after(() => child.kill("SIGKILL"));
+          const [printed] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+          const [, holder = "", pids = ""] = /^(\d+) (\d+ \d+)/.exec(printed) ?? assert.fail(printed);
+          await until(() => /^[SI]/.test(running(holder).join().trim()));
+          process.kill(Number(holder), signal);
+          try {
+            await runningAtHandover(name, pids);
+            await until(() => running(pids).length === 0);
+          } finally {
+            if (signal === "SIGSTOP") process.kill(Number(holder), "SIGKILL");
+          }
+        });
+      }
+    }
+
+    for (const status of [0, 7]) {
+      test(`${status === 0 ? "may leave a" : "leaves no"} process behind when it exits with ${status}`, async () => {
+        const script = `sleep 100 >&- 2>&- & echo $!; exit ${status}`;
+        const child = spawn(process.execPath, [main, ...lock(`exit-${status}`), "--", "sh", "-c", script], {
+          detached: true,
+        });
+        const exited = once(child, "exit");
+        const [pid] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+        await exited;
+        assert.equal(running(pid).length, status === 0 ? 1 : 0);
+        if (status === 0) process.kill(Number(pid));
       });
     }
   });

@@ -77,6 +77,13 @@ export function interruptSignal(io: CommandIo): { readonly signal: AbortSignal; 
   return { signal: controller.signal, dispose };
 }
 
+/** Resolves when one of the signals is aborted. */
+export function untilOver(...signals: readonly AbortSignal[]): Promise<void> {
+  const any = AbortSignal.any([...signals]);
+  if (any.aborted) return Promise.resolve();
+  return new Promise((resolve) => any.addEventListener("abort", () => resolve(), { once: true }));
+}
+
 /** Everything on standard input. */
 export async function readAll(stream: Readable): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];

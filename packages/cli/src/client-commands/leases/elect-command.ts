@@ -14,11 +14,11 @@ import type { Command } from "commander";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments } from "../command-failure.ts";
-import { type CommandIo, interruptSignal } from "../command-io.ts";
+import { type CommandIo, interruptSignal, untilOver } from "../command-io.ts";
 import { toggle } from "../flags.ts";
 import { bytesOf, prefixRange } from "../keys/key-range.ts";
 import { showRange } from "../keys/kv-output.ts";
-import { acquire, lostError, untilOver } from "./lock-command.ts";
+import { acquire, lostError } from "./lock-command.ts";
 
 /** Leadership passes on this long after this process dies; the same as in etcdctl. */
 const ttlSeconds = 60;

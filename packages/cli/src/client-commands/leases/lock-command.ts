@@ -2,7 +2,6 @@
  * `lock`: holds a lock until it is interrupted, or for as long as a command runs.
  */
 
-import type { ChildProcess } from "node:child_process";
 import { setTimeout as wait } from "node:timers/promises";
 import type { Lock } from "@quorate/client";
 import { kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
@@ -11,17 +10,16 @@ import { isText } from "../../raw-arguments.ts";
 import type { CommandContext } from "../command-context.ts";
 import { defineCommand } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
-import { type CommandIo, interruptSignal } from "../command-io.ts";
+import { type CommandIo, interruptSignal, untilOver } from "../command-io.ts";
 import { integer } from "../flags.ts";
 import { bytesOf, textOf } from "../keys/key-range.ts";
 import { printKeyValueFields } from "../keys/kv-output.ts";
 import { toGoJson } from "../output/go-json.ts";
 import { printHeaderFields } from "../output/header-output.ts";
-import { runChild } from "../processes/child-command.ts";
-import { ProcessTree } from "../processes/process-tree.ts";
+import { type Claim, graceShare, runSupervised } from "../processes/supervisor.ts";
 
-/** Between SIGTERM and SIGKILL after the lock is lost. */
-const graceMs = 2000;
+/** Between SIGTERM and SIGKILL: a fifth of the TTL, and at most this. */
+const graceMsMax = 2000;
 const pollMs = 50;
 
 const details = `Acquires the lock, prints its key, and holds the lock until interrupted. With a command after '--', holds
@@ -30,8 +28,9 @@ token in QUORATE_FENCING_TOKEN. The token increases with each holder. A holder c
 noticing, so the protected resource should reject any token lower than the highest it has seen. With -w json the token
 is printed as "fencing_token".
 
-If the lock is lost, the command and its descendants get SIGTERM, and SIGKILL 2s later. After an interrupt the lock is
-held until all of them have exited. A process whose parent exited earlier is not found.`;
+The command and its descendants are stopped before the lock can expire, also if this process is killed or paused. If
+renewals fail or the lock is deleted, they get SIGTERM, and SIGKILL a fifth of the TTL (at most 2s) later. After an
+interrupt the lock is held until all of them have exited. Only a command that succeeds can leave processes running.`;
 
 /** Adds the command. */
 export function addLockCommand(program: Command, io: CommandIo): void {
@@ -105,16 +104,15 @@ async function runUnderLock(
     ETCD_LOCK_REV: String(lock.fencingToken),
     QUORATE_FENCING_TOKEN: String(lock.fencingToken),
   };
-  let supervised = Promise.resolve();
-  const onStarted = (child: ChildProcess): void => {
-    supervised = supervise(child, lock.signal, interrupted);
-  };
-  const result =
-    lock.signal.aborted || interrupted.aborted
-      ? null
-      : await runChild(context.io, command, { env, stdin: "inherit", onStarted });
-  await supervised;
-  if (lock.signal.aborted) throw lostError("lock", lock.signal);
+  const stopMs = Math.min(graceMsMax, (lock.lease.ttlSeconds * 1000) / 5) / graceShare;
+  const isOver = (): boolean => !lock.isHeld() || interrupted.aborted;
+  // Just after an outage, the lease may need a renewal before there is time to run anything.
+  while (lock.lease.remainingMs() <= stopMs && !isOver()) await wait(pollMs);
+  using claim = claimOf(lock, stopMs);
+  const result = isOver()
+    ? null
+    : await runSupervised(context.io, command, { env, signal: interrupted, claim, stopMs, kind: "job" });
+  if (claim.signal.aborted) throw lostError("lock", claim.signal);
   if (result?.ok === true) return;
   if (result === null)
     throw new CommandFailure(clientExitCode.signalled, "interrupted; the command was not started");
@@ -125,22 +123,32 @@ async function runUnderLock(
   );
 }
 
-/** Stops a command's processes when the lock is lost or this process is interrupted. The command keeps its terminal. */
-async function supervise(child: ChildProcess, lost: AbortSignal, interrupted: AbortSignal): Promise<void> {
-  if (child.pid === undefined) return;
-  const tree = new ProcessTree(child.pid);
-  const exited = new AbortController();
-  child.once("exit", () => exited.abort());
-  await untilOver(exited.signal, lost, interrupted);
-  if (!exited.signal.aborted && !lost.aborted) {
-    // The command may stop its own children gracefully. Any that remain are signalled next.
-    tree.refresh();
-    child.kill("SIGTERM");
-    await untilOver(exited.signal, lost);
-    if (!lost.aborted) tree.signal("SIGTERM");
-    while (!lost.aborted && tree.refresh()) await wait(pollMs);
-  }
-  if (lost.aborted) await tree.stop(graceMs);
+/** The lock as a claim that counts as lost `stopMs` before its lease can expire. */
+function claimOf({ lease, signal }: Lock, stopMs: number): Claim & Disposable {
+  const expiring = new AbortController();
+  let expiresAtMs = 0;
+  let timer: NodeJS.Timeout | undefined;
+  // A revoked lease reports no time left, but the command still gets its grace period.
+  const expiresInMs = (): number => {
+    if (lease.isHeld()) expiresAtMs = performance.now() + lease.remainingMs();
+    return expiresAtMs - performance.now();
+  };
+  const check = (): void => {
+    const leftMs = expiresInMs() - stopMs;
+    if (leftMs > 0) timer = setTimeout(check, Math.min(leftMs, stopMs));
+    else
+      expiring.abort(
+        new Error("its lease could not be renewed in time; a longer --ttl outlasts longer outages"),
+      );
+  };
+  check();
+  return {
+    signal: AbortSignal.any([signal, expiring.signal]),
+    get expiresInMs() {
+      return expiresInMs();
+    },
+    [Symbol.dispose]: () => clearTimeout(timer),
+  };
 }
 
 async function showLock(context: CommandContext, lock: Lock): Promise<void> {
@@ -167,11 +175,4 @@ async function showLock(context: CommandContext, lock: Lock): Promise<void> {
 export function lostError(what: string, signal: AbortSignal): CommandFailure {
   const why = signal.reason === undefined ? "its lease expired or was revoked" : messageOf(signal.reason);
   return new CommandFailure(clientExitCode.failure, `session expired: the ${what} is lost: ${why}`);
-}
-
-/** Resolves when one of the signals is aborted. */
-export function untilOver(...signals: readonly AbortSignal[]): Promise<void> {
-  const any = AbortSignal.any([...signals]);
-  if (any.aborted) return Promise.resolve();
-  return new Promise((resolve) => any.addEventListener("abort", () => resolve(), { once: true }));
 }

@@ -55,6 +55,11 @@ export class ProcessTree {
     return found.size > 0;
   }
 
+  /** Finds the processes again, and returns their IDs; only the command's own if the system does not list them. */
+  list(): readonly number[] {
+    return this.refresh() && this.members.size === 0 ? [this.root] : [...this.members.keys()];
+  }
+
   /** Sends a signal to each of them, once. Windows has no signals: there they are killed. */
   signal(name: "SIGTERM" | "SIGKILL"): void {
     if (!this.refresh()) return;

@@ -15,12 +15,11 @@ import {
 import { type Registration as RegistrationMessage, RegistryCheck } from "@quorate/etcd-api";
 import type { CommandContext } from "../command-context.ts";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
-import { type CommandIo, interruptSignal } from "../command-io.ts";
-import { untilOver } from "../leases/lock-command.ts";
+import { type CommandIo, interruptSignal, untilOver } from "../command-io.ts";
 import { type ChildResult, notStarted, runChild } from "../processes/child-command.ts";
+import { runSupervised } from "../processes/supervisor.ts";
 import { instanceJson, plain, registeredText, shownInstances } from "./instance-output.ts";
 import type { RegistryCalls } from "./registry-calls.ts";
-import { runRoleCommand } from "./role-command.ts";
 
 /** What to keep registered. */
 export type KeepOptions = {
@@ -105,7 +104,7 @@ export async function keep(
     let child: Promise<ChildResult>;
     if (command.length === 0 || roleLost.aborted) child = untilOver(signal).then(() => ({ ok: true }));
     else if (role === "") child = runChild(io, command, { env, stdin: "inherit", signal });
-    else child = runRoleCommand(io, command, { env, signal, registration, stopMs });
+    else child = runSupervised(io, command, { env, signal, claim: registration, stopMs, kind: "service" });
     await Promise.race([child, untilOver(interrupt.signal, roleLost)]);
     if (interrupt.signal.aborted) await drain(io, registration, drainMs);
     ending.abort();
