@@ -1,5 +1,5 @@
 /**
- * What a web page of another origin can do to a member, tried in Chromium.
+ * What a web page of another origin can do to a member, tried in Chromium and with the headers that browsers send.
  */
 
 import assert from "node:assert/strict";
@@ -7,7 +7,10 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
+import { handshake } from "@quorate/server/test/guarded-server";
+import { ask } from "@quorate/server/test/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { join } from "../src/index.ts";
 import { Browser, noChromium } from "./browser.ts";
 
 /** Serves an empty page, and returns its origin. */
@@ -59,4 +62,65 @@ test("a page uses keys under --cors *, and administers only under its name", {
     snapshot: false,
   });
   assert.deepEqual(await effects([origin]), { keys: 2, roles: 2, services: 2, snapshot: true });
+
+  for (const server of [undefined, { corsOrigins: [origin] }]) {
+    const cluster = await join({ clientPort: 0, server });
+    context.after(() => cluster.close());
+    const snapshot = await browser.evaluate<boolean>(`(${attempts})(${JSON.stringify(cluster.urls[0])})`);
+    const written = [(await cluster.get("post")) !== null, (await cluster.get("socket")) !== null];
+    assert.deepEqual(
+      [snapshot, ...written],
+      Array(3).fill(server !== undefined),
+      "join() needs a named origin",
+    );
+  }
+});
+
+const range = JSON.stringify({ key: btoa("a") });
+const pageAt = (host: string) => ({ host, origin: `http://${host}` });
+
+test("join() rejects foreign and rebound pages, and serves its own page, named ones and programs", async (context) => {
+  for (const hostWhitelist of [null, ["*"]]) {
+    const server = { corsOrigins: ["http://proxy.example"], ...(hostWhitelist && { hostWhitelist }) };
+    const cluster = await join({ clientPort: 0, server });
+    context.after(() => cluster.close());
+    const [url = ""] = cluster.urls;
+    const reads = async (headers: Readonly<Record<string, string>>) => [
+      (await ask(`${url}/v3/kv/range`, "POST", range, headers)).status === 200,
+      (await handshake(`${url}/v3/watch`, headers)) === 101,
+    ];
+    for (const page of [{ origin: "http://other.example" }, { origin: "null" }, pageAt("rebound.example")])
+      assert.deepEqual(await reads(page), [false, false], page.origin);
+    for (const caller of [{}, { origin: url }, pageAt("localhost:2379"), pageAt("proxy.example")])
+      assert.deepEqual(await reads(caller), [true, true], JSON.stringify(caller));
+    const { status } = await ask(`${url}/debug/vars`, "GET", null, { host: "rebound.example" });
+    assert.equal(status, hostWhitelist === null ? 421 : 200);
+  }
+});
+
+test("a member warns of pages that only * allows, until authentication is enabled", async () => {
+  const warned: unknown[] = [];
+  const server = await startTestServer(await singleSettings({ corsOrigins: ["*", "http://named.example"] }), {
+    log: {
+      write(level, _message, line) {
+        if (level === "warn" && line?.["event"] === "foreign-page-allowed") warned.push(line["origin"]);
+      },
+    },
+  });
+  const [url = ""] = server.urls;
+  const read = (headers: Readonly<Record<string, string>>) =>
+    ask(`${url}/v3/kv/range`, "POST", range, headers);
+  for (const origin of [url, "http://named.example", "http://other.example"]) await read({ origin });
+  await read({});
+  await read(pageAt("rebound.example"));
+  await handshake(`${url}/v3/watch`, { origin: "http://socket.example" });
+  for (const [path, body] of Object.entries({
+    "user/add": { name: "root", password: "secret" },
+    "role/add": { name: "root" },
+    "user/grant": { user: "root", role: "root" },
+    enable: {},
+  }))
+    await ask(`${url}/v3/auth/${path}`, "POST", JSON.stringify(body));
+  await read({ origin: "http://late.example" });
+  assert.deepEqual(warned, ["http://other.example", "http://rebound.example", "http://socket.example"]);
 });

@@ -161,6 +161,18 @@ export const logEvents = {
     "url",
     "connectionsMax",
   ],
+  "foreign-page-allowed": [
+    "warn",
+    "A web page of another origin has access to keys without authentication",
+    "origin",
+  ],
+  "request-fields-ignored": [
+    "warn",
+    "A request of Consul's API has unknown fields",
+    "path",
+    "peer",
+    "fields",
+  ],
   "request-slow": ["warn", "A request was slow", "path", "peer", "durationMs"],
   "internal-error": ["error", "A request or background task failed unexpectedly", "error"],
   // --- the service registry

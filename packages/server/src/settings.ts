@@ -70,6 +70,7 @@ export type ServerSettings = HandedSettings &
     readonly gateway: boolean;
     /** Whether `/dashboard` is served. Default true. */
     readonly dashboard?: boolean;
+    /** Origins whose web pages may call. `*` lets every page use keys; an empty list allows only the member's own pages. */
     readonly corsOrigins: readonly string[];
     readonly hostWhitelist: readonly string[];
     readonly watchProgressIntervalMs: number;

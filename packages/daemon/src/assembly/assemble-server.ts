@@ -231,7 +231,7 @@ async function assemble(
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
     core.login.prepare();
-    const callers = new Callers(core);
+    const callers = new Callers(core, log);
     http.dashboard.attach(core, callers);
     http.admitBy(
       callers,

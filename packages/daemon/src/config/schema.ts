@@ -428,7 +428,7 @@ export const schema = [
       kind: "list",
       default: "*",
       feeds: "corsOrigins",
-      help: "origins allowed to make cross-origin requests; empty or * allows every origin to use keys, but not to administer",
+      help: "origins allowed to make cross-origin requests, or none; empty or * allows every origin to use keys, but not to administer",
     },
     {
       name: "host-whitelist",

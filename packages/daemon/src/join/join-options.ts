@@ -36,7 +36,10 @@ export type JoinOptions = GivenClientOptions & {
   readonly name?: string | undefined;
   /** A failure domain, such as an availability zone. Voters are spread over zones. Default: none. */
   readonly zone?: string | undefined;
-  /** Serves the dashboard, the metrics and etcd's API on this port; 0 chooses a free one. Default: no such port. */
+  /**
+   * Serves the dashboard, the metrics and etcd's API on this port; 0 chooses a free one. Default: no such port. Web pages of other
+   * origins are rejected unless `server.corsOrigins` names them.
+   */
   readonly clientPort?: number | undefined;
   /** The address on which `clientPort` is opened; default 127.0.0.1. Enable authentication before you widen it. */
   readonly clientHost?: string | undefined;
@@ -92,10 +95,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
   const hasTls = (server.peerTls ?? null) !== null;
   const isProtected = secret !== undefined || hasTls;
   const { host = peers !== null && isProtected ? "0.0.0.0" : "127.0.0.1" } = options;
-  if (
-    !isProtected &&
-    ![host, ...(peers ?? [])].every((place) => /^(?:127\.|localhost\b|\[?::1\b)/.test(place))
-  )
+  if (!isProtected && ![host, ...(peers ?? [])].every(isLoopback))
     reject(
       "secret is missing: replicas beyond this machine need a shared one. Create it with: openssl rand -hex 32",
     );
@@ -114,7 +114,32 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
     autoCompaction: { mode: "revision", retention: keptRevisions },
     promptLeaseExpiry: true,
     ...server,
+    corsOrigins: server.corsOrigins ?? [],
+    hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
   };
+}
+
+/**
+ * A page whose name is rebound to loopback sends no `Origin` with a GET, so only its host name gives it away. Beyond loopback the
+ * port's names are unknown, and with TLS the browser checks the name itself.
+ */
+function acceptedHosts(clientHost: string, server: NonNullable<JoinOptions["server"]>): readonly string[] {
+  const {
+    corsOrigins = [],
+    advertiseClientUrls = [],
+    listenClientUrls,
+    listenClientHttpUrls,
+    clientTls,
+  } = server;
+  const named = [corsOrigins, advertiseClientUrls].flat();
+  const hasOwnListeners = (listenClientUrls ?? listenClientHttpUrls ?? clientTls ?? null) !== null;
+  if (!isLoopback(clientHost) || hasOwnListeners || named.includes("*")) return ["*"];
+  // Containers reach their host's loopback under the last name, which no public DNS zone has.
+  return [...named.flatMap((url) => URL.parse(url)?.hostname ?? []), clientHost, "host.docker.internal"];
+}
+
+function isLoopback(place: string): boolean {
+  return /^(?:127\.|localhost\b|\[?::1\b)/.test(place);
 }
 
 function readPeers({ peers, expect, dataDir, secret }: JoinOptions): readonly string[] | null {

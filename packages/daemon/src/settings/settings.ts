@@ -228,7 +228,7 @@ function readListenerOptions(values: FlagValues) {
     // A ping without a timeout would detect nothing.
     keepaliveIntervalMs: keepaliveTimeoutMs === 0 ? 0 : timerMs(values.durationMs("grpc-keepalive-interval")),
     keepaliveTimeoutMs,
-    corsOrigins: everything(values.list("cors")),
+    corsOrigins: everything(values.list("cors")).filter((origin) => origin !== "none"),
     hostWhitelist: everything(values.list("host-whitelist")),
   };
 }

@@ -145,6 +145,8 @@ const meanings: Meanings = {
   "client-pings-too-often": routine,
   "connection-limit": (field) => problem("connection-limit", field("url")),
   "descriptor-limit": (field) => problem("open-files", `it rejects connections at ${field("url")}`),
+  "foreign-page-allowed": routine,
+  "request-fields-ignored": routine,
   "request-slow": (field) =>
     as("slow-request", { peer: field("peer"), ms: number(field("durationMs")), detail: field("path") }),
   "internal-error": (field) => problem(problemIn(field("error"), false) || "internal-error", field("error")),

@@ -12,14 +12,15 @@ import { needsNamedOrigin } from "./access-table.ts";
 /** The part of a request that is checked. */
 type Headed = Pick<HttpRequest, "headers">;
 
+const unlistedHost = "the requested host name is not in --host-whitelist (the setting hostWhitelist)";
+
 /** Creates the guard for a server's settings. */
-export function originGuardOf({
-  corsOrigins,
-  hostWhitelist,
-  advertiseClientUrls,
-}: BaseSettings): OriginGuard {
+export function originGuardOf(
+  { corsOrigins, hostWhitelist, advertiseClientUrls }: BaseSettings,
+  onForeignPage: (origin: string) => void,
+): OriginGuard {
   const ownHosts = advertiseClientUrls.flatMap((url) => URL.parse(url)?.hostname ?? []);
-  return new OriginGuard(corsOrigins, hostWhitelist, ownHosts);
+  return new OriginGuard(corsOrigins, hostWhitelist, ownHosts, onForeignPage);
 }
 
 /** Checks the Origin and Host headers of requests. */
@@ -27,12 +28,20 @@ export class OriginGuard {
   private readonly origins: ReadonlySet<string>;
   private readonly hosts: ReadonlySet<string>;
   private readonly ownHosts: ReadonlySet<string>;
+  private readonly onForeignPage: (origin: string) => void;
 
   /**
    * `*` in either list allows everything. An empty `hosts` allows every host, and an empty `origins` allows no
-   * foreign origin. `ownHosts` are the host names that this server advertises to clients.
+   * foreign origin. `ownHosts` are the host names that this server advertises to clients. `onForeignPage` is called
+   * for each request that only `*` allows.
    */
-  constructor(origins: readonly string[], hosts: readonly string[], ownHosts: readonly string[] = []) {
+  constructor(
+    origins: readonly string[],
+    hosts: readonly string[],
+    ownHosts: readonly string[] = [],
+    onForeignPage: (origin: string) => void = () => undefined,
+  ) {
+    this.onForeignPage = onForeignPage;
     this.origins = new Set(origins.map(asBrowsersSend));
     this.hosts = new Set(hosts.map((host) => host.toLowerCase()));
     this.ownHosts = new Set(ownHosts.map((host) => host.toLowerCase()));
@@ -45,11 +54,11 @@ export class OriginGuard {
    */
   refusalOfAct(request: Headed): string | null {
     const host = hostOf(request);
-    if (!this.allowsHost(host)) return "the requested host name is not in --host-whitelist";
+    if (!this.allowsHost(host)) return unlistedHost;
     const { origin } = request.headers;
     if (origin === undefined || this.origins.has(String(origin))) return null;
     if (!isOwnOrigin(request)) {
-      return `requests from origin ${JSON.stringify(origin)} are not allowed; list that origin in --cors`;
+      return `requests from origin ${JSON.stringify(origin)} are not allowed; list that origin in --cors (the setting corsOrigins)`;
     }
     if (isAddress(host) || this.hosts.has(host.toLowerCase()) || this.ownHosts.has(host.toLowerCase()))
       return null;
@@ -61,7 +70,10 @@ export class OriginGuard {
    * headers alone are not enough: a browser posts a form, and opens a WebSocket, without a preflight request.
    */
   refusalOfKeys(request: Headed): string | null {
-    return this.origins.has("*") && this.allowsHost(hostOf(request)) ? null : this.refusalOfAct(request);
+    const refusal = this.refusalOfAct(request);
+    if (refusal === null || !this.origins.has("*") || !this.allowsHost(hostOf(request))) return refusal;
+    this.onForeignPage(String(request.headers.origin));
+    return null;
   }
 
   /** Returns why a call of a gRPC method is rejected, over any protocol, or null. */
@@ -72,7 +84,7 @@ export class OriginGuard {
   /** Adds the CORS headers. Returns true if it has already sent the response. */
   handles(request: HttpRequest, response: HttpResponse): boolean {
     if (!this.allowsHost(hostOf(request))) {
-      respondText(response, 421, "the requested host name is not in --host-whitelist\n");
+      respondText(response, 421, `${unlistedHost}\n`);
       return true;
     }
     const { origin } = request.headers;

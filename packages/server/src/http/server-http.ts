@@ -109,7 +109,7 @@ export class ServerHttp {
       this.profiles = new Profiles({ admit: (request) => this.admitRoot(request), work: () => this.work() });
     }
     this.calls.foresee(() => router.all());
-    const origins = originGuardOf(settings);
+    const origins = originGuardOf(settings, (origin) => this.callers?.warnOfForeignPage(origin));
     environment.gate.refusalOfPage = (path, headers) => origins.refusalOfCall(path, { headers });
     const deps: HttpDeps = {
       now: () => clock.now(),

@@ -13,6 +13,8 @@ import { outsidePath, outsideRegistryMark } from "../auth/access-table.ts";
 import { type OriginGuard, originGuardOf } from "../auth/origin-guard.ts";
 import { splitCredentials } from "../auth/password-logins.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
+import { LineLimit } from "../rpc-log.ts";
+import type { Logger } from "../server-log.ts";
 import type { BaseCore } from "./core.ts";
 import { makeCaller } from "./registry-caller.ts";
 
@@ -44,16 +46,34 @@ export type AdmittedCaller = Caller & { readonly registry: RegistryCaller };
 
 /** Never aborted: other APIs cancel their own requests. */
 const { signal } = new AbortController();
+const originCharsMax = 300;
 
 /** Authenticates requests of other APIs, such as Consul's. */
 export class Callers {
   /** Which web pages may call. */
   readonly origins: OriginGuard;
   private readonly core: BaseCore;
+  private readonly log: Logger;
+  private readonly lines: LineLimit;
 
-  constructor(core: BaseCore) {
+  constructor(core: BaseCore, log: Logger = () => undefined) {
     this.core = core;
-    this.origins = originGuardOf(core.settings);
+    this.log = log;
+    this.lines = new LineLimit(() => core.clock.now());
+    this.origins = originGuardOf(core.settings, (origin) => this.warnOfForeignPage(origin));
+  }
+
+  /**
+   * Warns of a web page that only `--cors *` allows, unless it has to authenticate.
+   * @internal
+   */
+  warnOfForeignPage(origin: string): void {
+    if (this.core.access.view.enabled || this.lines.take("") === null) return;
+    this.log(
+      "foreign-page-allowed",
+      "a web page of another origin called this member, and can read and write all keys; set --cors to the origins that you trust or to none, or enable authentication",
+      { origin: origin.slice(0, originCharsMax) },
+    );
   }
 
   /**
