@@ -120,7 +120,9 @@ test("each function reports an unknown option once, with the nearest valid one, 
     ).stop();
     const endpoints = server.urls;
     await (await connect({ endpoints, ...({ credential: {} } as object) })).close();
-    await openRegistry({ endpoints, cacheDir: null, ...({ namespaces: "x" } as object) }).close();
+    const registry = openRegistry({ endpoints, cacheDir: null, ...({ namespaces: "x" } as object) });
+    await registry.register({ service: "web", address: "127.0.0.1", port: 0, ...({ check: [] } as object) });
+    await registry.close();
   });
   assert.deepEqual(warnings, [
     'startServer ignores the unknown option "token". Did you mean "clusterToken"?',
@@ -130,6 +132,7 @@ test("each function reports an unknown option once, with the nearest valid one, 
     'startStoreMember ignores the unknown option "quotaByte". Did you mean "quotaBytes"?',
     'the client ignores the unknown option "credential". Did you mean "credentials"?',
     'openRegistry ignores the unknown option "namespaces". Did you mean "namespace"?',
+    'register ignores the unknown option "check". Did you mean "checks"?',
   ]);
 });
 

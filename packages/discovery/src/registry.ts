@@ -3,12 +3,13 @@
  */
 
 import { type Client, ClientError } from "@quorate/client";
+import { warnOfUnknownOptions } from "@quorate/options";
 import type { Backend } from "./backends/backend.ts";
 import { openBackend } from "./backends/open-backend.ts";
 import { ListFile } from "./discovering/list-file.ts";
 import { ServiceList } from "./discovering/service-list.ts";
 import { type Departure, type DepartureOptions, depart } from "./registering/departure.ts";
-import { type RegisterOptions, Registration } from "./registering/registration.ts";
+import { type RegisterOptions, Registration, registerOptionNames } from "./registering/registration.ts";
 import { Service, type ServiceOptions } from "./service.ts";
 import { type Context, makeContext, type RegistryOptions } from "./settings.ts";
 
@@ -45,6 +46,7 @@ export class Registry implements AsyncDisposable {
    */
   async register(options: RegisterOptions): Promise<Registration> {
     if (this.closing.signal.aborted) throw new ClientError("closed", "the registry is closed");
+    warnOfUnknownOptions("register", options, registerOptionNames);
     const registration = new Registration(
       this.context,
       () => this.backend(),

@@ -11,6 +11,7 @@ import {
   Registration as RegistrationMessage,
   RegistryCheck,
 } from "@quorate/etcd-api";
+import type { OptionNames } from "@quorate/options";
 import type { Health } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";
@@ -74,6 +75,14 @@ export type RegisterOptions = InstanceDescription & {
   readonly inBackground?: boolean;
   /** How long to try to reach a member that accepts the registration, unless `inBackground` is set; default 15,000. */
   readonly timeoutMs?: number;
+};
+
+/** For the warning about a misspelled option, which would leave an instance without its checks or its role. */
+export const registerOptionNames: OptionNames<RegisterOptions> = {
+  ...{ service: true, address: true, port: true, id: true, role: true, addresses: true },
+  ...{ tags: true, meta: true, weight: true, warningWeight: true, zone: true },
+  ...{ checks: true, ttlMs: true, stopMs: true, usesOwnTtlChecks: true, initialReport: true },
+  ...{ onLost: true, onRegistered: true, inBackground: true, timeoutMs: true },
 };
 
 /** Options of `drain`. */
