@@ -102,7 +102,9 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["tracing", layer(["bytes", "raft", "member", "server"])],
   [
     "consul",
-    layer(["bytes", "store", "member", "store-member", "registry", "server"], { testImports: ["rpc"] }),
+    layer(["bytes", "options", "store", "member", "store-member", "registry", "server"], {
+      testImports: ["rpc"],
+    }),
   ],
   [
     "daemon",

@@ -11,6 +11,7 @@ import { makeNodeClock, nodeRandom } from "@quorate/member/node";
 import {
   type FillRandom,
   type HttpHandler,
+  LineLimit,
   loggerFor,
   logRpcEvents,
   nodeInterfaceAddresses,
@@ -190,6 +191,7 @@ export class ConsulServer {
     const log = loggerFor(safeLog(this.settings.log));
     const { wallNow, random, fillRandom } = this.seams;
     const agent = new Agent(storeMember, datacenter, node, this.seams);
+    const lines = new LineLimit(() => this.clock.now());
     const environment = {
       datacenter,
       knowsLeader: () => agent.knowsLeader,
@@ -200,6 +202,14 @@ export class ConsulServer {
         method === "GET" || allowsAnyOrigin === true
           ? callers.origins.refusalOfKeys(head)
           : callers.origins.refusalOfAct(head),
+      onUnknownFields: ({ path }: Route, { peer }: RequestHead, fields: readonly string[]) => {
+        if (lines.take(`${path} ${fields[0]}`) === null) return;
+        log("request-fields-ignored", "ignored unknown fields in a request of Consul's API", {
+          path,
+          peer,
+          fields: fields.join(", "),
+        });
+      },
       report: (path: string, error: unknown) => this.report(requestFailed, error, { path }),
     };
     const callerOf = async (request: ConsulRequest) => (await admit(callers, request, true)).registry;

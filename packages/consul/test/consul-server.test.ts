@@ -11,6 +11,7 @@ import { describe, it } from "node:test";
 import { ConsulServer, type ConsulSettings, emptyResponse, jsonResponse, type Route } from "@quorate/consul";
 import { until } from "@quorate/member/test/until";
 import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { ask } from "@quorate/server/test/http-fixture";
 import {
   clusterSettings,
   singleSettings,
@@ -178,4 +179,16 @@ describe("failures", () => {
     const service = `{"Service":"a","Tags":["\\"${"[".repeat(100)}"],"Proxy":{"N":18446744073709551615}}`;
     assert.equal(await register(`{"Node":"b","Address":"127.0.0.1","Service":${service}}`), "200 true");
   });
+});
+
+it("a read under a host name that is not in the whitelist is rejected, although it has no origin", async () => {
+  const consul = await listen();
+  await consul.open(await startTestServer(await singleSettings({ hostWhitelist: ["db.example"] })));
+  const url = `${consul.urls[0]}/v1/kv/a`;
+  await ask(url, "PUT", "private");
+  const statusUnder = async (host: string) => (await ask(url, "GET", null, { host })).status;
+  assert.deepEqual(
+    await Promise.all(["rebound.example", "db.example", "localhost"].map(statusUnder)),
+    [403, 200, 200],
+  );
 });

@@ -392,7 +392,7 @@ describe("whoever waits for a service", () => {
     assert.ok(clock.nowMs < 12_000);
   });
 
-  it("is not woken for another one's sake, nor are those who wait for the list", async () => {
+  it("is not woken by another service, and the list of services is not woken by a check", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -401,10 +401,30 @@ describe("whoever waits for a service", () => {
     const list = await waitFor(member, "/v1/catalog/services");
     await clock.advance(1000);
     await member.value("PUT /v1/agent/check/pass/service:db");
+    assert.equal((await member.send("GET /v1/catalog/services")).index, list.index);
     await member.value(register, { Name: "db", Port: 1 });
-    for (const { answer, index } of [web, list])
-      assert.equal((await clock.run(answer, 400_000)).index, index);
+    assert.equal((await clock.run(web.answer, 400_000)).index, web.index);
     assert.ok(clock.nowMs >= 300_000);
+  });
+
+  it("is woken on the list of services when an instance of a listed service comes, changes or goes", async () => {
+    const cluster = new ServiceCluster(2);
+    const [member, other] = [cluster.member(1), cluster.member(2)];
+    const { clock } = cluster.registry;
+    await other.value(register, { Name: "web", ID: "a" });
+    const changes: readonly (readonly [string, object?])[] = [
+      [register, { Name: "web", ID: "b", Port: 1 }],
+      [register, { Name: "web", ID: "b", Port: 2 }],
+      ["PUT /v1/agent/service/deregister/a"],
+      ["PUT /v1/catalog/register", { Node: "h1", Address: "10.9.0.1", Service: { Service: "web" } }],
+      ["PUT /v1/catalog/deregister", { Node: "h1" }],
+    ];
+    for (const change of changes) {
+      await clock.advance(2000);
+      const { answer, index } = await waitFor(member, "/v1/catalog/services");
+      await other.value(...change);
+      assert.ok((await clock.run(answer, 5000)).index > index, JSON.stringify(change));
+    }
   });
 
   it("is answered at once when its index is from another member, and goes on from there", async () => {

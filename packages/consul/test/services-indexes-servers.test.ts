@@ -9,6 +9,7 @@ import { until } from "@quorate/member/test/until";
 import { closeLater } from "@quorate/rpc/test/rpc-fixture";
 import type { Server, ServerSettings } from "@quorate/server";
 import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { systemPrincipal } from "@quorate/store";
 
 type Member = { readonly server: Server; readonly consul: ConsulServer };
 type Response = { readonly status: number; readonly index: number; readonly text: string };
@@ -58,7 +59,9 @@ test("members agree on the index of a CP service, and a restart of all does not 
   await agreed(/^\[\]$/);
 });
 
-test("another spelling of a service's name grants no access to it", { timeout }, async () => {
+test("a service is read only with a permission for its exact name, and only while that lasts", {
+  timeout,
+}, async () => {
   const [settings] = (await clusterSettings(["a"])) as [ServerSettings];
   const member = await start(settings);
   for (const Name of ["Order", "order"])
@@ -95,4 +98,14 @@ test("another spelling of a service's name grants no access to it", { timeout },
     );
     assert.deepEqual(seen, ["200 id-Order id-order", "200 id-order", "200", "403"], route);
   }
+  // A blocking query that loses its permission must not report that the service has no instances.
+  const { index } = await send(member, "GET health/service/order", undefined, "rita:secret");
+  const waiting = send(member, `GET health/service/order?index=${index}`, undefined, "rita:secret");
+  await send(member, "GET health/service/order", undefined, "rita:secret");
+  await member.server.storeMember.execute(
+    { kind: "auth-role-delete", name: "rita" },
+    { principal: systemPrincipal },
+  );
+  await send(member, "PUT agent/check/pass/service:id-order", undefined, "root:secret");
+  assert.equal((await waiting).status, 403);
 });

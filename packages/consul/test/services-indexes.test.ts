@@ -124,8 +124,12 @@ describe("indexes", () => {
       const after = await readAll(cluster, 1);
       const label = JSON.stringify(change);
       assertFollows(before, after, label);
-      for (const [path, { index, text }] of before)
-        if (isExact(path) && after.get(path)?.text === text)
+      // The list of services also stands for their instances.
+      const isSame = (path: string): boolean =>
+        after.get(path)?.text === before.get(path)?.text &&
+        (path !== "catalog/services" || ["catalog/service/web", "catalog/service/db"].every(isSame));
+      for (const [path, { index }] of before)
+        if (isExact(path) && isSame(path))
           assert.equal(after.get(path)?.index, index, `${path} after ${label}`);
       before = after;
     }

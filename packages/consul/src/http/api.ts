@@ -19,8 +19,10 @@ export type Environment = {
   readonly lastContactMs: () => number;
   /** Whether anonymous clients may do anything. */
   readonly isOpen: () => boolean;
-  /** Why a request with an `Origin` header is rejected; null: it is not. Default: none is. */
+  /** Why a request that may come from a web page is rejected; null: it is not. Default: none is. */
   readonly refusalOfPage?: (route: Route, head: RequestHead) => string | null;
+  /** Called with the fields of a request body that were ignored. */
+  readonly onUnknownFields?: (route: Route, head: RequestHead, fields: readonly string[]) => void;
   /** Called with unexpected errors. */
   readonly report: (path: string, error: unknown) => void;
 };
@@ -57,7 +59,9 @@ export class Api {
   /** Checks the origin and the caller of a request before its body is read. Returns the rejection, or null. */
   async admit({ route, name }: Found, head: RequestHead): Promise<ConsulResponse | null> {
     try {
-      const isPage = head.headers["origin"] !== undefined;
+      // A page whose name was rebound to this member sends no `Origin` with a GET. It cannot reach a Unix socket, which has no port.
+      const mayBeRebound = head.method === "GET" && this.environment.isOpen() && !head.peer.endsWith(":0");
+      const isPage = head.headers["origin"] !== undefined || mayBeRebound;
       const refusal = isPage ? (this.environment.refusalOfPage?.(route, head) ?? null) : null;
       if (refusal !== null) throw new ConsulError(403, `Permission denied: ${refusal}`);
       await route.admit?.(new ConsulRequest(head, name, new Uint8Array()));
@@ -74,6 +78,8 @@ export class Api {
       this.checkScope(request);
       const { consistency } = request;
       const handled = await route.handle(request);
+      if (request.unknownFields.length > 0)
+        this.environment.onUnknownFields?.(route, head, request.unknownFields);
       if (!("look" in handled)) return this.complete(handled);
       const answer = await this.queries.answer(request, handled);
       return this.complete(answer, {

@@ -1,6 +1,6 @@
 /**
- * Reads the fields of a request body as Consul does: names are case-insensitive and may be in snake_case, null counts as
- * absent, and unknown fields are ignored.
+ * Reads the fields of a request body as Consul does: names are case-insensitive and may be in snake_case, a null field counts as
+ * absent, and a null among strings as an empty one. Unknown fields are left to `unknown-fields.ts`.
  */
 
 import { parseDurationMs } from "@quorate/bytes";
@@ -56,18 +56,19 @@ function dictionary<Item>(item: v.GenericSchema<unknown, Item>) {
 }
 
 const integer = v.union([v.bigint(), v.pipe(v.number(), v.safeInteger())]);
+const element = v.nullable(v.string(), "");
 const schemas = {
   text: v.string(),
   flag: v.boolean(),
   whole: v.pipe(integer, v.toBigint(), v.minValue(0n), v.ltValue(2n ** 64n)),
   list: v.array(v.unknown()),
-  texts: v.array(v.string()),
-  pairs: dictionary(v.string()),
+  texts: v.array(element),
+  pairs: dictionary(element),
   lists: dictionary(
     v.pipe(
       v.unknown(),
-      v.transform((value) => [value].flat()),
-      v.array(v.string()),
+      v.transform((value) => [value ?? []].flat()),
+      v.array(element),
     ),
   ),
 };
@@ -191,11 +192,13 @@ export class Fields {
   }
 }
 
-function nameOf(name: string): string {
+/** Normalizes the name of a field. */
+export function nameOf(name: string): string {
   return name.replaceAll("_", "").toLowerCase();
 }
 
-function isFilled(value: unknown): boolean {
+/** Whether a value is not the zero value of its type. */
+export function isFilled(value: unknown): boolean {
   if (typeof value === "object" && value !== null) return Object.keys(value).length > 0;
   return value !== undefined && value !== "" && value !== 0 && value !== false;
 }

@@ -3,7 +3,9 @@
  */
 
 import { parseDurationMs } from "@quorate/bytes";
+import { parseBody } from "./fields.ts";
 import { badRequest } from "./response.ts";
+import { findUnknownFields, type KnownFields } from "./unknown-fields.ts";
 
 /** A request before its body has arrived. */
 export type RequestHead = {
@@ -44,6 +46,11 @@ export class ConsulRequest {
   /** The decoded last part of the route's path, such as a key or an ID. Empty if the route has none. */
   readonly name: string;
   readonly body: Uint8Array;
+  /**
+   * The paths of the fields that {@link json} has ignored.
+   * @internal
+   */
+  unknownFields: readonly string[] = [];
   private readonly query: URLSearchParams;
 
   /** @throws ConsulError 400 if the name is not encoded as names in URLs are */
@@ -58,6 +65,17 @@ export class ConsulRequest {
     } catch {
       throw badRequest("Invalid URL path: a % must be followed by a UTF-8 byte as two hexadecimal digits");
     }
+  }
+
+  /**
+   * Parses the body, which should have only the `known` fields. Returns null for an empty one.
+   * @throws ConsulError 400
+   * @internal
+   */
+  json(known: KnownFields): unknown {
+    const value = parseBody(this.body);
+    this.unknownFields = findUnknownFields(value, known);
+    return value;
   }
 
   /** Whether a parameter is present, which enables a flag whatever its value. */

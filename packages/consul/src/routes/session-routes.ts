@@ -4,7 +4,8 @@
 
 import { parseDurationMs } from "@quorate/bytes";
 import type { Resource } from "../http/blocking.ts";
-import { Fields, parseBody } from "../http/fields.ts";
+import { bodyFields } from "../http/body-fields.ts";
+import { Fields } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import { badRequest, ConsulError, type ConsulResponse, jsonResponse } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
@@ -46,7 +47,7 @@ export function sessionRoutes({ sessions, kv, health }: ConsulKeys, callers: Ask
       method: "PUT",
       path: "/v1/session/create",
       handle: async (request) => {
-        const wanted = readSession(request.body, health);
+        const wanted = readSession(new Fields(request.json(bodyFields.session)), health);
         const id = await sessions.create(await admitToKeys(callers, request, "consul/session"), wanted);
         return jsonResponse({ ID: id }, request.isPretty);
       },
@@ -93,8 +94,7 @@ function describe({ session, createIndex }: SessionEntry): object {
   return { ...describeSession(session), CreateIndex: createIndex, ModifyIndex: createIndex };
 }
 
-function readSession(body: Uint8Array, health: SessionHealth): NewSession {
-  const fields = new Fields(parseBody(body));
+function readSession(fields: Fields, health: SessionHealth): NewSession {
   const behavior = fields.text("Behavior") || "release";
   if (behavior !== "release" && behavior !== "delete")
     throw badRequest(`Invalid Behavior setting '${behavior}': it must be release or delete`);

@@ -2,7 +2,8 @@
  * `/v1/txn`: several operations on keys, all or none.
  */
 
-import { Fields, parseBody } from "../http/fields.ts";
+import { bodyFields } from "../http/body-fields.ts";
+import { Fields } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import { badRequest, ConsulError, type ConsulResponse, jsonResponse } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
@@ -23,7 +24,7 @@ export function txnRoutes(kv: KvStore, callers: Asking): readonly Route[] {
 }
 
 async function transact(kv: KvStore, callers: Asking, request: ConsulRequest): Promise<ConsulResponse> {
-  const operations = readOperations(request.body);
+  const operations = readOperations(request.json(bodyFields.transaction));
   const caller = await admitToKeys(callers, request, "all of its keys below consul/kv/ and consul/kv-meta/");
   const { results, failures } = await kv.transact(caller, operations, request.consistency);
   const { isPretty } = request;
@@ -35,8 +36,7 @@ async function transact(kv: KvStore, callers: Asking, request: ConsulRequest): P
   return jsonResponse({ Results: told, Errors: null }, isPretty);
 }
 
-function readOperations(body: Uint8Array): readonly KvOperation[] {
-  const list = parseBody(body);
+function readOperations(list: unknown): readonly KvOperation[] {
   if (!Array.isArray(list)) throw badRequest("Failed to parse body: it must be a list of operations");
   if (list.length > operationsMax) {
     throw new ConsulError(

@@ -7,7 +7,8 @@ import { createHash } from "node:crypto";
 import type { Instance } from "@quorate/registry";
 import type { RegistryCaller } from "@quorate/server";
 import type { Resource } from "../http/blocking.ts";
-import { Fields, parseBody } from "../http/fields.ts";
+import { bodyFields } from "../http/body-fields.ts";
+import { Fields } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import {
   badRequest,
@@ -77,7 +78,7 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
   });
   return [
     put("/v1/agent/service/register", async (request, caller) => {
-      const registration = readAgentService(new Fields(parseBody(request.body)));
+      const registration = readAgentService(new Fields(request.json(bodyFields.service)));
       await registrar.register(registration, flagOf(request, "replace-existing-checks") ?? false, caller);
     }),
     put("/v1/agent/service/deregister/:id", (request, caller) =>
@@ -90,7 +91,7 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
       registrar.setNodeMaintenance(maintenanceOf(request, "node"), caller),
     ),
     put("/v1/agent/check/register", async (request, caller) => {
-      const fields = new Fields(parseBody(request.body));
+      const fields = new Fields(request.json(bodyFields.check));
       const name = textOf(fields, "Name");
       if (name === "") throw badRequest("Missing check name");
       checkScope(fields);
@@ -102,7 +103,7 @@ export function agentRoutes({ catalog, registrar, api, callerOf }: AgentRoutesDe
     ),
     ...["pass", "warn", "fail"].map(report),
     put("/v1/agent/check/update/:id", async (request, caller) => {
-      const fields = new Fields(parseBody(request.body));
+      const fields = new Fields(request.json(bodyFields.checkUpdate));
       const word = textOf(fields, "Status");
       const status = /^(passing|warning|critical)$/.test(word) ? healthOfWord(word) : null;
       if (status === null) throw badRequest(`Invalid check status: ${JSON.stringify(word)}`);

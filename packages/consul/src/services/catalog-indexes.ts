@@ -14,7 +14,7 @@ import { Subscribers } from "./subscribers.ts";
 
 /** Names of topics. Members exchange them, so they are part of the wire format. */
 export const topics = {
-  /** The names of services, and their tags. */
+  /** All instances, without nodes and checks. Gateways watch only the list of services, and read the instances when it wakes them. */
   serviceNames: "names",
   /** All instances and their nodes, without checks. */
   definitions: "definitions",
@@ -55,24 +55,14 @@ export class CatalogIndexes {
   private readonly notifiers = new Map<string, ChangeNotifier>();
   private readonly subscribersByTopic = new Map<string, Subscribers>();
   private readonly nodeViews = new Map<string, NodeView>();
-  private hasNewNames = false;
-  private readonly endings: readonly (() => void)[];
+  readonly stop: () => void;
 
   constructor(deps: CatalogIndexesDeps) {
-    const { directory, table, nodes } = deps;
+    const { table, nodes } = deps;
     this.deps = deps;
     for (const { Node } of nodes.all()) this.nodeViews.set(Node, this.viewOfNode(Node));
     table.open();
-    // The directory calls this just before it reports the instance that caused it.
-    const onChange = (): void => {
-      this.hasNewNames = true;
-    };
-    const ofNames = directory.follow(serviceNamespace, null, { name: "Consul's clients", onChange });
-    this.endings = [table.subscribe((topic) => this.ring(topic)), () => ofNames.end()];
-  }
-
-  stop(): void {
-    for (const end of this.endings) end();
+    this.stop = table.subscribe((topic) => this.ring(topic));
   }
 
   /** The greatest index that this member knows of. */
@@ -121,8 +111,8 @@ export class CatalogIndexes {
     );
     const [before, after] = [views[0] ?? hidden, views[1] ?? hidden];
     const { isRedefined, hasOtherChecks, raised } = compare(before, after);
-    if (this.hasNewNames) raised.add(topics.serviceNames);
-    this.hasNewNames = false;
+    if (isRedefined && ownDefinition(former, nodes) !== ownDefinition(present, nodes))
+      raised.add(topics.serviceNames);
     // `health/service` also shows the node's checks as they apply to this instance, and the states by which calls are routed.
     const routing = (instance: Instance | null): string =>
       JSON.stringify(instance && [nodes.checksOf(instance), instance.checks.map(({ status }) => status)]);
@@ -166,6 +156,7 @@ export class CatalogIndexes {
     for (const instance of instancesOn()) {
       raised.add(topics.serviceHealth(instance.service));
       if (isRedefined) raised.add(topics.service(instance.service));
+      if (isMoved) raised.add(topics.serviceNames);
       const checks = isMoved ? describeServiceChecks(instance, name) : [];
       if (checks.length > 0) raised.add(topics.serviceChecks(instance.service)).add(topics.nodeChecks(name));
       addStates(raised, checks);
@@ -205,6 +196,17 @@ function viewOfInstance(instance: Instance, node: CatalogNode): InstanceView {
     definition: [node.Node, instance.isDraining, describeService(instance, node)],
     checks: describeServiceChecks(instance, node.Node),
   };
+}
+
+/** An instance as it was registered. As in Consul, a new address that it inherits is a change of its node only. */
+function ownDefinition(instance: Instance | null, nodes: Nodes): string {
+  if (instance === null) return "";
+  const node = { ...nodes.of(instance), Address: instance.address };
+  return JSON.stringify([
+    node.Node,
+    instance.isDraining,
+    { ...describeService(instance, node), ModifyIndex: 0 },
+  ]);
 }
 
 /** What differs between two views, and the topics of the whole catalog that this raises. */

@@ -6,7 +6,8 @@ import type { Instance } from "@quorate/registry";
 import { type QueryMetadata, type RegistryCaller, RpcError } from "@quorate/server";
 import type { Shape } from "../filter/filter.ts";
 import type { Resource } from "../http/blocking.ts";
-import { Fields, parseBody } from "../http/fields.ts";
+import { bodyFields } from "../http/body-fields.ts";
+import { Fields } from "../http/fields.ts";
 import type { ConsulRequest } from "../http/request.ts";
 import { badRequest, ConsulError, jsonResponse } from "../http/response.ts";
 import type { Route } from "../http/routes.ts";
@@ -247,7 +248,11 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       method: "PUT",
       path: "/v1/catalog/register",
       handle: async (request) => {
-        await registerExternal(deps, new Fields(parseBody(request.body)), await callerOf(request));
+        await registerExternal(
+          deps,
+          new Fields(request.json(bodyFields.catalogRegister)),
+          await callerOf(request),
+        );
         return jsonResponse(true, request.isPretty);
       },
     },
@@ -255,7 +260,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
       method: "PUT",
       path: "/v1/catalog/deregister",
       handle: async (request) => {
-        const fields = new Fields(parseBody(request.body));
+        const fields = new Fields(request.json(bodyFields.catalogDeregister));
         const host = nodes.spelling(textOf(fields, "Node"));
         if (host === "") throw badRequest("Must provide node");
         checkDatacenter(fields, deps.datacenter);
@@ -267,7 +272,7 @@ export function catalogRoutes(deps: CatalogRoutesDeps): readonly Route[] {
   ];
 }
 
-/** A read as something that blocking queries can wait for. @throws RpcError if the caller may not read it */
+/** A read as something that blocking queries can wait for. Reading it throws RpcError if the caller lacks the permission. */
 function resourceOf(
   { catalog, api }: CatalogRoutesDeps,
   request: ConsulRequest,
@@ -275,9 +280,12 @@ function resourceOf(
   caller: RegistryCaller,
 ): Resource {
   const { indexes } = catalog;
-  const spellings = (): readonly string[] =>
-    service === undefined ? [] : readableSpellings({ catalog, api }, service, caller);
-  if (spellings().length === 0) api.demandService(serviceNamespace, service ?? null, caller);
+  // Checked at each read: a caller that loses its access while it waits gets an error, not an empty list of instances.
+  const spellings = (): readonly string[] => {
+    const readable = service === undefined ? [] : readableSpellings({ catalog, api }, service, caller);
+    if (readable.length === 0) api.demandService(serviceNamespace, service ?? null, caller);
+    return readable;
+  };
   // Unlike the greatest index, the sum rises whenever one of the topics does.
   const index = (): number => watched.reduce((sum, topic) => sum + indexes.get(topic), 0);
   const subscribers = (): Subscribers | null =>

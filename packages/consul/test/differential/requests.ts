@@ -26,6 +26,7 @@ const invalidFields: readonly object[] = [
   { Meta: { "a b": "" } },
   { Check: { TTL: "1h", Status: "bad" } },
   { Check: { TTL: "soon" } },
+  { Check: { TTL: "1h", Staus: "passing" } },
 ];
 
 /** The reads on which blocking queries wait throughout. */
@@ -254,7 +255,7 @@ export class Requests {
       ...this.optional({
         Address,
         Tags: this.some(tags, 2),
-        Meta: { version: this.pick(["1", "2"]) },
+        Meta: { version: this.pick(["1", "2", null]) },
         Weights: { Passing: 5, Warning: this.pick([0, 2]) },
         EnableTagOverride: this.random.once(4),
         TaggedAddresses: { wan: { Address: "10.2.0.2", Port: 8080 } },

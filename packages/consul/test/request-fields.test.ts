@@ -1,0 +1,104 @@
+/**
+ * Misspelled, unknown and null fields in request bodies.
+ */
+
+import assert from "node:assert/strict";
+import { before, test } from "node:test";
+import { ConsulServer } from "@quorate/consul";
+import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/server/test/server-fixture";
+
+const register = "agent/service/register";
+const node = { Node: "h1", Address: "127.0.0.1" };
+const ignored: unknown[] = [];
+let url = "";
+
+before(async () => {
+  const consul = await ConsulServer.listen({
+    urls: ["http://127.0.0.1:0"],
+    log: {
+      write(level, _message, line) {
+        if (level === "warn" && line?.["event"] === "request-fields-ignored") ignored.push(line["fields"]);
+      },
+    },
+  });
+  closeLater(() => consul.stop());
+  await consul.open(await startTestServer(await singleSettings()));
+  url = `${consul.urls[0]}/v1`;
+});
+
+async function put(path: string, body: unknown): Promise<string> {
+  const response = await fetch(`${url}/${path}`, { method: "PUT", body: JSON.stringify(body) });
+  return `${response.status} ${await response.text()}`;
+}
+
+const get = async (path: string): Promise<unknown> => (await fetch(`${url}/${path}`)).json();
+
+test("a field that resembles an absent one is rejected with a suggestion, and nothing changes", async () => {
+  await put("catalog/register", { ...node, Service: { Service: "db" } });
+  const state = () => Promise.all(["catalog/services", "health/state/any", "session/list"].map(get));
+  const unchanged = await state();
+  const cases: readonly (readonly [string, unknown, string])[] = [
+    [register, { Name: "web", Prot: 80 }, "Port"],
+    [register, { Name: "web", service_port: 80 }, "Port"],
+    [register, { Name: "web", HealthCheck: { TTL: "5s" } }, "Check"],
+    [register, { Name: "web", healthchecks: [{ TTL: "5s" }] }, "Checks"],
+    [register, { Name: "web", Tag: ["a"] }, "Tags"],
+    [register, { Name: "web", Metadata: { a: "b" } }, "Meta"],
+    [register, { Name: "web", Addr: "127.0.0.1", Address: null }, "Address"],
+    [register, { Name: "web", Weights: { Pasing: 3 } }, "Passing"],
+    [register, { Name: "web", TaggedAddresses: { lan: { Adress: "127.0.0.1" } } }, "Address"],
+    [
+      register,
+      { Name: "web", Checks: [{ TTL: "5s", DeregisterCriticalAfter: "1m" }] },
+      "DeregisterCriticalServiceAfter",
+    ],
+    ["agent/check/register", { Name: "disk", TTL: "5s", SeviceID: "db" }, "ServiceID"],
+    ["agent/check/update/disk", { Status: "passing", Ouput: "ok" }, "Output"],
+    ["catalog/register", { ...node, Service: { Service: "web", Prot: 80 } }, "Port"],
+    ["catalog/deregister", { Node: "h1", SeviceID: "other" }, "ServiceID"],
+    ["session/create", { TLL: "10s" }, "TTL"],
+    ["txn", [{ KV: { Verb: "set", Key: "a", Vaule: "YQ==" } }], "Value"],
+  ];
+  for (const [path, body, meant] of cases)
+    assert.match(await put(path, body), new RegExp(`^400 .*unknown field ".+"; did you mean "${meant}"`));
+  assert.deepEqual(await state(), unchanged);
+});
+
+test("other unknown fields are accepted, and logged by name at a limited rate", async () => {
+  ignored.length = 0;
+  for (const fields of [
+    { Transport: "tcp" },
+    { Port: 80, AdminPort: 81 },
+    { Check: { TTL: "1h", Owner: "me" } },
+  ])
+    assert.match(await put(register, { Name: "extra", ...fields }), /^200/);
+  assert.deepEqual(ignored, ["Transport", "AdminPort", "Check.Owner"]);
+  for (let left = 30; left > 0; left--) await put(register, { Name: "extra", Transport: "tcp" });
+  assert.ok(ignored.length < 15);
+});
+
+test("a definition that was read from the agent can be registered again without a warning", async () => {
+  await put(register, { Name: "again", Port: 80, Address: "127.0.0.1", enable_tag_override: true });
+  ignored.length = 0;
+  assert.match(
+    await put(register, { ...((await get("agent/service/again")) as object), Name: "again" }),
+    /^200/,
+  );
+  assert.deepEqual(ignored, []);
+});
+
+test("a null among tags or metadata is an empty string", async () => {
+  const nulls = { Tags: ["a", null], Meta: { zone: null } };
+  await put(register, { Name: "own", ...nulls });
+  await put("catalog/register", {
+    ...node,
+    NodeMeta: { rack: null },
+    Service: { Service: "external", ...nulls },
+  });
+  const stored = { ServiceTags: ["a", ""], ServiceMeta: { zone: "" } };
+  assert.partialDeepStrictEqual(await get("catalog/service/own"), [stored]);
+  assert.partialDeepStrictEqual(await get("catalog/service/external"), [
+    { ...stored, NodeMeta: { rack: "" } },
+  ]);
+});
