@@ -12,7 +12,7 @@ import { describe, type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
 import { freePorts } from "@quorate/member/test/free-ports";
 import { until } from "@quorate/member/test/until";
-import { parseAllDocuments } from "yaml";
+import { parse, parseAllDocuments } from "yaml";
 import { keepWriting } from "./keep-writing.ts";
 import { program } from "./program.ts";
 import { type QuorateProcess, quorate, scratch } from "./serve-process.ts";
@@ -220,30 +220,52 @@ describe("kubernetes", () => {
   });
 });
 
-test("the containers of the Compose file form a cluster by its command", async (context) => {
-  const [file] = parseAllDocuments(read("container/compose.yaml"));
-  type Service = { command: string[]; deploy: { replicas: number }; secrets: string[] };
-  const { services } = (file ?? assert.fail()).toJS() as { services: { quorate: Service } };
-  const { command, secrets } = services.quorate;
-  const { replicas } = services.quorate.deploy;
+test("the containers of the Compose file form a cluster, which keeps its data over down and up", async (context) => {
+  type Service = {
+    readonly hostname: string;
+    readonly command: readonly string[];
+    readonly secrets: readonly string[];
+    readonly volumes: readonly [string];
+    readonly networks: { readonly default: { readonly aliases: readonly [string] } };
+  };
+  type ComposeFile = { readonly services: Record<string, Service>; readonly volumes: object };
+  const file = parse(read("container/compose.yaml"), { merge: true }) as ComposeFile;
+  const services = Object.values(file.services);
   const dir = scratch(context);
-  for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
-  const ports = await portsFor(replicas);
+  const ports = await portsFor(services.length);
   const peers = ports.map((own) => `127.0.0.1:${own.get(2380)}`);
-  const containers = ports.map((own, at) => {
-    const args = command.map((arg) =>
-      here(arg, new Map([["0.0.0.0", own]]))
-        .replace("--join=quorate", `--join=${peers.join()}`)
-        .replace("/run/secrets", dir)
-        .replace("/var/lib/quorate", join(dir, `volume-${at}`)),
-    );
-    // A container has a host name and an address of its own.
-    return quorate(context, args, {
-      QUORATE_NAME: `host-${at}`,
-      QUORATE_LISTEN_PEER_URLS: `http://${peers[at]}`,
+  const endpoints = ports.map((own) => `http://127.0.0.1:${own.get(2379)}`);
+  /** Containers get their addresses in the order in which they start. Only named volumes are kept. */
+  const up = async (order: readonly Service[]): Promise<QuorateProcess[]> => {
+    const containers = order.map(({ hostname, command, secrets, volumes, networks }, at) => {
+      for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
+      const [volume = "", target = ""] = volumes[0].split(":");
+      assert.ok(volume in file.volumes, `${hostname} has no named volume`);
+      assert.ok(command.some((arg) => arg.startsWith(`--data-dir=${target}/`)));
+      assert.ok(command.includes(`--join=${networks.default.aliases[0]}`));
+      const args = command.map((arg) =>
+        here(arg, new Map([["0.0.0.0", ports[at] as Ports]]))
+          .replace(/^--join=.*/, `--join=${peers.join()}`)
+          .replace("/run/secrets", dir)
+          .replace(target, join(dir, volume)),
+      );
+      return quorate(context, args, {
+        QUORATE_NAME: hostname,
+        QUORATE_LISTEN_PEER_URLS: `http://${peers[at]}`,
+      });
     });
-  });
-  for (const container of containers) await container.line(ready);
+    for (const container of containers) await container.line(ready);
+    return containers;
+  };
+
+  const containers = await up(services);
+  await using before = await connect({ endpoints });
+  await before.put("written", "before down");
+  for (const container of containers) container.child.kill("SIGTERM");
+  for (const container of containers) await container.ended;
+  await up([...services.slice(1), ...services.slice(0, 1)]);
+  await using after = await connect({ endpoints });
+  assert.equal((await after.get("written"))?.text(), "before down");
 });
 
 describe("systemd", () => {
