@@ -21,14 +21,19 @@ export class QuorateProcess {
   readonly ended: Promise<Ended>;
   private readonly watchers = new Set<() => void>();
 
-  /** `limits`: shell commands that run first, such as `ulimit -n 200`. */
-  constructor(args: readonly string[], env: Readonly<Record<string, string>> = {}, limits = "") {
+  /** `limits`: shell commands that run first, such as `ulimit -n 200`. `launcher`: the command of another release. */
+  constructor(
+    args: readonly string[],
+    env: Readonly<Record<string, string>> = {},
+    limits = "",
+    launcher: string = program,
+  ) {
     const { PATH, HOME, NODE_COMPILE_CACHE } = process.env;
     // Whoever says what Node is told has a member begin as users do.
     const { flags, environment } =
       args[0] === "serve" && env["NODE_OPTIONS"] === undefined ? memberStart : { flags: [], environment: {} };
     const shell = limits === "" ? [] : ["sh", "-c", `${limits} && exec "$@"`, "sh"];
-    const [command = "", ...words] = [...shell, process.execPath, ...flags, program, ...args];
+    const [command = "", ...words] = [...shell, process.execPath, ...flags, launcher, ...args];
     this.child = spawn(command, words, {
       env: { PATH, HOME, NODE_COMPILE_CACHE, ...environment, ...env },
       stdio: ["pipe", "pipe", "pipe"],
@@ -77,8 +82,9 @@ export function quorate(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
   limits = "",
+  launcher: string = program,
 ): QuorateProcess {
-  const started = new QuorateProcess(args, env, limits);
+  const started = new QuorateProcess(args, env, limits, launcher);
   context.after(async () => {
     started.child.kill("SIGKILL");
     await started.ended;
