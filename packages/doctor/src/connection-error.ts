@@ -20,6 +20,8 @@ const patterns: readonly (readonly [ConnectionError, RegExp])[] = [
   ["tls", /x509|\btls\b|certificate|\bssl\b|HTTP response to HTTPS client|malformed HTTP response/i],
   ["rejected", /cluster ID mismatch|permanently removed|incompatible version/i],
   ["refused", /connection refused|actively refused|ECONNREFUSED/],
+  // A pager has truncated the line. Go reports most timeouts of a dial as "i/o timeout" instead.
+  ["refused", /: connect: conn[a-z]{0,6}(?: (?:r|re|ref[a-z]{0,3})?)?(?:>|…|\.\.\.)?$/],
   ["no-route", /no route to host|network is unreachable|host is down|EHOSTUNREACH|ENETUNREACH/],
   ["timeout", /timeout|timed out|deadline exceeded|ETIMEDOUT|no (?:connection|handshake) within/i],
   ["closed", /EOF|connection reset|broken pipe|closed|cancell?ed|failed to find local node|ECONNRESET|EPIPE/],

@@ -5,6 +5,7 @@
 import { doubtsOf } from "./doubts.ts";
 import type { LogEvent } from "./event.ts";
 import { findProblems } from "./findings/all-rules.ts";
+import { stoppedCluster } from "./findings/processes.ts";
 import { History, type HistoryMember } from "./history/history.ts";
 import { type Judgement, judge } from "./judgement.ts";
 import type { ReadLogs } from "./log-reader.ts";
@@ -40,10 +41,18 @@ export type Diagnosis = Judgement & {
 export function diagnose(logs: ReadLogs): Diagnosis {
   const history = new History(logs);
   const findings = findProblems(history);
+  const doubts = doubtsOf(history, findings);
+  // A cluster is often shut down after an incident, which the shutdown must not hide.
+  const stopped = stoppedCluster(history);
+  const isOnlyTrouble = doubts.length === 0 && findings.every(({ severity }) => severity === "info");
   return {
     ...judge(
-      findings.map(({ events: _explained, ...finding }) => finding),
-      doubtsOf(history, findings),
+      [...findings, ...(stopped !== null && isOnlyTrouble ? [stopped] : [])].map(
+        ({ events: _explained, ...finding }) => finding,
+      ),
+      stopped === null || isOnlyTrouble
+        ? doubts
+        : [...doubts, { reason: stopped.title, evidence: [], collect: [], isAlwaysShown: true }],
     ),
     members: history.members,
     stretches: new Map(history.members.map(({ name }) => [name, stretchesOf(history, name)])),

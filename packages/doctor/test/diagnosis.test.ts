@@ -384,7 +384,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning restarted-together: a b c"],
   ],
   [
-    "an order to end is no trouble",
+    "members that are all stopped are down, and not killed or partitioned",
     cluster({
       a: [[50, 1, "stopped"]],
       b: [
@@ -393,7 +393,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
       ],
       c: [[50.2, 1, "stopped"]],
     }),
-    [],
+    ["warning down: a b c"],
   ],
 ];
 

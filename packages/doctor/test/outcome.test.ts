@@ -67,15 +67,6 @@ const healthy: Readonly<Record<string, Logs>> = {
     ],
     "3c": [[20, "received signal; shutting down"]],
   }),
-  "a cluster that is shut down": etcdCluster({
-    "1a": [
-      ...outageOf("3c", 20.1, 99).slice(0, 2),
-      [23, "1a stepped down to follower since quorum is not active"],
-      [24, "received signal; shutting down"],
-    ],
-    "2b": [[21, "received signal; shutting down"]],
-    "3c": [[20, "received signal; shutting down"]],
-  }),
 };
 
 for (const [what, logs] of Object.entries(healthy)) {
@@ -214,4 +205,52 @@ test("a member that restarts long after the election is not put in another time 
     "b.log": ["raft2026/12/20 10:11:40 INFO: raft.node: 2b elected leader 1a at term 2"],
   });
   assert.deepEqual([members.map(({ clock }) => clock.offsetMs), findings], [[0, 0], []]);
+});
+
+test("problem: a cluster that is shut down, and nothing about its last moments", () => {
+  const logs = etcdCluster({
+    "1a": [
+      ...outageOf("3c", 20.1, 99).slice(0, 2),
+      [23, "1a stepped down to follower since quorum is not active"],
+      [24, "received signal; shutting down"],
+    ],
+    "2b": [[21, "received signal; shutting down"]],
+    "3c": [[20, "received signal; shutting down"]],
+  });
+  const { outcome, verdict } = examineLogs(logs);
+  assert.deepEqual(
+    [outcome, verdict],
+    ["problem", "1a, 2b and 3c were shut down, and the logs show no later start"],
+  );
+});
+
+test("a final shutdown is reported beside an unexplained warning, and does not hide it", () => {
+  const stop: EtcdLine = [20, "received signal; shutting down"];
+  const odd: EtcdLine = [9, "the flux is odd", { level: "warn" }];
+  const { doubts } = examineLogs(etcdCluster({ "1a": [stop], "2b": [odd, stop], "3c": [stop] }));
+  assert.match(doubts.join("; "), /the flux is odd; .* were shut down/);
+});
+
+test("problem: a member that is stopped after every start", () => {
+  const logs = etcdCluster({ "3c": [20, 50, 80, 110].flatMap((at) => restartOf("3c", at, at + 1)) });
+  assert.match(examineLogs(logs).verdict, /^3c was shut down and restarted 4 times/);
+});
+
+test("problem: an HTTP proxy rejects a client's connections", () => {
+  const error = "transport: Error while dialing: failed to do connect handshake, response: 503";
+  const log = etcd([[1, "retrying of unary invoker failed", { level: "warn", error }]]);
+  assert.match(examineLogs({ "m.log": log }).verdict, /HTTP proxy/);
+});
+
+test("problem: no quorum, although a pager has truncated the peers' errors", () => {
+  const error = `${refused.slice(0, -11)}>`;
+  const probes = ["1a", "3c"].map(
+    (id): EtcdLine => [
+      31,
+      "prober detected unhealthy status",
+      { level: "warn", "remote-peer-id": id, error },
+    ],
+  );
+  const log = etcdMember("2b", [[30, "2b became candidate at term 3"], ...probes]);
+  assert.match(examineLogs({ "m.log": log }).verdict, /2b has no quorum/);
 });

@@ -150,6 +150,59 @@ export function stoppedMember(history: History): readonly (LogFinding | null)[] 
   });
 }
 
+/** A supervisor that stops a member this often within this time is not deploying it. */
+const stopsMin = 4;
+const stopsWithinMs = 600_000;
+
+/** Members that are stopped soon after every start. */
+export function repeatedlyStopped(history: History): readonly (LogFinding | null)[] {
+  return history.members.map(({ name }) => {
+    const exits = history
+      .incarnationsOf(name)
+      .slice(0, -1)
+      .flatMap(({ exit }) => (exit?.kind === "stopped" ? [exit] : []));
+    const stops = groupsWithin(exits, stopsWithinMs).findLast(({ length }) => length >= stopsMin);
+    if (stops === undefined) return null;
+    const lengthMs = maxOf(stops, ({ atMs }) => atMs) - minOf(stops, ({ atMs }) => atMs);
+    return makeFinding("restart-loop", {
+      severity: "warning",
+      confidence: "medium",
+      title: `${name} was shut down and restarted ${stops.length} times within ${spanOf(lengthMs)}`,
+      members: [name],
+      cause:
+        "something keeps sending it a signal to stop: a failing liveness probe, a watchdog or a deployment tool",
+      remedy: [
+        "journalctl -u UNIT   # who stops it; on Kubernetes: kubectl describe pod",
+        `${clientOf(history.product)} endpoint health --cluster`,
+      ],
+      evidence: stops,
+    });
+  });
+}
+
+/** Every log ends with its member's exit, so no member is left to miss the others. */
+export function stoppedCluster(history: History): LogFinding | null {
+  const stops = history.members.flatMap(({ name }) => {
+    const exit = history.incarnationsOf(name).at(-1)?.exit;
+    return exit?.kind === "stopped" && exit.atMs >= history.shutdownMs && !history.roster.former.has(name)
+      ? [exit]
+      : [];
+  });
+  if (stops.length === 0) return null;
+  const names = stops.map(({ member }) => member);
+  return makeFinding("down", {
+    severity: "warning",
+    confidence: "medium",
+    title: `${listOf(names)} ${names.length === 1 ? "was" : "were"} shut down, and the logs show no later start`,
+    members: names,
+    cause:
+      "an operator or a supervisor sent a signal to stop; unless later logs are missing, the cluster serves nothing",
+    remedy: [`start ${listOf(names)} again`, `${clientOf(history.product)} endpoint health --cluster`],
+    evidence: stops,
+    toMs: history.toMs,
+  });
+}
+
 /** A shorter stall that no other member noticed is a busy moment, unless it recurs. */
 const longStallMs = 1000;
 const stallsMin = 3;

@@ -29,6 +29,17 @@ export const machineProblems: Problems = {
       checkHealth(situation),
     ],
   },
+  "http-proxy": {
+    rule: "configuration",
+    severity: "warning",
+    pattern: /failed to do connect handshake|proxyconnect tcp/,
+    title: "connects through an HTTP proxy that rejects the connection",
+    cause: "HTTP_PROXY or HTTPS_PROXY is set in its environment, and NO_PROXY does not cover the members",
+    remedy: (situation) => [
+      "add the members' addresses to NO_PROXY, or unset the proxy variables, and restart the process",
+      checkHealth(situation),
+    ],
+  },
   "read-only-disk": {
     rule: "disk-error",
     severity: "critical",

@@ -96,6 +96,13 @@ export const etcdProblemRows: readonly Row[] = [
   { kind: "alarm-cleared", pattern: /^alarm disarmed .{0,80}(?<detail>NOSPACE|CORRUPT)/ },
   ...hashRows,
   stating("address-not-listed", /this server is (?:a )?not a member of the etcd cluster/),
+  {
+    ...stating(
+      "http-proxy",
+      /^(?:retrying of unary invoker failed|(?:\[core\] )?.{0,60}grpc: addrConn\.createTransport failed)/,
+    ),
+    when: (line) => errorOf(line).includes("failed to do connect handshake"),
+  },
   stating("wal-repaired", /^repaired WAL/),
   stating("database-locked", /^(?:another etcd process is |db file is flocked by another process)/),
   stating("open-files", /^(?:http: )?Accept error: .*too many open files/),
