@@ -29,6 +29,7 @@ import {
   verifyCluster,
   verifyRegistry,
 } from "../src/index.ts";
+import { probeHostOf } from "../src/registry/probe-host.ts";
 import { scratch } from "./fixture.ts";
 
 const [settings] = await clusterSettings(["a"]);
@@ -91,6 +92,10 @@ test("a dead instance is found and removed from the registry", limits, async () 
 
   const plan = await planRegistryRepair(cluster);
   assert.partialDeepStrictEqual((await verifyRegistry(client)).findings, [{ kind: "dead", id: "web-1" }]);
+  // A prober that may reach no network proves nothing.
+  const host = probeHostOf({});
+  const probeHost = { ...host, loadCheckRunner: () => host.loadCheckRunner({ allowedNetworks: [] }) };
+  assert.partialDeepStrictEqual(await repairRegistry(cluster, plan, { probeHost }), [{ isDone: false }]);
   assert.deepEqual(await repairRegistry(cluster, plan), [{ isDone: true, text: "web-1 is deregistered" }]);
   assert.equal((await verifyRegistry(client)).probedCount, 0);
 });

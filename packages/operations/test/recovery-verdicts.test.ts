@@ -37,6 +37,8 @@ test("a metric regresses if it is worse both by percentage and by an absolute mi
   assert.deepEqual(worse({ writesPerSecond: 600 }), ["writes per second"]);
   assert.deepEqual(worse({ errors: 1 }), ["failed writes"]);
   assert.deepEqual(worse({ writesPerSecond: 0 }), ["writes per second"]);
+  // The members served no metrics.
+  assert.equal(worse({ memoryMiB: 0, cpuMsPerThousand: 0 }).length, 2);
   const first = compareMetrics({ ...metrics, errors: 3 }, null, 50).filter(({ isWorse }) => isWorse);
   assert.deepEqual(
     first.map(({ title }) => title),

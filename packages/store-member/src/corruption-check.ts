@@ -156,7 +156,7 @@ export class CorruptionCheck {
     }
   }
 
-  /** Resolves with the members that responded. */
+  /** Resolves with the members that responded, except those that should be repairing themselves, which is not proven yet. */
   private async compareAndAlarm(revision: number): Promise<readonly NodeId[]> {
     const { member, hashKv, raise } = this.deps;
     if (this.isBusy || (await confirmLeadership(member, confirmTimeoutMs)) === 0) return [];
@@ -167,7 +167,10 @@ export class CorruptionCheck {
       const own = comparableHash(answer.response);
       const hashes = await this.gather(own, hashTimeoutMs);
       const blamed = blame(hashes, member.id, member.members().length);
-      for (const id of blamed) if (!(await this.repairs(id, own.hashRevision))) await raise(id);
+      for (const id of blamed) {
+        if (await this.repairs(id, own.hashRevision)) hashes.delete(id);
+        else await raise(id);
+      }
       return [...hashes.keys()];
     } finally {
       this.isBusy = false;

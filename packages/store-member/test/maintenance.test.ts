@@ -248,6 +248,27 @@ test("a member that is silent during the check after a compaction is compared wh
   assert.deepEqual(leader.status().alarms, [{ memberId: BigInt(victim.id), alarm: AlarmType.corrupt }]);
 });
 
+test("a member that differs is compared again if the request to repair itself is lost", async () => {
+  const all = await StoreCluster.started({
+    store: { compactHashCheck: true },
+    keepsEvents: false,
+    storageTuning,
+  });
+  const leader = await all.leader();
+  await all.put(leader, "victim", "the value");
+  await all.run(leader.compact(await all.put(leader, "other", "x"), false));
+  await all.cluster.advance(1500);
+  const [victim = assert.fail()] = all.cluster.followers();
+  corrupt(all.backends.get(victim.name) as MemoryBackend, "the value");
+  // The first request is for its hash.
+  let requests = 0;
+  all.cluster.loses = ({ kind, to }) => kind === "request" && to === victim.id && ++requests === 2;
+  await all.cluster.advance(1.5 * minuteMs);
+  assert.deepEqual(leader.status().alarms, []);
+  await all.cluster.advance(minuteMs);
+  assert.deepEqual(leader.status().alarms, [{ memberId: BigInt(victim.id), alarm: AlarmType.corrupt }]);
+});
+
 test("a member that differs does not serve when it compares itself at its start", async () => {
   const all = await StoreCluster.started({ storageTuning });
   await all.put(await all.leader(), "victim", "the value");

@@ -25,7 +25,7 @@ export type LoadMetrics = {
   readonly medianMs: number;
   readonly p99Ms: number;
   readonly errors: number;
-  /** The largest resident memory of a member after the run. */
+  /** The largest resident memory of a member after the run. This and the CPU time are 0 if a member serves no metrics. */
   readonly memoryMiB: number;
   /** CPU time of all members together, per thousand writes. */
   readonly cpuMsPerThousand: number;
@@ -69,13 +69,14 @@ export async function measureLoad(
     (sum, { cpuSeconds: used }, at) => sum + used - (before[at]?.cpuSeconds ?? 0),
     0,
   );
+  const isMeasured = [...before, ...after].every(({ memoryBytes }) => memoryBytes > 0);
   return {
     writesPerSecond: report.putsPerSecond,
     medianMs: report.medianSeconds * 1000,
     p99Ms: report.p99Seconds * 1000,
     errors: [...report.errors.values()].reduce((sum, count) => sum + count, 0),
-    memoryMiB: Math.max(0, ...after.map(({ memoryBytes }) => memoryBytes)) / 2 ** 20,
-    cpuMsPerThousand: (cpuSeconds * 1e6) / Math.max(1, report.puts),
+    memoryMiB: isMeasured ? Math.max(0, ...after.map(({ memoryBytes }) => memoryBytes)) / 2 ** 20 : 0,
+    cpuMsPerThousand: isMeasured ? (cpuSeconds * 1e6) / Math.max(1, report.puts) : 0,
   };
 }
 
@@ -140,6 +141,8 @@ export function compareMetrics(
     const [better, worse] = isMoreBetter ? [now[name], was] : [was, now[name]];
     // A baseline of 0 means that the members served no metrics then.
     const isKnown = name === "errors" || was > 0;
+    if ((name === "memoryMiB" || name === "cpuMsPerThousand") && now.memoryMiB === 0 && isKnown)
+      return { title, now: "unknown: /metrics did not respond", before: shown(was), isWorse: true };
     const isWorse = isKnown && worse - better > least && worse > better * (1 + tolerance / 100);
     return { title, now: shown(now[name]), before: before === null ? "" : shown(was), isWorse };
   });

@@ -103,6 +103,11 @@ async function applyStep(
       const [again] = await probeInstances([instance], options);
       if (again?.result?.isHeard === true && !isOtherProcess(again))
         return { isDone: true, text: `${id} responds again and stays registered` };
+      if (again?.result?.isHeard === false && !again.result.isSilent)
+        return {
+          isDone: false,
+          text: `${id} could not be probed again and stays registered: ${plain(again.result.output)}`,
+        };
       const isKnown = await registry.deregister(instance.registration.id, instance.fence, false);
       return {
         isDone: true,
