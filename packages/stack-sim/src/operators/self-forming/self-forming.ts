@@ -12,6 +12,7 @@ import { OperatorSession } from "../operator-session.ts";
 import { memberOn, removedExit, wipe } from "../provisioning.ts";
 import { assignAddresses, peerUrlOf, publish } from "./addresses.ts";
 import { bootstrap } from "./bootstrap.ts";
+import { type CrashCause, crashUntilDemoted } from "./crash-loop.ts";
 import { HistoryCheck } from "./history-check.ts";
 import { settle } from "./settling.ts";
 
@@ -78,6 +79,9 @@ const tasks: Readonly<Record<string, Task>> = {
     });
     return true;
   },
+  "crash loop, killed": (session, members) => crashLoop(session, members, "killed"),
+  "crash loop, full disk": (session, members) => crashLoop(session, members, "full"),
+  "crash loop, stalled disk": (session, members) => crashLoop(session, members, "stalled"),
   async "change the number of voters"(session, members) {
     if (members.length < 3) return false;
     // Never fewer than three: the request may arrive after a disk was wiped.
@@ -97,6 +101,7 @@ export const selfFormingOperator: Workload = {
     XS2: "a wiped node returns under a new ID",
     XS3: "the voters never become fewer than wanted",
     XS4: "the member list follows the machines",
+    XS5: "a voter in a crash loop loses its vote",
   },
   async prepare({ testbed }) {
     for (const { expectedExits } of testbed.machines) expectedExits.add(removedExit);
@@ -136,6 +141,23 @@ async function runTask(session: OperatorSession): Promise<void> {
     await settle(session);
     return round.mark(name);
   }
+}
+
+async function crashLoop(
+  session: OperatorSession,
+  members: readonly Member[],
+  cause: CrashCause,
+): Promise<boolean> {
+  const { round } = session;
+  if (!toleratesLoss(members)) return false;
+  if (!members.some(({ isLearner }) => isLearner)) {
+    if (!mayGrow(round)) return false;
+    await startNodes(round, [spareMachine(round)]);
+  }
+  const settled = await settle(session);
+  const voters = round.enabledMachines.filter((one) => memberOn(one, settled)?.isLearner === false);
+  await crashUntilDemoted(session, round.random.pick(voters), cause);
+  return true;
 }
 
 function toleratesLoss(members: readonly Member[]): boolean {
