@@ -12,6 +12,8 @@ import { bytesOf, failureOf, type TestServer } from "./server-kit.ts";
 
 const { roleAdd, userChangePassword, userGrantRole } = authService.methods;
 const { defragment, hashKV, moveLeader } = maintenanceService.methods;
+const { memberAdd } = clusterService.methods;
+const learner = { peerURLs: ["http://d:2380"], isLearner: true };
 const request = (credentials: string) => ({ what: "a request", credentials, peer: "10.0.0.9:1234" });
 const command = putRequest({ key: bytesOf("a1") });
 
@@ -79,11 +81,37 @@ describe("a member that has not applied the latest change of users", () => {
       assert.equal(failure, "16 etcdserver: invalid auth token");
   });
 
-  it("still serves root without a quorum", async () => {
+  it("does not add a member with a revoked token, however late the change arrives", async () => {
+    const { kit, leader, lagging, root } = await started();
+    kit.cutOff(lagging);
+    await leader.call(userChangePassword, { name: "root", password: "new" }, root);
+    const failure = failureOf(lagging.begin(memberAdd, learner, root).response);
+    await kit.time.advance(1500);
+    kit.heal();
+    assert.equal(await kit.time.run(failure), "16 etcdserver: invalid auth token");
+    assert.equal(leader.storeMember.member.members().length, 3);
+  });
+
+  it("does not add a member anonymously after authentication was enabled", async () => {
+    const { kit, leader, lagging, root, missing } = await started();
+    await leader.call(authService.methods.authDisable, {}, root);
+    await kit.time.advance(100);
+    await missing(() => leader.call(authService.methods.authEnable, {}));
+    assert.match(await failureOf(lagging.call(memberAdd, learner)), /user name is empty/);
+    assert.equal(leader.storeMember.member.members().length, 3);
+  });
+
+  it("serves root only diagnostics and reinstatement without a quorum", async () => {
     const { kit, lagging, root, callers } = await started();
     kit.cutOff(lagging);
-    await lagging.call(defragment, {}, root);
-    await kit.time.run(callers.administer(request(root.metadata?.["token"] ?? ""), true, async () => null));
+    const outside = request(root.metadata?.["token"] ?? "");
+    assert.match(await failureOf(lagging.call(defragment, {}, root)), /^14 /);
+    assert.match(await failureOf(lagging.call(hashKV, {}, root)), /^14 /);
+    await assert.rejects(kit.time.run(callers.administer(outside, true, async () => null)), {
+      code: "no-quorum",
+    });
+    await kit.time.run(callers.administer(outside, false, async () => null));
+    await kit.time.run(callers.administer({ ...outside, endsOutage: true }, true, async () => null));
   });
 
   it("is unavailable without a quorum, instead of denying what was just granted", async () => {

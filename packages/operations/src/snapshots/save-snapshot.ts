@@ -23,6 +23,9 @@ const digestBytes = 32;
 /** Without its digest, a snapshot's size is a multiple of this. */
 const blockBytes = 512;
 
+const quorumRemedy =
+  "; with authentication, a snapshot needs a quorum: use another member, or run quorate rescue on this one's data directory";
+
 /** What was saved. */
 export type SavedSnapshot = {
   readonly bytes: number;
@@ -56,9 +59,11 @@ export async function saveSnapshot(
         });
       } catch (cause) {
         if (cause instanceof OperationError) throw cause;
+        const remedy =
+          isLeaderless && /no leader|timed out|isolated/.test(messageOf(cause)) ? quorumRemedy : "";
         const text =
           isOpen || typeof target !== "string"
-            ? `the snapshot could not be saved: ${messageOf(cause)}`
+            ? `the snapshot could not be saved: ${messageOf(cause)}${remedy}`
             : `could not open ${target} (${messageOf(cause)}); choose a writable location`;
         throw new OperationError("transfer-failed", text, { cause });
       }

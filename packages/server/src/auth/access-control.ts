@@ -6,8 +6,8 @@
  * the store, against the users and roles at the position where the request is applied or read.
  *
  * This member may not have applied an acknowledged grant yet. Before it rejects a request, it therefore confirms that
- * it is up to date, with one quorum round trip that all waiting requests share. It does the same, but briefly,
- * before it allows an administrative request that has no second check.
+ * it is up to date, with one quorum round trip that all waiting requests share. It does the same before it
+ * allows a request that has no second check, and fails that request if no quorum responds.
  */
 
 import type { CallContext, Identity, RateLimit } from "@quorate/rpc";
@@ -15,7 +15,7 @@ import { RpcError } from "@quorate/rpc";
 import type { AuthEvent, AuthRejectionCode, AuthView } from "@quorate/store";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { type AccessRule, countsRevision } from "./access-rule.ts";
-import { accessRule, usesLocalUsers } from "./access-table.ts";
+import { accessRule, changesCluster, usesLocalUsers } from "./access-table.ts";
 import type { Authenticator } from "./authenticator.ts";
 
 /** The dependencies of {@link AccessControl}. */
@@ -26,6 +26,8 @@ export type AccessControlDeps = {
   readonly confirm: () => Promise<unknown>;
   /** Like `confirm`, but gives up soon, and at once without a leader. Never rejects. */
   readonly catchUp: () => Promise<void>;
+  /** Whether this member is the leader, hears from one, or neither. */
+  readonly role: () => "leader" | "follower" | "leaderless";
   /** Resolves in a later event-loop iteration. */
   readonly nextTurn: () => Promise<void>;
   /** Null: no limit. */
@@ -60,8 +62,30 @@ export class AccessControl {
   admit(path: string, request: object, context: CallContext): void | Promise<void> {
     const { connectionLimit } = this.deps;
     if (connectionLimit !== null && !connectionLimit.take(context.peer)) throw etcdError("tooManyRequests");
-    if (!this.view.enabled) return;
-    const rule = accessRule(path);
+    if (this.view.enabled) return this.admitUser(accessRule(path), request, context);
+    if (!changesCluster(path) || this.deps.role() !== "follower") return;
+    // Authentication may have just been enabled.
+    return this.confirmUsers(false).then(() => this.recheck(accessRule(path), request, context, null));
+  }
+
+  /**
+   * Waits until this member has every acknowledged change of users and roles. Without a leader it keeps its own copy instead,
+   * unless `needsQuorum` is set.
+   * @throws MemberError
+   */
+  async confirmUsers(needsQuorum: boolean): Promise<void> {
+    const { confirm, role } = this.deps;
+    const isNeeded = (): boolean =>
+      this.view.enabled ? needsQuorum || role() !== "leaderless" : role() === "follower";
+    if (!isNeeded()) return;
+    try {
+      await confirm();
+    } catch (error) {
+      if (isNeeded()) throw error;
+    }
+  }
+
+  private admitUser(rule: AccessRule, request: object, context: CallContext): void | Promise<void> {
     if (rule.need === "public") return;
     if (rule.need === "watch") return this.admitWatch(rule, request, context);
     // A stream keeps the identity of its first message, even if the token expires.
@@ -222,11 +246,12 @@ export class AccessControl {
       throw etcdError("tooManyRequests");
     const code = this.judge(rule, request, context, identity);
     if (code === null && !rule.isLocal) return;
-    // Without a quorum, this member cannot learn anything newer.
-    const isBrief = code === null || usesLocalUsers(context);
-    let confirmed = isBrief ? this.deps.catchUp() : this.deps.confirm();
+    let confirmed: Promise<unknown>;
+    if (!usesLocalUsers(context)) confirmed = this.deps.confirm();
+    else confirmed = code === null ? this.confirmUsers(false) : this.deps.catchUp();
     // A user's other requests fail for lack of a quorum, which is retried, and not for a permission that may have been granted.
-    if (identity === null || rule.isLocal) confirmed = confirmed.catch(() => undefined);
+    if (code !== null && (identity === null || rule.isLocal))
+      confirmed = confirmed.catch(() => Promise.reject(rejectionError(code)));
     return confirmed.then(() => this.recheck(rule, request, context, bound));
   }
 

@@ -24,7 +24,7 @@ export type AccessRule = {
   readonly need: AccessNeed;
   /** Returns null if the request is allowed. */
   readonly judge: (view: AuthView, principal: Principal | null, request: object) => AuthRejectionCode | null;
-  /** Whether the request is administrative and the store never checks it, so that outdated users must not allow it. */
+  /** Whether the request is privileged and the store never checks it, so that outdated users must not allow it. */
   readonly isLocal: boolean;
   /** Whether the request is audited even when it is allowed. */
   readonly isAdministrative: (request: object) => boolean;

@@ -228,6 +228,7 @@ const encryptionRows = [
   row(encryption.status, "user"),
   row(encryption.seal, "user"),
   row(encryption.open, "keys", {
+    isLocal: true,
     judge: (view, principal, { values }) =>
       view.authorizeKeys(
         principal,
@@ -263,6 +264,15 @@ export function accessRow(path: string): AccessRule | null {
 /** Returns a method's row, or a rule that requires root if it has none. */
 export function accessRule(path: string): AccessRule {
   return rules.get(path) ?? closedRow(path);
+}
+
+const clusterChanges: ReadonlySet<string> = new Set(
+  [...clusterRows.filter(({ isLocal }) => isLocal), maintenance.moveLeader].map(({ path }) => path),
+);
+
+/** Whether a method changes the membership or the leadership. */
+export function changesCluster(path: string): boolean {
+  return clusterChanges.has(path);
 }
 
 /** The metadata by which `Callers` marks a request of another API as a registry request. */

@@ -71,6 +71,10 @@ export function makeAuth(base: AuthBase, requestTimeoutMs: number): AuthServices
     }),
     confirm,
     catchUp,
+    role() {
+      if (member.isLeader) return "leader";
+      return member.health().healthyVoters.length > 0 ? "follower" : "leaderless";
+    },
     nextTurn: () => new Promise((resolve) => clock.defer(resolve)),
     userLimit: limit(userRequestsPerSecond),
     connectionLimit: limit(connectionRequestsPerSecond),

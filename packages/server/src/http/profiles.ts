@@ -5,6 +5,7 @@
  */
 
 import { Session } from "node:inspector/promises";
+import { MemberError } from "@quorate/member";
 import {
   type HttpRequest,
   type HttpResponse,
@@ -202,6 +203,8 @@ function respondError(response: HttpResponse, error: unknown): void {
     const headers: Record<string, string> =
       status === 401 ? { "www-authenticate": 'Basic realm="quorate"' } : {};
     respondText(response, status, `${error.message}\n`, headers);
+  } else if (error instanceof MemberError) {
+    respondText(response, 503, `${error.message}\n`);
   } else if (error instanceof RangeError) {
     respondText(response, 400, `${error.message}\n`);
   } else {

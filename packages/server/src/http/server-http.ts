@@ -172,8 +172,16 @@ export class ServerHttp {
     await this.asRoot(request, what, (callers, outside) => callers.admitRoot(outside));
   }
 
-  private administer<Result>({ request, what, isChange, run }: AdmittedRequest<Result>): Promise<Result> {
-    return this.asRoot(request, what, (callers, outside) => callers.administer(outside, isChange, run));
+  private administer<Result>({
+    request,
+    what,
+    isChange,
+    endsOutage = false,
+    run,
+  }: AdmittedRequest<Result>): Promise<Result> {
+    return this.asRoot(request, what, (callers, outside) =>
+      callers.administer({ ...outside, endsOutage }, isChange, run),
+    );
   }
 
   private async asRoot<Result>(

@@ -18,7 +18,7 @@
  * cannot trigger a change: the request needs a JSON body and must pass the origin check.
  */
 
-import type { MemberClock } from "@quorate/member";
+import { type MemberClock, MemberError } from "@quorate/member";
 import {
   closeAfter,
   type HttpRequest,
@@ -52,12 +52,15 @@ export type AdmittedRequest<Result> = {
   /** Describes the request in the audit log. */
   readonly what: string;
   readonly isChange: boolean;
+  /** See `OutsideRequest`. */
+  readonly endsOutage?: boolean;
   readonly run: (by: string) => Promise<Result>;
 };
 
 /** A change, parsed from its request body. */
 type Change = {
   readonly what: string;
+  readonly endsOutage?: boolean;
   readonly run: (service: OperatorService, by: string) => Promise<object>;
 };
 
@@ -178,8 +181,8 @@ export class OperatorRoutes {
       throw new OperatorError(415, "not-json", "this needs content-type: application/json");
     }
     const service = this.service();
-    const { what, run } = read(parseFields(await readBody(request, this.deps.clock)));
-    return this.deps.admit({ request, what, isChange: true, run: (by) => run(service, by) });
+    const { run, ...change } = read(parseFields(await readBody(request, this.deps.clock)));
+    return this.deps.admit({ request, ...change, isChange: true, run: (by) => run(service, by) });
   }
 
   private demandOrigin(request: HttpRequest): void {
@@ -212,6 +215,7 @@ function readNodeAct([, encoded = "", act]: RegExpExecArray, fields: Fields): Ch
   const force = readSwitch(fields, "force");
   return {
     what: `${status === "isolated" ? "isolate" : "reinstate"} ${node}${force ? " by force" : ""}`,
+    endsOutage: status === "active",
     run: (service, by) => service.setStatus(node, status, { force, by }),
   };
 }
@@ -312,6 +316,11 @@ function respondError(request: HttpRequest, response: HttpResponse, error: unkno
   if (error instanceof OperatorError) {
     const { status, message, code, reasons, remedy } = error;
     respondJson(response, status, { error: message, code, reasons, remedy });
+    return;
+  }
+  if (error instanceof MemberError) {
+    const text = `this member cannot confirm the caller's permissions with a quorum: ${error.message}`;
+    respondJson(response, 503, { error: text, code: error.code, reasons: [], remedy: "use another member" });
     return;
   }
   const status = error instanceof RpcError ? httpStatusOf(error.code) : 500;

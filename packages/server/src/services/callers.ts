@@ -28,6 +28,8 @@ export type OutsideRequest = {
   readonly peer: string;
   /** The request concerns only the registry: its password is checked against this member's copy of the users. Default false. */
   readonly isForRegistry?: boolean;
+  /** The change can end an outage, so a member without a leader authorizes it by its own copy of the users. Default false. */
+  readonly endsOutage?: boolean;
 };
 
 /** An admitted caller. */
@@ -95,7 +97,7 @@ export class Callers {
    * @throws RpcError if the request is rejected; MemberError
    */
   async admitRoot(request: OutsideRequest): Promise<void> {
-    await this.identifyRoot(request);
+    await this.administer(request, false, async () => undefined);
   }
 
   /**
@@ -108,8 +110,9 @@ export class Callers {
     isChange: boolean,
     run: (by: string) => Promise<Answer>,
   ): Promise<Answer> {
-    // The store never checks these changes, so a revoked password or role must have been applied here first.
-    if (isChange && this.core.access.view.enabled) await this.core.access.catchUp();
+    // The store never checks these requests, so a revoked password or role must have been applied here first.
+    const { access } = this.core;
+    if (isChange || access.view.enabled) await access.confirmUsers(isChange && request.endsOutage !== true);
     const context = await this.identifyRoot(request);
     const by = `${context.identity?.user ?? "client"} at ${request.peer}`;
     return isChange ? this.core.audit.administered(request, context, () => run(by)) : run(by);

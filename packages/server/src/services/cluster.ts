@@ -95,8 +95,9 @@ async function membersAfter(
   isApplied: (members: readonly MemberInfo[]) => boolean,
 ): Promise<readonly etcd.Member[]> {
   if (!isApplied(core.storeMember.member.members())) {
-    // The change has taken effect, so a failed confirmation must not become an error.
-    await core.storeMember.confirm(core.callOptions(context)).catch(() => undefined);
+    // The change has taken effect, so neither a failed confirmation nor a token that was revoked since may become an error.
+    const timeoutMs = Math.min(context.timeoutMs ?? core.requestTimeoutMs, core.requestTimeoutMs);
+    await core.storeMember.confirm({ timeoutMs }).catch(() => undefined);
   }
   return membersOf(core);
 }
