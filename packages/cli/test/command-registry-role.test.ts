@@ -135,7 +135,9 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
         const title = `is stopped when quorate itself gets ${signal}, ${hasTerminal ? "and can use its" : "without a"} terminal`;
         test(title, { skip: hasTerminal && lacksScript }, async (context) => {
           const name = `${signal}-${hasTerminal}`;
-          const script = `trap "" TERM HUP; sleep 100 & echo $PPID $$ $! ${hasTerminal ? ">/dev/tty" : ""}; wait`;
+          // On Linux, the second process has lost its parent.
+          const start = process.platform === "linux" ? "p=$(sleep 100 >&- & echo $!);" : "sleep 100 & p=$!;";
+          const script = `trap "" TERM HUP; ${start} echo $PPID $$ $p ${hasTerminal ? ">/dev/tty" : ""}; exec sleep 100`;
           const words = [process.execPath, main, ...lock(name), "--", "sh", "-c", script];
           const line = `${words.map((word) => `'${word}'`).join(" ")}; read -r _`;
           const child = hasTerminal
@@ -157,7 +159,9 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
     }
 
     for (const status of [0, 7]) {
-      test(`${status === 0 ? "may leave a" : "leaves no"} process behind when it exits with ${status}`, async () => {
+      test(`${status === 0 ? "may leave a" : "leaves no"} process behind when it exits with ${status}`, {
+        skip: process.platform !== "linux" && "only Linux shows the environment of a process",
+      }, async () => {
         const script = `sleep 100 >&- 2>&- & echo $!; exit ${status}`;
         const child = spawn(process.execPath, [main, ...lock(`exit-${status}`), "--", "sh", "-c", script], {
           detached: true,

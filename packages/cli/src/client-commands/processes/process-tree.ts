@@ -20,13 +20,29 @@ type ProcessRow = {
   readonly started: string;
 };
 
-/** The processes of a command. Unless it has a session of its own, they are found only through their parents. */
+/** Identifies the processes of a command that shares our session, also after their parent has exited. */
+export type JobMark = {
+  /** −1 on systems other than Linux, where the mark finds nothing. */
+  readonly session: number;
+  /** `NAME=value` of the variables that they inherit. */
+  readonly variables: readonly string[];
+};
+
+/** The mark of a command that is started with `env`, which no other command may have. */
+export function jobMark(env: Readonly<Record<string, string>>): JobMark {
+  const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
+  return { session: variables.length === 0 ? -1 : (readStat("self")[0]?.session ?? -1), variables };
+}
+
+/** The processes of a command. Unless it has a session of its own or a mark, they are found only through their parents. */
 export class ProcessTree {
   private readonly root: number;
+  private readonly mark: JobMark | null;
   /** Start times by process ID. They are remembered because a process loses its parent when that exits. */
   private members = new Map<number, string>();
 
-  constructor(root: number) {
+  constructor(root: number, mark: JobMark | null) {
+    this.mark = mark;
     this.root = root;
     const started = listProcesses()?.find(({ pid }) => pid === root)?.started;
     if (started !== undefined) this.members.set(root, started);
@@ -48,16 +64,16 @@ export class ProcessTree {
     if (rows === null) return (process.platform !== "win32" && send(-this.root, 0)) || send(this.root, 0);
     const children = Map.groupBy(rows, ({ parent }) => parent);
     const found = new Set(
-      rows.filter(({ pid, session, started }) => session === this.root || this.members.get(pid) === started),
+      rows.filter(
+        ({ pid, session, started }) =>
+          session === this.root ||
+          this.members.get(pid) === started ||
+          (session === this.mark?.session && hasVariables(pid, this.mark.variables)),
+      ),
     );
     for (const { pid } of found) for (const child of children.get(pid) ?? []) found.add(child);
     this.members = new Map([...found].map(({ pid, started }) => [pid, started]));
     return found.size > 0;
-  }
-
-  /** Finds the processes again, and returns their IDs; only the command's own if the system does not list them. */
-  list(): readonly number[] {
-    return this.refresh() && this.members.size === 0 ? [this.root] : [...this.members.keys()];
   }
 
   /** Sends a signal to each of them, once. Windows has no signals: there they are killed. */
@@ -123,6 +139,16 @@ function readStat(pid: string): readonly ProcessRow[] {
   } catch {
     // It has just exited.
     return [];
+  }
+}
+
+function hasVariables(pid: number, variables: readonly string[]): boolean {
+  try {
+    const own = readFileSync(`/proc/${pid}/environ`, "utf8").split("\0");
+    return variables.every((variable) => own.includes(variable));
+  } catch {
+    // It has just exited, or belongs to another user.
+    return false;
   }
 }
 

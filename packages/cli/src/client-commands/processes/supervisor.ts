@@ -3,11 +3,10 @@
  */
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, openSync } from "node:fs";
 import { setTimeout as wait } from "node:timers/promises";
 import { type CommandIo, untilOver } from "../command-io.ts";
 import { type ChildResult, runChild } from "./child-command.ts";
-import { ProcessTree } from "./process-tree.ts";
+import { type JobMark, jobMark, ProcessTree } from "./process-tree.ts";
 
 /** A lock or a role, which expires unless it is renewed. */
 export type Claim = {
@@ -24,8 +23,8 @@ export type SupervisorOptions = {
   readonly claim: Claim;
   readonly stopMs: number;
   /**
-   * Unlike a service, a job keeps the terminal, may leave processes running if it succeeds, as a deployment script does, and after
-   * `signal` all its processes may take their time.
+   * A service gets a session of its own. A job keeps the terminal and the process group, so `env` must be unique to it. It may leave
+   * processes running if it succeeds, as a deployment script does, and after `signal` all its processes may take their time.
    */
   readonly kind: "job" | "service";
 };
@@ -36,15 +35,24 @@ const pollMs = 50;
 
 /**
  * Stops the command's processes if this process is paused or killed. Each line of its input has a new deadline, in milliseconds of
- * the system's monotonic clock, the ID of the command and of its process group if it has one, and the IDs of its known processes.
+ * the system's monotonic clock, and the command's ID, which is also that of its process group if it has one.
  */
 const watchdogSource = `
-const graceMs = Number(process.argv[1]);
+const { graceMs, mark } = JSON.parse(process.argv[1]);
+const fs = require("node:fs");
 let group = 0;
 const nowMs = () => Number(process.hrtime.bigint() / 1000000n);
-let pids = new Set();
+const pids = new Set();
+const findMarked = () => {
+  for (const pid of mark?.session >= 0 ? fs.readdirSync("/proc").map(Number) : []) try {
+    const read = (file) => fs.readFileSync("/proc/" + pid + file, "utf8");
+    if (Number(read("/stat").split(") ").pop().split(" ")[3]) !== mark.session) continue;
+    if (mark.variables.every((each) => read("/environ").split("\\0").includes(each))) pids.add(pid);
+  } catch {}
+};
 const signalAll = (signal) => [-group, ...pids].filter((pid) => { try { return process.kill(pid, signal); } catch { return false; } });
 const send = (signal, timeout) => {
+  findMarked();
   try {
     const table = require("node:child_process").execFileSync("ps", ["-A", "-o", "pid=,ppid=,pgid="], { timeout });
     const rows = String(table).trim().split("\\n").map((row) => row.trim().split(/ +/).map(Number));
@@ -54,7 +62,7 @@ const send = (signal, timeout) => {
   if (signalAll(signal).length === 0) process.exit();
 };
 // Paused on time, the processes do nothing more, and keep the parent links by which their descendants are found.
-const kill = () => { signalAll("SIGSTOP"); send("SIGKILL", 5000); process.exit(); };
+const kill = () => { findMarked(); signalAll("SIGSTOP"); send("SIGKILL", 5000); process.exit(); };
 let deadlineMs = Infinity, timer;
 const arm = (atMs) => {
   deadlineMs = atMs;
@@ -63,7 +71,7 @@ const arm = (atMs) => {
 };
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => {});
 require("node:readline").createInterface({ input: process.stdin })
-  .on("line", (line) => { const [atMs, first, ...known] = line.split(" ").map(Number); group = first; pids = new Set(known); arm(atMs); })
+  .on("line", (line) => { const [atMs, root] = line.split(" ").map(Number); group = root; if (mark) pids.add(root); arm(atMs); })
   .on("close", () => { if (group === 0) return; send("SIGTERM", graceMs >> 2 || 1); arm(Math.min(deadlineMs, nowMs() + graceMs)); });
 `;
 
@@ -73,30 +81,21 @@ export async function runSupervised(
   command: readonly string[],
   options: SupervisorOptions,
 ): Promise<ChildResult> {
-  // A session identifies even the processes whose parent has exited, but in a new one `ssh` and `sudo` cannot prompt.
-  const isDetached = options.kind === "service" || !hasTerminal();
+  const isDetached = options.kind === "service";
+  const mark = isDetached ? null : jobMark(options.env);
   // First, so that it runs already if this process is killed just after it has started the command.
-  const watchdog = startWatchdog(options);
+  const watchdog = startWatchdog(options, mark);
   let supervised = Promise.resolve();
   const onStarted = (child: ChildProcess): void => {
     if (child.pid === undefined) return;
-    watchdog.guard(child.pid, () => (isDetached ? [] : tree.list()));
-    const tree = new ProcessTree(child.pid);
+    watchdog.guard(child.pid);
+    const tree = new ProcessTree(child.pid, mark);
     supervised = supervise(child, tree, options).finally(() => watchdog.stop());
   };
   const result = await runChild(io, command, { env: options.env, stdin: "inherit", isDetached, onStarted });
   await supervised;
   watchdog.stop();
   return result;
-}
-
-function hasTerminal(): boolean {
-  try {
-    closeSync(openSync("/dev/tty", "r"));
-    return true;
-  } catch {
-    return false;
-  }
 }
 
 /** The time until SIGKILL is due, unless a renewal is acknowledged. */
@@ -125,13 +124,13 @@ async function supervise(child: ChildProcess, tree: ProcessTree, options: Superv
   await tree.stop(Math.min(stopMs * graceShare, killInMs(options)));
 }
 
-type Watchdog = { guard(root: number, known: () => readonly number[]): void; stop(): void };
+type Watchdog = { guard(root: number): void; stop(): void };
 
 /** On Windows a child process ends with its parent, and there is no watchdog. */
-function startWatchdog(options: SupervisorOptions): Watchdog {
+function startWatchdog(options: SupervisorOptions, mark: JobMark | null): Watchdog {
   if (process.platform === "win32") return { guard: () => undefined, stop: () => undefined };
   const graceMs = options.stopMs * graceShare;
-  const watchdog = spawn(process.execPath, ["-e", watchdogSource, String(graceMs)], {
+  const watchdog = spawn(process.execPath, ["-e", watchdogSource, JSON.stringify({ graceMs, mark })], {
     env: { ...process.env, NODE_OPTIONS: "" },
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,
@@ -141,13 +140,13 @@ function startWatchdog(options: SupervisorOptions): Watchdog {
   watchdog.stdin?.on("error", () => undefined);
   let timer: NodeJS.Timeout | undefined;
   return {
-    guard(root, known) {
-      const extend = (pids: readonly number[]): void => {
+    guard(root) {
+      const extend = (): void => {
         const deadlineMs = Number(process.hrtime.bigint() / 1_000_000n) + killInMs(options);
-        watchdog.stdin?.write(`${[deadlineMs, root, ...pids].join(" ")}\n`);
+        watchdog.stdin?.write(`${deadlineMs} ${root}\n`);
       };
-      extend([root]);
-      timer = setInterval(() => extend(known()), graceMs / 3);
+      extend();
+      timer = setInterval(extend, graceMs / 3);
     },
     stop() {
       clearInterval(timer);
