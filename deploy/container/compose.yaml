@@ -11,6 +11,7 @@ x-member: &member
     - --peer-secret-file=/run/secrets/peer-secret
     - --data-dir=/var/lib/quorate/member
     - --listen-client-urls=http://0.0.0.0:2379
+    - --cors=none
   restart: unless-stopped
   secrets: [peer-secret]
   # The name "quorate" stands for all members.

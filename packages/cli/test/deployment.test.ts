@@ -67,6 +67,13 @@ function here(text: string, hosts: ReadonlyMap<string, Ports>): string {
   });
 }
 
+async function assertRejectsForeignPages(member: QuorateProcess | undefined): Promise<void> {
+  const [, url] = /listening for clients at (http:[\d/.:]+)/.exec(member?.stderr.join("\n") ?? "") ?? [];
+  const headers = { origin: "http://other.example" };
+  const response = await fetch(`${url}/v3/kv/range`, { method: "POST", headers, body: '{"key":"YQ=="}' });
+  assert.match(await response.text(), /are not allowed; list that origin in --cors/);
+}
+
 describe("kubernetes", () => {
   const manifests = parseAllDocuments(read("kubernetes/quorate.yaml")).map((document) => {
     assert.deepEqual(document.errors, []);
@@ -193,6 +200,7 @@ describe("kubernetes", () => {
     for (const ordinal of running.keys()) await until(() => isOk(ordinal, readinessProbe));
     const unknown = running.flatMap(({ stderr }) => stderr.filter((line) => /has no effect/.test(line)));
     assert.deepEqual(unknown, []);
+    await assertRejectsForeignPages(running[0]);
 
     // Somebody killed the first; Kubernetes begins with the last all the same, which waits for it.
     running[0]?.child.kill("SIGKILL");
@@ -259,6 +267,7 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
   };
 
   const containers = await up(services);
+  await assertRejectsForeignPages(containers[0]);
   await using before = await connect({ endpoints });
   await before.put("written", "before down");
   for (const container of containers) container.child.kill("SIGTERM");
@@ -319,6 +328,7 @@ describe("systemd", () => {
       return quorate(context, args, environment);
     });
     for (const member of members) await member.line(ready);
+    await assertRejectsForeignPages(members[0]);
     const wrong = quorate(context, [...args, "--no-such-flag"]);
     assert.equal(
       String((await wrong.ended).code),
@@ -349,6 +359,7 @@ test("a container serves by its command, its health check says so, and it stops 
     peer,
   ]);
   await member.line(ready);
+  await assertRejectsForeignPages(member);
   const [node = "", ...check] = listOf(/^HEALTHCHECK .*? CMD (.*)$/);
   assert.equal(node, "node");
   const healthy = async (): Promise<number> => {
