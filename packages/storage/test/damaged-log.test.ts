@@ -173,3 +173,12 @@ test("a crash at any step of the replacement loses no entry and no vote", async 
     assert.deepEqual(await withStore(disk, logOf), whole.slice(1).map(describeEntry));
   }
 });
+
+test("state files that have grown are valid again after a promise", async () => {
+  const { disk } = await sample(true);
+  for (const name of ["state-a", "state-b"]) disk.tamper(`${directory}/${name}`, { size: 600 });
+  const log = await DamagedLog.open(disk.attach(), directory, identity);
+  await log.promise(3, 7);
+  await log.close();
+  assert.deepEqual((await salvaged(disk.attach())).last, last);
+});

@@ -194,6 +194,9 @@ export class StateFiles {
       await openOrCreate(disk, joinPath(directory, a)),
       await openOrCreate(disk, joinPath(directory, b)),
     ] as const;
+    // Writing the sector would not repair a file that has grown.
+    for (const [slot, file] of files.entries())
+      if (found[slot]?.ok === false && (await file.size()) > sectorBytes) await file.truncate(0);
     const generations = found.map((state) => (state.ok ? state.generation : -1));
     const newest = Math.max(...generations, 0);
     // The next generation's parity names the slot that is written next: never the only good, or the newest, one.
