@@ -12,7 +12,11 @@ import {
   type SwarmOptions,
 } from "@quorate/sim";
 
-const seedCount = process.env["QUORATE_LONG_TESTS"] === undefined ? 2 : 60;
+/** About half of all seeds get to the last version. */
+const seeds =
+  process.env["QUORATE_LONG_TESTS"] === undefined
+    ? [1, 2, 8, 10]
+    : Array.from({ length: 60 }, (_, at) => at + 1);
 
 /** Each version of `add` has another effect and returns its version. */
 function makeMachine(bonus: () => number) {
@@ -81,7 +85,7 @@ test("members agree while two versions are deployed, and the version only rises"
   timeout: 900_000,
 }, async (context) => {
   const seen: string[] = [];
-  for (let seed = 1; seed <= seedCount; seed++) {
+  for (const seed of seeds) {
     const { verdict, versions } = await simulate(
       seed,
       () => 7,

@@ -25,7 +25,7 @@ const kill = (number: number, atMs: number): Fault => ({
 });
 
 const plan: Plan = {
-  ...swarmPlan(5, { hasFaults: false, members: 3, safetyMs: 8000 }),
+  ...swarmPlan(5, { hasFaults: false, members: 3, safetyMs: 11_000 }),
   topology: "mesh",
   latency: { minUs: 200, meanUs: 500 },
   diskUs: { minUs: 500, meanUs: 1500 },
@@ -47,8 +47,8 @@ const plan: Plan = {
   },
   faults: [
     ...[1, 2, 3, 4].map((number) => kill(number, 1500 * number)),
-    // Only a snapshot brings it back.
-    ...[2000, 5000].map(
+    // Only a snapshot brings it back. No kill interrupts the writes during the last partition.
+    ...[2000, 5000, 8500].map(
       (atMs, position): Fault => ({
         id: `x${position + 1}`,
         atMs,
