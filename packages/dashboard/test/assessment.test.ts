@@ -177,6 +177,17 @@ describe("effects of actions", () => {
     assert.ok(effectOf(clusterOf(1), "remove", "a").isDangerous);
   });
 
+  test("do not count a voter that responds but is unhealthy according to the leader", () => {
+    const cluster = clusterOf(3);
+    const members = cluster.members.map(({ view, ...member }) => {
+      const links = (view?.links ?? []).map((link) =>
+        link.to === "c" ? { ...link, isUnhealthy: true as const } : link,
+      );
+      return { ...member, view: view && { ...view, links } };
+    });
+    assert.deepEqual([majorityOf(cluster).spare, majorityOf({ ...cluster, members }).spare], [1, 0]);
+  });
+
   test("count both sets of voters while these change", () => {
     const cluster = {
       ...clusterOf(5, { d: dead, e: dead }),
