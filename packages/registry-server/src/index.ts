@@ -25,6 +25,7 @@ export {
 } from "./registry-handlers.ts";
 export {
   assembleRegistry,
+  type JournaledHost,
   type JournaledHostDeps,
   openRegistryHost,
   type RegistryHost,

@@ -47,8 +47,9 @@ export class JournalReader {
   private line = 0;
   private isForeign = false;
 
-  /** Never rejects. A file that does not exist is empty. */
-  async read(disk: Disk, path: string): Promise<void> {
+  /** Never rejects. A file that does not exist is empty. The journal begins at byte `offset`. */
+  async read(disk: Disk, path: string, offset = 0): Promise<void> {
+    this.bytes = offset;
     let file: DiskFile | null = null;
     try {
       file = await disk.open(path, "read");

@@ -29,8 +29,8 @@ export type JournalSettings = {
   readonly clock: Clock;
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
-  /** Receives log messages: a damaged file, or a disk that rejects writes (once, until it has worked again). */
-  readonly onWarning: (text: string, kind: "damaged" | "unwritable") => void;
+  /** Receives log messages: a damaged file, a disk that rejects writes (once, until it has worked again), or records omitted from a restore. */
+  readonly onWarning: (text: string, kind: "damaged" | "unwritable" | "omitted") => void;
   /** Called once when a sync fails. Nothing is known about the file then, and the member must stop. */
   readonly onFailure: (error: Error) => void;
   readonly timing?: Partial<JournalTiming>;
@@ -45,6 +45,8 @@ export type OpenJournal = {
     readonly savedMs: number;
     readonly reservedIndex: number;
   };
+  /** What it holds now, including what is pending. */
+  contents(): OpenJournal["restored"];
   /** Writes what is pending, durably, and closes the file. */
   close(): Promise<void>;
 };
@@ -63,6 +65,7 @@ export async function openJournal(settings: JournalSettings): Promise<OpenJourna
   return {
     journal: writer,
     restored: { records, savedMs: reader.savedMs, reservedIndex: reader.reservedIndex },
+    contents: () => writer.contents(),
     close: () => writer.close(),
   };
 }
@@ -127,6 +130,11 @@ class JournalWriter implements RegistryJournal {
     this.all = all;
     for (const record of records) this.pending.set(keyOf(record), record);
     this.schedule();
+  }
+
+  contents(): OpenJournal["restored"] {
+    const { reservedIndex, settings } = this;
+    return { records: [...this.all()], savedMs: Math.round(settings.wallNow()), reservedIndex };
   }
 
   reserveIndex(index: number): void {

@@ -11,6 +11,7 @@ import {
   type RegistrySettings,
 } from "@quorate/registry";
 import { ConsistentNamespaces, type StoreMember } from "@quorate/store-member";
+import { backupChunks, importBackup } from "./backup.ts";
 import { type JournalSettings, type OpenJournal, openJournal } from "./journal.ts";
 import type { RegistryMeters } from "./meters.ts";
 import { RegistryApi } from "./registry-api.ts";
@@ -34,6 +35,9 @@ export type RegistryHost = {
   readonly stop: () => Promise<void>;
 };
 
+/** A registry with a journal. `backup` streams the registry section of a snapshot. */
+export type JournaledHost = RegistryHost & { readonly backup: () => AsyncIterable<Uint8Array> };
+
 /** The dependencies of {@link openRegistryHost}. */
 export type JournaledHostDeps = Omit<RegistryHostDeps, "journal" | "restored"> &
   Pick<JournalSettings, "disk" | "directory" | "onWarning"> & {
@@ -42,17 +46,24 @@ export type JournaledHostDeps = Omit<RegistryHostDeps, "journal" | "restored"> &
   };
 
 /** Opens the journal, and adds the registry to a running member. If the journal cannot be synced later, the member fails. */
-export async function openRegistryHost(deps: JournaledHostDeps): Promise<RegistryHost> {
+export async function openRegistryHost(deps: JournaledHostDeps): Promise<JournaledHost> {
   const { disk, directory, onWarning, watchJournal, ...others } = deps;
   const { storeMember, clock, wallNow } = others;
   const file = await openJournal({
     ...{ directory, disk, clock, wallNow, onWarning },
     onFailure: (error) => storeMember.member.fail("the registry's journal could not be synced", error),
   });
+  const restored = await importBackup(file, storeMember.member.members(), deps).catch(
+    async (error: unknown) => {
+      await file.close();
+      throw error;
+    },
+  );
   const journal = watchJournal?.(file) ?? file.journal;
-  const { api, stop } = assembleRegistry({ ...others, journal, restored: file.restored });
+  const { api, stop } = assembleRegistry({ ...others, journal, restored });
   return {
     api,
+    backup: () => backupChunks(file, storeMember.member.members(), clock),
     stop: async () => {
       await stop();
       await file.close();

@@ -36,6 +36,7 @@ export {
   type NamespaceMode,
   type StoreCaller,
 } from "./registry/consistent-namespaces.ts";
+export { findRegistryBackup, registryBackupHead } from "./registry-backup.ts";
 export {
   type ReadConsistency,
   StoreMember,

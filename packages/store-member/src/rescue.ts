@@ -23,6 +23,7 @@ import { Store, StoreMachine } from "@quorate/store";
 import { isPortOpen } from "@quorate/transport";
 import { makeNodeStoreHost, type StoreHost } from "./host.ts";
 import { makeDirectory } from "./new-directory.ts";
+import { registryBackupOf, writeRegistryBackup } from "./registry-backup.ts";
 import { bumpRevision, bumpRevisionDefault } from "./revision-bump.ts";
 
 /** The directories of a surviving member's data. */
@@ -157,7 +158,8 @@ export async function rescueSurvivorsOn(
   const { disk } = host;
   return makeDirectory(disk, settings.newDataDir, async (draftDir) => {
     const all: FoundSurvivor[] = [];
-    let best: { readonly found: StoreSurvey; readonly copyDir: string } | null = null;
+    let best: { readonly found: StoreSurvey; readonly copyDir: string; readonly dataDir: string } | null =
+      null;
     for (const [number, place] of settings.places.entries()) {
       settings.signal?.throwIfAborted();
       const copyDir = joinPath(draftDir, `copy-${number}`);
@@ -167,7 +169,8 @@ export async function rescueSurvivorsOn(
         all.push({ ...place, found, damage: null });
         const former: typeof best = best;
         checkSameCluster(former?.found ?? found, found, place);
-        if (former === null || better(former.found, found) === found) best = { found, copyDir };
+        if (former === null || better(former.found, found) === found)
+          best = { found, copyDir, dataDir: place.dataDir };
         if (former !== null) await disk.removeTree(best === former ? copyDir : former.copyDir);
       } catch (error) {
         if (!isDamage(error)) throw error;
@@ -182,11 +185,11 @@ export async function rescueSurvivorsOn(
       const reasons = all.map(({ dataDir, damage }) => `${dataDir}: ${damage?.message}`).join("; ");
       throw definiteError("invalid", `no directory has data that can be used: ${reasons}`);
     }
-    const { copyDir, found } = best;
+    const { copyDir, found, dataDir } = best;
     await settings.confirm(all, found);
     await disk.rename(joinPath(copyDir, "state"), joinPath(draftDir, "state"));
     return withSurvivor(host, { dataDir: copyDir }, (identity, log) =>
-      build(host, draftDir, settings, identity, log),
+      build(host, draftDir, { ...settings, dataDir }, identity, log),
     );
   });
 }
@@ -292,7 +295,14 @@ async function surveyOpen(
 async function build(
   host: StoreHost,
   draftDir: string,
-  { newToken, name: givenName, addresses: givenAddresses, bumpRevision: bump, signal }: NewClusterSettings,
+  {
+    newToken,
+    name: givenName,
+    addresses: givenAddresses,
+    bumpRevision: bump,
+    signal,
+    dataDir,
+  }: RescueStoreSettings,
   { clusterId: former, memberId }: Identity,
   source: LogStore,
 ): Promise<StoreRescueReport> {
@@ -314,6 +324,11 @@ async function build(
       throw definiteError("invalid", "the survivor does not know its own name and address: give both");
     const self = { id: memberIdOf(newToken, name), name, addresses };
     const identity = { clusterId: clusterIdOf(newToken), memberId: self.id };
+    await writeRegistryBackup(
+      host.disk,
+      draftDir,
+      registryBackupOf(host.disk, dataDir, [{ id: memberId, name }]),
+    );
     await LogStore.initialize(host.disk, logDir, { ...host.logOptions, identity });
     const target = await LogStore.open(host.disk, logDir, { ...host.logOptions, identity });
     try {

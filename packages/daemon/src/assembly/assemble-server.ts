@@ -225,6 +225,7 @@ async function assemble(
       log,
     });
     teardown.add(() => registry.stop());
+    core.registryBackup = registry.backup;
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
     await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
@@ -248,7 +249,7 @@ async function assemble(
       // An event listener must not call the member.
       clock.defer(() => rpc.endStreams(etcdError("noLeader"), outlivesIsolation));
     });
-    const backups = startBackups(settings, storeMember, seams, http, log);
+    const backups = startBackups(settings, core, seams, http, log);
     teardown.add(() => backups?.stop());
     const peerScheme = settings.peerTls === null ? "http" : "https";
     const server = new Server(
@@ -302,7 +303,7 @@ function memberWiring(
 
 function startBackups(
   { backups, name }: ServerSettings,
-  storeMember: StoreMember,
+  { storeMember, registryBackup }: ServerCore,
   { clock, wallNow, backupFiles: files }: ServerSeams,
   http: ServerHttp,
   log: Logger,
@@ -312,6 +313,7 @@ function startBackups(
     ...{ name, clock, wallNow, files },
     usedBytes: () => storeMember.store.usedBytes(),
     read: (signal) => storeMember.snapshot(signal, "maintenance"),
+    readRegistry: registryBackup,
     onEvent(event) {
       http.backups.note(event);
       log(...lineOf(event));

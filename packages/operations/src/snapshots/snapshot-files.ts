@@ -78,13 +78,14 @@ export async function restoreSnapshot(input: FileInput, options: RestoreOptions)
 
 /**
  * Converts a Quorate snapshot to a file that `etcdctl snapshot restore` accepts. Progress has the phase `convert` and counts bytes.
+ * `omitsRegistry` is set if the snapshot has AP namespaces of the registry, which etcd cannot hold.
  * @throws OperationError `aborted`, `io`, `invalid-argument` if both paths name one file, `failed`
  */
 export async function convertSnapshot(
   input: FileInput,
   target: string,
   options: OperationOptions = {},
-): Promise<{ readonly revision: number }> {
+): Promise<{ readonly revision: number; readonly omitsRegistry?: true }> {
   const source = typeof input === "string" ? await realpath(input).catch(() => null) : null;
   if (source !== null && source === (await realpath(target).catch(() => null)))
     throw new OperationError(
@@ -96,8 +97,15 @@ export async function convertSnapshot(
   });
   await removeAbandoned(target);
   return readSnapshot(input, "convert", options, async (file, progress) => {
-    const { convertToEtcd } = await import("@quorate/store-member/node");
-    return { revision: await convertToEtcd({ file, target, ...progress }) };
+    const { convertToEtcd, SnapshotFile } = await import("@quorate/store-member/node");
+    const revision = await convertToEtcd({ file, target, ...progress });
+    const snapshot = await SnapshotFile.open(file);
+    try {
+      const { done } = await snapshot.registry().next();
+      return done === true ? { revision } : { revision, omitsRegistry: true };
+    } finally {
+      await snapshot.close();
+    }
   });
 }
 

@@ -53,6 +53,8 @@ export type BackupDeps = {
   readonly usedBytes: () => number;
   /** Streams a snapshot of the current state. */
   readonly read: (signal: AbortSignal) => AsyncIterable<Uint8Array>;
+  /** Streams the registry section. */
+  readonly readRegistry?: (() => AsyncIterable<Uint8Array>) | null;
   readonly onEvent: (event: BackupEvent) => void;
 };
 
@@ -172,7 +174,7 @@ export class Backups {
       syncedTo = position;
       await this.checkRoom(0);
     };
-    for await (const blob of snapshotBlobs(this.deps.read(signal))) {
+    for await (const blob of snapshotBlobs(this.deps.read(signal), this.deps.readRegistry?.())) {
       signal.throwIfAborted();
       waiting.push(blob);
       waitingBytes += blob.length;

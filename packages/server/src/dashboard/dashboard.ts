@@ -193,7 +193,10 @@ export class Dashboard {
     await callers.administer(scope, true, async () => undefined);
     const givenUp = new AbortController();
     response.once("close", () => givenUp.abort());
-    for await (const blob of snapshotBlobs(core.storeMember.snapshot(givenUp.signal))) {
+    for await (const blob of snapshotBlobs(
+      core.storeMember.snapshot(givenUp.signal),
+      core.registryBackup?.(),
+    )) {
       if (givenUp.signal.aborted) return;
       // With the first bytes, so that a download that gets no slot has an error status.
       if (!response.headersSent) {

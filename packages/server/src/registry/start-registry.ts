@@ -4,9 +4,9 @@
 
 import type { Sockets } from "@quorate/member/node";
 import {
+  type JournaledHost,
   type JournaledHostDeps,
   openRegistryHost,
-  type RegistryHost,
   type RegistryHostDeps,
 } from "@quorate/registry-server";
 import type { Logger } from "../server-log.ts";
@@ -34,7 +34,7 @@ export type StartRegistryDeps = Pick<
 };
 
 /** Starts the registry, with its journal in the data directory. */
-export async function startRegistry(deps: StartRegistryDeps): Promise<RegistryHost> {
+export async function startRegistry(deps: StartRegistryDeps): Promise<JournaledHost> {
   const { disk, dataDir, settings, sockets, interfaceAddresses, log, ...others } = deps;
   const {
     clock,
@@ -51,6 +51,8 @@ export async function startRegistry(deps: StartRegistryDeps): Promise<RegistryHo
   return await openRegistryHost({
     ...{ ...others, disk, prober, directory: dataDir },
     onWarning: (error, kind) =>
-      log(kind === "damaged" ? "registry-journal-damaged" : "registry-journal-failed", error, { error }),
+      kind === "omitted"
+        ? log("configuration-warning", error)
+        : log(kind === "damaged" ? "registry-journal-damaged" : "registry-journal-failed", error, { error }),
   });
 }

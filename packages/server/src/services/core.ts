@@ -57,6 +57,8 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly login: LoginService;
   /** How long the server itself waits for what a request needs. */
   readonly requestTimeoutMs: number;
+  /** Streams the registry section of a snapshot. Set when the registry has started. */
+  registryBackup: (() => AsyncIterable<Uint8Array>) | null = null;
   private viewedAtMs = Number.NEGATIVE_INFINITY;
   private isLearnerNow = false;
 

@@ -10,6 +10,7 @@ import { clusterIdOf, definiteError, memberIdOf } from "@quorate/member";
 import { joinPath } from "@quorate/storage";
 import { makeNodeStoreHost, type StoreHost } from "../host.ts";
 import { checkFree, makeDirectory } from "../new-directory.ts";
+import { writeRegistryBackup } from "../registry-backup.ts";
 import { writeRestored } from "./restored-member.ts";
 import { SnapshotFile } from "./snapshot-file.ts";
 import { makeState, Progress, type ProgressSettings } from "./state-file.ts";
@@ -67,6 +68,7 @@ export async function restoreSnapshotOn(host: StoreHost, settings: RestoreSettin
       const stateDir = joinPath(draftDir, "state");
       await disk.createDirectory(stateDir);
       const made = await makeState(host, joinPath(stateDir, "data.mdb"), snapshot, leap, progress);
+      await writeRegistryBackup(disk, draftDir, snapshot.registry());
       const clusterId = clusterIdOf(token);
       const content = `${Buffer.from(digest).toString("hex")}+${leap}`;
       const origin = { index: made.index, content };

@@ -3,10 +3,11 @@
  * by the SHA-256 of all of it. etcdctl accepts nothing else (total % 512 == 32).
  *
  * ```
- * state · zeros · length of the state (8 bytes, big-endian) · SHA-256 of everything before (32 bytes)
- * └──────────── a multiple of 512 bytes ──────────────────┘
+ * state · registry · zeros · length of the state (8 bytes, big-endian) · SHA-256 of everything before (32 bytes)
+ * └─────────────────────── a multiple of 512 bytes ──────────────────┘
  * ```
  *
+ * The registry section (`registry-backup.ts`) is text without a zero byte, and may be empty. Earlier releases skip it as padding.
  * The state begins with its own magic number, `QSNP`, and carries its own checksums. A snapshot of etcd is a bbolt file with
  * the same SHA-256 behind it, or without, if it was copied from a data directory.
  */
@@ -32,16 +33,23 @@ const digestBytes = 32;
 /** Read at a time: small enough to leave others their turn. */
 const readBytes = 256 * 1024;
 
-/** Splits a state into the blobs of a snapshot file; the last one is the SHA-256. */
+/** Splits a state and a registry section into the blobs of a snapshot file; the last one is the SHA-256. */
 export async function* snapshotBlobs(
   state: AsyncIterable<Uint8Array>,
+  registry: AsyncIterable<Uint8Array> | Iterable<Uint8Array> = [],
 ): AsyncGenerator<Uint8Array, void, void> {
   const hash = nodeSha256();
   let blob = new Uint8Array(snapshotChunkBytes);
   let filled = 0;
   let stateBytes = 0;
-  for await (const chunk of state) {
-    stateBytes += chunk.length;
+  async function* sections(): AsyncGenerator<Uint8Array, void, void> {
+    for await (const chunk of state) {
+      stateBytes += chunk.length;
+      yield chunk;
+    }
+    yield* registry;
+  }
+  for await (const chunk of sections()) {
     let at = 0;
     while (at < chunk.length) {
       const part = chunk.subarray(at, at + snapshotChunkBytes - filled);
@@ -56,7 +64,7 @@ export async function* snapshotBlobs(
       filled = 0;
     }
   }
-  const end = Buffer.concat([blob.subarray(0, filled), trailer(stateBytes)]);
+  const end = Buffer.concat([blob.subarray(0, filled), trailer(stateBytes, filled)]);
   for (let at = 0; at < end.length; at += snapshotChunkBytes) {
     const part = new Uint8Array(end.subarray(at, at + snapshotChunkBytes));
     hash.update(part);
@@ -65,9 +73,9 @@ export async function* snapshotBlobs(
   yield hash.digest();
 }
 
-function trailer(stateBytes: number): Buffer {
+function trailer(stateBytes: number, lastBlobBytes: number): Buffer {
   const paddingBytes =
-    (snapshotBlockBytes - ((stateBytes + lengthBytes) % snapshotBlockBytes)) % snapshotBlockBytes;
+    (snapshotBlockBytes - ((lastBlobBytes + lengthBytes) % snapshotBlockBytes)) % snapshotBlockBytes;
   const bytes = Buffer.alloc(paddingBytes + lengthBytes);
   bytes.writeBigUInt64BE(BigInt(stateBytes), paddingBytes);
   return bytes;
@@ -156,12 +164,26 @@ export class SnapshotFile {
 
   /** The state of a snapshot of Quorate, chunk by chunk. */
   async *state(): AsyncGenerator<Uint8Array, void, void> {
+    yield* this.read(await this.stateBytes());
+  }
+
+  /** The section with the registry's AP namespaces, chunk by chunk; nothing if the snapshot has none. */
+  async *registry(): AsyncGenerator<Uint8Array, void, void> {
+    if (this.kind === "etcd") return;
+    for await (const chunk of this.read(this.contentBytes - lengthBytes, await this.stateBytes())) {
+      const end = chunk.indexOf(0);
+      if (end !== 0) yield end < 0 ? chunk : chunk.subarray(0, end);
+      if (end >= 0) return;
+    }
+  }
+
+  private async stateBytes(): Promise<number> {
     const length = new Uint8Array(lengthBytes);
     await this.file.read(length, this.contentBytes - lengthBytes);
     const stateBytes = Number(Buffer.from(length).readBigUInt64BE());
     if (stateBytes > this.contentBytes - lengthBytes)
       throw damagedSnapshot(this.path, "the state is longer than the file");
-    yield* this.read(stateBytes);
+    return stateBytes;
   }
 
   /** The pages of a snapshot of etcd. */
@@ -193,8 +215,8 @@ export class SnapshotFile {
     }
   }
 
-  private async *read(end: number): AsyncGenerator<Uint8Array, void, void> {
-    for (let at = 0; at < end; at += readBytes) {
+  private async *read(end: number, start = 0): AsyncGenerator<Uint8Array, void, void> {
+    for (let at = start; at < end; at += readBytes) {
       const chunk = new Uint8Array(Math.min(readBytes, end - at));
       if ((await this.file.read(chunk, at)) < chunk.length)
         throw damagedSnapshot(this.path, "it became shorter while it was read");

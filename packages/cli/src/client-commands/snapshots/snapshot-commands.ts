@@ -143,9 +143,11 @@ result.`,
         throw badArguments("snapshot convert requires two arguments: the snapshot, and the file to write");
       if (isStandardOutput(target))
         throw badArguments("snapshot convert cannot write to standard output; name a file");
-      const { revision } = await runOperation(io, ({ convertSnapshot }, controls) =>
+      const { revision, omitsRegistry } = await runOperation(io, ({ convertSnapshot }, controls) =>
         convertSnapshot(inputOf(path, io), target, controls),
       );
+      if (omitsRegistry)
+        io.stderr.write("Warning: etcd has no registry, so the services of AP namespaces were left out.\n");
       output.line(`Wrote ${target} for etcd, revision ${revision}`);
     },
   });
