@@ -63,3 +63,29 @@ describe("registrations", () => {
     );
   });
 });
+
+describe("drain", () => {
+  test("reports no success in an outage that outlasts the TTL, or after a failed deregistration", async (context) => {
+    const members = await startMembers(1);
+    const { registry } = open(context, urlsOf(members));
+    const registration = await registry.register({ ...web, ttlMs: 1000 });
+    await members[0]?.stop();
+    await until(() => !registration.isRegistered && registration.expiresInMs === 0);
+    await assert.rejects(registration.drain({ limitMs: 100 }), { name: "ClientError" });
+    const deregistered = assert.rejects(registration.deregister());
+    assert.match((await registration.drain()).join(), /any client of web/);
+    await deregistered;
+  });
+
+  test("waits for a caller that has not reconnected since the member's restart", async (context) => {
+    const members = await startMembers(1);
+    const [member = assert.fail()] = members;
+    await open(context, urlsOf(members)).registry.register({ ...web, id: "one", ttlMs: 60_000 });
+    const service = open(context, urlsOf(members)).registry.service("web");
+    await until(() => service.pick()?.id === "one");
+    await member.stop();
+    await member.start();
+    const { unconfirmed } = await member.server.registry.node.drain("default", "one", 60_000);
+    assert.deepEqual([unconfirmed, service.pick()?.id], [[], undefined]);
+  });
+});

@@ -21,6 +21,8 @@ const pollMs = 20;
 
 /** Collects the confirmations of drains. */
 export class DrainConfirmation {
+  /** Until then, followers from before a restart of this member may still be reconnecting. */
+  reconnectingUntilMs = Number.NEGATIVE_INFINITY;
   private readonly deps: DrainConfirmationDeps;
 
   constructor(deps: DrainConfirmationDeps) {
@@ -55,7 +57,7 @@ export class DrainConfirmation {
     const cachedUntilMs = directory.cachedUntilMs(namespace, service);
     for (;;) {
       const unconfirmed = directory.unconfirmed(namespace, service, index);
-      const isCached = clock.now() < cachedUntilMs;
+      const isCached = clock.now() < Math.max(cachedUntilMs, this.reconnectingUntilMs);
       if (unconfirmed.length === 0 && !isCached) return [];
       if (clock.now() >= endMs)
         return isCached

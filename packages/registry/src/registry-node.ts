@@ -134,6 +134,7 @@ export class RegistryNode {
   /** The instances that an operator recently removed, as far as this member knows, and when each ban ends. */
   private readonly bans = new Map<string, number>();
   private cancelTick: CancelTimer;
+  private readonly hasRestarted: boolean;
   private isResting = false;
   private sweptAtMs: number;
 
@@ -214,6 +215,7 @@ export class RegistryNode {
       this.noteBan(key, record);
       if (this.isResting) this.armTick(false);
     });
+    this.hasRestarted = (settings.restored?.savedMs ?? 0) > 0;
     if (settings.restored !== undefined) this.restore(settings.restored);
     const nowMs = clock.now();
     this.sweptAtMs = nowMs;
@@ -432,6 +434,11 @@ export class RegistryNode {
    */
   untold(key: string, service: string, limitMs: number): Promise<readonly string[]> {
     return this.drains.unconfirmed(key, service, limitMs);
+  }
+
+  /** After a restart, makes drains wait for the former followers, which use their last lists until they have reconnected. */
+  expectFollowers(): void {
+    if (this.hasRestarted) this.drains.reconnectingUntilMs = this.seams.clock.now() + reconnectMs;
   }
 
   /** A follower of a service went silent. Until it notices that, it may use its last list, so drains wait for that long. */
@@ -690,6 +697,8 @@ const recheckMs = 1000;
 
 /** A follower notices within this time that its connection is dead. */
 const lostFollowerMs = 15_000;
+/** Twice the longest pause between a client's attempts to connect. */
+const reconnectMs = 4000;
 
 function changesStatus(beat: Beat, instance: Instance | null): boolean {
   const isChanged = ({ id, probe, status }: Check): boolean =>

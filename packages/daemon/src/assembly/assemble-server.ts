@@ -226,11 +226,14 @@ async function assemble(
     });
     teardown.add(() => registry.stop());
     core.registryBackup = registry.backup;
+    registry.api.node.expectFollowers();
     registerServices(router, core);
     registerAudited(router, core, (target) => registerRegistry(target, core, registry.api));
     await catchUp(storeMember, clock, electionsToWait * settings.electionMaxMs, log, options.signal);
     health.attach(storeMember, core.requestTimeoutMs);
     rpc.open(makeAdmissionCheck(core));
+    // Followers can connect only now.
+    registry.api.node.expectFollowers();
     core.login.prepare();
     const callers = new Callers(core, log);
     http.dashboard.attach(core, callers);

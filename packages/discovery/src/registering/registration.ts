@@ -116,6 +116,8 @@ export class Registration implements AsyncDisposable {
   private output: string;
   private readonly ttlMs: number;
   private isLeaving = false;
+  /** Whether a client may have the instance in its list. Expiry does not end that: clients keep their lists in an outage. */
+  private mayBeListed = false;
   /** The registration call in progress, which a deregistration waits for. */
   private claiming: Promise<unknown> = Promise.resolve();
   /** The latest update. Updates are sent one at a time, so that the last one wins. */
@@ -224,9 +226,11 @@ export class Registration implements AsyncDisposable {
     this.isLeaving = true;
     // A registration in flight would otherwise be offered after the drain.
     await this.claiming;
-    // An incarnation that this process considers lost may be offered until it expires.
-    if (!this.isRegistered && (this.ending.signal.aborted || this.expiresInMs === 0)) return [];
+    if (!this.mayBeListed) return [];
+    if (this.incarnation === null || this.ending.signal.aborted)
+      return [`any client of ${this.service}, because the instance is not registered`];
     const unconfirmed = await (await this.backend()).drain(this.service, this.id, this.lastFence, limitMs);
+    if (unconfirmed.length === 0) this.mayBeListed = false;
     this.context.emit({ type: "drained", id: this.id, unconfirmed });
     return unconfirmed;
   }
@@ -306,8 +310,12 @@ export class Registration implements AsyncDisposable {
       sent = this.application();
       return backend.register(sent);
     });
-    this.claiming = claiming.catch(() => undefined);
+    this.claiming = claiming.catch((error: unknown) => {
+      if (sent !== undefined && error instanceof ClientError && error.outcome === "unknown")
+        this.mayBeListed = true;
+    });
     const incarnation = await claiming;
+    this.mayBeListed = true;
     this.incarnation = incarnation;
     this.lastFence = incarnation.fence;
     this.refusal = "";
