@@ -89,6 +89,7 @@ tests:
       - { series: 'quorate_election_timeout_seconds{job="quorate-etcd",cluster="c",instance="a"}', values: "0.15x60" }
       - { series: 'process_resident_memory_bytes{job="quorate-etcd",cluster="c",instance="a"}', values: "90x60" }
       - { series: 'quorate_memory_limit_bytes{job="quorate-etcd",cluster="c",instance="a"}', values: "100x60" }
+      - { series: 'quorate_identity_conflicts_total{job="quorate-etcd",cluster="c",instance="a"}', values: "0+2x60" }
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 13m
@@ -98,6 +99,7 @@ tests:
           - { labels: '{alertname="QuorateNoSpace"}', value: 1 }
           - { labels: '{alertname="QuorateQuotaLow"}', value: 1 }
           - { labels: '{alertname="QuorateBackupFailed"}', value: 1 }
+          - { labels: '{alertname="QuorateIdentityConflict"}', value: 1 }
           - { labels: '{alertname="QuorateClockOffset"}', value: 1 }
           - { labels: '{alertname="QuorateCertificateEnds"}', value: 1 }
           - { labels: '{alertname="QuorateMemoryHigh"}', value: 1 }

@@ -184,6 +184,13 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the database quota is in use; at 100 % writes are rejected."
           description: "Compact (--auto-compaction-retention), find the client that writes the most, or raise --quota-backend-bytes."
 
+      - alert: QuorateIdentityConflict
+        expr: increase(quorate_identity_conflicts_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found a copy of a member, or a second cluster."
+          description: "Clients of the two sides may see different data. Its log has the details: quorate doctor --endpoints {{ $labels.instance }}"
+
       - alert: QuorateBackupFailed
         expr: increase(quorate_backups_total{result="failed"}[30m]) > 0
         labels: { severity: warning }

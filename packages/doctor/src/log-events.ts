@@ -109,6 +109,11 @@ export const logEvents = {
   "member-removed": ["info", "A member was removed", "peer", "peerId"],
   "membership-step": ["info", "A step of a membership change", "step"],
   "membership-conflict": ["warn", "This member's name or address conflicts with the member list", "error"],
+  "identity-conflict": [
+    "warn",
+    "Another process has a member's ID, or another cluster shares this one's addresses",
+    "error",
+  ],
   "peer-other-incarnation": ["warn", "A peer has data from another bootstrap of this cluster", "peer"],
   removed: ["warn", "This member was removed from the cluster"],
   isolated: ["warn", "An operator isolated this member"],

@@ -322,6 +322,16 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical medium \[c\] c is the leader of a separate cluster$/,
   ],
   [
+    "Quorate: an identity conflict is reported although the member has a leader",
+    {
+      "c.log": quorate("c", [
+        [1, 2, "", { event: "became-leader" }],
+        [2, 2, "", { event: "identity-conflict", error: "another process has this member's ID" }],
+      ]),
+    },
+    /^critical \w+ \[c\] c reports a copy of a member, or a second cluster/,
+  ],
+  [
     "Quorate: a removed member that its peers know only by its ID",
     {
       "a.log": quorate(

@@ -18,6 +18,7 @@ import type { Inquired } from "./cluster/look-up.ts";
 import { PeerServer } from "./cluster/peer-server.ts";
 import { publish } from "./cluster/publisher.ts";
 import type { SourcedEvent } from "./event.ts";
+import type { IdentityGuard } from "./forming/identity-guard.ts";
 import { decodePromises, decodeQuestion, encodeMessage } from "./forming/messages.ts";
 import { type Entrance, Newcomer } from "./forming/newcomer.ts";
 import { type FormingSettings, namesToJoin } from "./forming/settings.ts";
@@ -124,7 +125,9 @@ export type MemberSeams = {
    */
   readonly inquire?: (address: string, question: Uint8Array) => Promise<Inquired>;
   /** Required if `join` has names. @internal */
-  readonly forming?: SelfForming & { readonly record: RecordFile; readonly close: () => void };
+  readonly forming?: SelfForming & { readonly record: RecordFile };
+  /** Absent if the transport cannot reach other clusters. @internal */
+  readonly guard?: IdentityGuard;
   /** Absent if the member does not repair itself. @internal */
   readonly repairs?: RepairSeams | undefined;
 };
@@ -146,8 +149,8 @@ export async function assembleMember<Result>(
 }
 
 /** Closes the network seams. @internal */
-export async function closeLinks({ transport, forming }: MemberSeams): Promise<void> {
-  forming?.close();
+export async function closeLinks({ transport, guard }: MemberSeams): Promise<void> {
+  guard?.close();
   await transport.close();
 }
 
@@ -207,8 +210,13 @@ async function assemble<Result>(
       onWaiting: (unheard, otherList) =>
         emit({ source: "member", event: { kind: "bootstrap-waiting", unheard, otherList } }),
     });
-    const onWaiting = (reason: string): void =>
-      emit({ source: "member", event: { kind: "join-waiting", reason } });
+    const onWaiting = (reason: string, isConflict: boolean): void =>
+      emit({
+        source: "member",
+        event: isConflict
+          ? { kind: "membership", step: "identity-conflict", message: reason }
+          : { kind: "join-waiting", reason },
+      });
     const { clock, random } = seams;
     const opened = isSelfForming
       ? await openOrEnter(
@@ -267,7 +275,7 @@ async function assemble<Result>(
         mark,
         inquire: seams.inquire ?? inquireNobody,
       },
-      (deps) => new SelfManagement(deps, forming),
+      (deps) => new SelfManagement(deps, forming, seams.guard ?? null),
       (request) => answerRepairRequest(engine, request),
     );
     const scrubber = new Scrubber(engine, (cause) => damage.stopFor(cause));

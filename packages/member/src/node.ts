@@ -16,13 +16,13 @@ import {
   NodeDisk,
   type OtherData,
   readIdentity,
+  removalMark,
   StorageError,
   setAside,
 } from "@quorate/storage";
 import {
   Inquirer,
   type InquirerOptions,
-  isAddress,
   isAnyPort,
   nodeRandom,
   parseListenAddress,
@@ -37,7 +37,7 @@ import { assembleMember, type MemberSeams, type MemberSettings, peerSpecs } from
 import { randomIncarnation } from "./cluster/bootstrap.ts";
 import { type Inquired, type LookedUp, type LookUpQuestion, lookUp } from "./cluster/look-up.ts";
 import { type RescueReport, rescue } from "./cluster/rescue.ts";
-import type { Discovery } from "./forming/discovery.ts";
+import { IdentityGuard } from "./forming/identity-guard.ts";
 import { newcomerId, openDiscovery, ownAddresses, wasRemoved } from "./forming/node-forming.ts";
 import { readForming } from "./forming/settings.ts";
 import { type Host, makeNodeHost } from "./host.ts";
@@ -82,7 +82,7 @@ export {
   subjectOf,
 } from "@quorate/transport";
 /* oxlint-enable typescript/no-deprecated */
-export { isNewcomerAt } from "./forming/node-forming.ts";
+export { findRunningMember } from "./forming/node-forming.ts";
 export { type Host, makeNodeHost, nodeSettingNames, recordChosenPort };
 
 /** Certificates of a member, for mutual TLS; files are read again when they change. See the transport's `TlsOptions`. */
@@ -203,22 +203,34 @@ export function startWithRepairs<Settings extends NodeSettings, Started>(
   if (settings.autoRepair === false) return start(settings);
   return withStartSignal(host.clock, settings, (signal) => {
     const limited = { ...settings, signal, startTimeoutMs: undefined };
-    const readOwnIdentity = async (): Promise<Identity | null> => {
-      const stored = await readIntactIdentity(host.disk, settings.dataDir);
-      const token = settings.token ?? "quorate";
-      const clusterId = settings.clusterId ?? clusterIdOf(token);
-      const memberId =
-        stored === null
-          ? await idInState(machine, settings.name)
-          : readForming(settings) === null
-            ? await ownId(host.disk, settings, token)
-            : stored.memberId;
-      return memberId === undefined ? null : { clusterId, memberId };
-    };
     const openSeams = (id: NodeId): Promise<MemberSeams> => openNodeSeamsOn(host, { ...settings, id });
-    const context = { host, settings: limited, machine, readIdentity: readOwnIdentity, openSeams };
+    const context = {
+      host,
+      settings: limited,
+      machine,
+      readIdentity: () => readOwnIdentity(host.disk, settings, machine),
+      openSeams,
+    };
     return startRepaired(context, (repairs) => start(limited, repairs));
   });
+}
+
+/** Takes the ID from the state if the log has lost it. Null if neither has one. */
+async function readOwnIdentity(
+  disk: Disk,
+  settings: NodeSettings,
+  machine: RepairableState | null,
+): Promise<Identity | null> {
+  const stored = await readIntactIdentity(disk, settings.dataDir);
+  const token = settings.token ?? "quorate";
+  const clusterId = settings.clusterId ?? clusterIdOf(token);
+  const memberId =
+    stored === null
+      ? await idInState(machine, settings.name)
+      : readForming(settings) === null
+        ? await ownId(disk, settings, token)
+        : stored.memberId;
+  return memberId === undefined ? null : { clusterId, memberId };
 }
 
 /**
@@ -229,15 +241,22 @@ export function startWithRepairs<Settings extends NodeSettings, Started>(
 export async function makeWayForNewMember(
   host: Host,
   settings: NodeSettings,
-  other?: OtherData,
+  other?: OtherData & { readonly state: RepairableState },
 ): Promise<void> {
   const { disk } = host;
   const { dataDir } = settings;
   const forming = readForming(settings);
-  const identity = forming === null ? null : await readIntactIdentity(disk, dataDir);
-  if (forming === null || identity === null) return;
+  if (forming === null) return;
+  const isMarked = await removalMark(disk, dataDir).isSet();
+  const identity = await (isMarked
+    ? readOwnIdentity(disk, settings, other?.state ?? null)
+    : readIntactIdentity(disk, dataDir));
+  if (identity === null) return;
   const id = identity.memberId;
-  if (!(await isSetAside(disk, dataDir, id)) && !(await wasRemoved(host, settings, forming, identity)))
+  if (
+    !(await isSetAside(disk, dataDir, id)) &&
+    !(await wasRemoved(host, settings, forming, identity, isMarked))
+  )
     return;
   const paths = await setAside(disk, dataDir, id, other);
   settings.onEvent?.({ source: "member", event: { kind: "data-set-aside", paths } });
@@ -274,7 +293,16 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
   checkAnyPort({ ...wanted, namesToJoin: forming?.names ?? [] });
   const security = { tls: settings.tls ?? null, secret: settings.secret ?? null };
   const linkErrors = new LinkErrors();
-  let discovery: Discovery | null = null;
+  const isNew =
+    forming !== null &&
+    settings.id === undefined &&
+    (await readIntactIdentity(disk, settings.dataDir)) === null;
+  const passOn = (event: TransportEvent): void => {
+    linkErrors.note(event);
+    settings.onEvent?.({ source: "transport", event });
+    settings.tracer?.note({ source: "transport", event });
+  };
+  let guard: IdentityGuard | null = null;
   const transport = await TcpTransport.listen({
     clusterId,
     self: memberId,
@@ -292,15 +320,10 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
       ...(forming === null ? {} : pollingLimits),
       ...settings.linkLimits,
     },
+    isExpected: (peer, addresses) => guard?.isExpected(peer, addresses) ?? false,
     onEvent: (event) => {
-      linkErrors.note(event);
-      if (forming !== null && isMisdirected(event)) {
-        // A member that dials this address for its former owner shows that there is a cluster.
-        if (event.kind === "peer-refused") discovery?.mention((event.advertised ?? []).filter(isAddress));
-        return;
-      }
-      settings.onEvent?.({ source: "transport", event });
-      settings.tracer?.note({ source: "transport", event });
+      if (!guard?.take(event)) passOn(event);
+      else if (event.kind !== "refused-by-peer") linkErrors.note(event);
     },
   });
   const logPlace = LogStore.place(disk, settings.dataDir, {
@@ -311,7 +334,26 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     ...(settings.segmentBytes === undefined ? {} : { segmentBytes: settings.segmentBytes }),
   });
   const { advertised } = transport;
-  const links = { transport, troubles: linkErrors, advertised, isPortChosen: isAnyPort(wanted.listen) };
+  const discovery = openDiscovery(host, { ...settings, advertise: advertised }, forming?.names ?? [], {
+    clusterId,
+    memberId,
+  });
+  guard = new IdentityGuard({
+    ...{ id: memberId, isStatic: forming === null, transport, discovery, clock },
+    isNew: isNew || settings.origin !== undefined,
+    emit: (event) => settings.onEvent?.({ source: "member", event }),
+    async onRemoved(refusal) {
+      if (forming !== null) await removalMark(disk, settings.dataDir).set(refusal.text);
+      passOn(refusal);
+    },
+  });
+  const links = {
+    transport,
+    guard,
+    troubles: linkErrors,
+    advertised,
+    isPortChosen: isAnyPort(wanted.listen),
+  };
   const seams: MemberSeams = {
     id: memberId,
     clock,
@@ -323,23 +365,8 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     inquire: (address, question) => inquireOnce(host, { clusterId, ...security }, address, question),
   };
   if (forming === null) return seams;
-  const access = { ...settings, advertise: advertised };
-  const finding = await openDiscovery(host, access, forming, { clusterId, memberId }).catch(
-    async (error: unknown) => {
-      await transport.close();
-      throw error;
-    },
-  );
-  discovery = finding.discovery;
   const self = { id: memberId, name: settings.name, addresses: advertised, placement: forming.placement };
-  return { ...seams, forming: { ...forming, ...finding, self, record: joinRecord(disk, settings.dataDir) } };
-}
-
-/** Whether a dial has reached another member than it meant. Where addresses change hands, that is no mistake of the operator's. */
-function isMisdirected(event: TransportEvent): boolean {
-  if (event.kind === "dial-failed")
-    return event.cause === "refused" && /^this is member \d+, not/.test(event.text);
-  return (event.kind === "peer-refused" || event.kind === "refused-by-peer") && event.cause === "wrongTarget";
+  return { ...seams, forming: { ...forming, discovery, self, record: joinRecord(disk, settings.dataDir) } };
 }
 
 /** Every node polls every other one while a cluster forms. */

@@ -78,3 +78,21 @@ test("a start that waits ends on its timeout or signal, says why, and keeps its 
   const [first] = await Promise.all([start(0, settings), start(1, settings)]);
   assert.ok(record.includes(`"id":${first.id},`));
 });
+
+test("empty nodes do not bootstrap while a node with another secret is among their addresses", {
+  timeout: 60_000,
+}, async (context) => {
+  const { addresses, start } = await nodesFor(context);
+  await start(0, { peers: { n0: addresses[0] ?? "" }, secret: "the secret of the cluster" });
+  const settings = {
+    join: addresses,
+    bootstrapExpect: 2,
+    secret: "a secret with a typing error",
+    startTimeoutMs: 5000,
+  };
+  await Promise.all(
+    [1, 2].map((at) =>
+      assert.rejects(start(at, settings), /accepts connections, and may belong to a cluster/),
+    ),
+  );
+});

@@ -9,6 +9,7 @@ import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
+import { neighboursOperator } from "./operators/self-forming/neighbours.ts";
 import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
 import { runInvariants } from "./run/cluster-run.ts";
 import type { Workload } from "./run/round.ts";
@@ -42,6 +43,7 @@ export const allWorkloads: readonly Workload[] = [
   disasterOperator,
   authOperator,
   selfFormingOperator,
+  neighboursOperator,
   damageOperator,
 ];
 

@@ -75,6 +75,10 @@ export type Application = {
 export type Infrastructure = {
   /** Sets the `host:port` addresses that a name stands for. */
   publish(name: string, addresses: readonly string[]): void;
+  /** Makes every look-up of a name take this long. The host name `IP.test` stands for that IP address. */
+  delayLookUps(delayMs: number): void;
+  /** Starts a server that is not part of the cluster on a spare machine, which stays disabled. `stop` ends it. */
+  startOutsider(machine: ServerMachine, flags: ReadonlyMap<string, string>): void;
   /** Gives a machine a further IP address, which another machine may have had. */
   assignIp(machine: ServerMachine, ip: string): void;
   /** Partitions these machines from the others, until the returned function is called. */

@@ -1,6 +1,7 @@
 /** Whole servers in virtual time that all start with `--join`, and a client whose acknowledged writes must survive. */
 
 import assert from "node:assert/strict";
+import { test } from "node:test";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import type { Member, SourcedEvent } from "@quorate/member";
 import type { ListenToProcess } from "@quorate/sim";
@@ -13,6 +14,14 @@ type Machine = SimulatedTestbed["machines"][number];
 export const deadVoterMs = 4000;
 export const deadStandbyMs = 12_000;
 const shownEvents = new Set(["join-waiting", "autopilot", "data-set-aside", "membership", "quorum-lost"]);
+
+const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
+
+/** A test on a new cluster. `SEEDS=A-B` runs it with other seeds. */
+export function scenario(title: string, run: (cluster: SelfFormingCluster) => Promise<void>): void {
+  for (let seed = firstSeed; seed <= lastSeed; seed++)
+    test(`${title} (seed ${seed})`, { timeout: 120_000 }, () => new SelfFormingCluster(seed).run(run));
+}
 
 export class SelfFormingCluster {
   readonly testbed: SimulatedTestbed;
@@ -90,6 +99,16 @@ export class SelfFormingCluster {
       (flags.get("listen-peer-urls") ?? "").slice("http://".length),
     );
     this.testbed.publish("peers", addresses);
+  }
+
+  /** Replaces `--join` with a static member list. */
+  makeStatic(names: string): void {
+    const founders = this.machines(names);
+    for (const { flags, peerUrl } of founders) {
+      for (const flag of flags.keys()) if (/join|bootstrap|autopilot/.test(flag)) flags.delete(flag);
+      flags.set("initial-cluster", founders.map((one) => `${one.name}=${one.peerUrl}`).join());
+      flags.set("initial-advertise-peer-urls", peerUrl);
+    }
   }
 
   start(names: string): void {

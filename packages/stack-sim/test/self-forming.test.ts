@@ -1,16 +1,8 @@
 /** Ways in which clusters that form and heal by themselves have failed elsewhere. `SEEDS=A-B` runs each with other seeds. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { failureTolerance } from "@quorate/member";
-import { deadStandbyMs, deadVoterMs, SelfFormingCluster } from "./self-forming-cluster.ts";
-
-const [firstSeed = 1, lastSeed = firstSeed] = (process.env["SEEDS"] ?? "1").split("-").map(Number);
-
-function scenario(title: string, run: (cluster: SelfFormingCluster) => Promise<void>): void {
-  for (let seed = firstSeed; seed <= lastSeed; seed++)
-    test(`${title} (seed ${seed})`, { timeout: 120_000 }, () => new SelfFormingCluster(seed).run(run));
-}
+import { deadStandbyMs, deadVoterMs, type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
 function toleranceOf({ leader }: SelfFormingCluster): number | null {
   return leader === undefined ? null : failureTolerance(leader.health());
@@ -223,11 +215,7 @@ scenario("a second node with a running member's name waits, and says why", async
 scenario("a static cluster admits nobody, until its members are restarted with --join", async (cluster) => {
   const founders = cluster.machines("abc");
   const selfForming = founders.map(({ flags }) => new Map(flags));
-  for (const { flags, peerUrl } of founders) {
-    for (const flag of flags.keys()) if (/join|bootstrap|autopilot/.test(flag)) flags.delete(flag);
-    flags.set("initial-cluster", founders.map((one) => `${one.name}=${one.peerUrl}`).join());
-    flags.set("initial-advertise-peer-urls", peerUrl);
-  }
+  cluster.makeStatic("abc");
   await cluster.form("abc");
   cluster.publish("abcdef");
   cluster.start("def");

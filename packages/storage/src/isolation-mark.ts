@@ -1,10 +1,9 @@
 /**
- * The isolation mark: a file beside the log of a member that an operator isolated. Only its existence matters; its text
- * (who isolated the member, and when) is informational.
+ * Marks: files beside the log of a member that was isolated or removed. Only their existence matters; their text is informational.
  */
 
 import { type Disk, DiskError, joinPath } from "./disk/disk.ts";
-import { isolatedName } from "./layout.ts";
+import { isolatedName, removedName } from "./layout.ts";
 
 /** Records across restarts that a member is isolated. */
 export type IsolationMark = {
@@ -17,9 +16,18 @@ export type IsolationMark = {
 
 /** The mark in a member's log directory. */
 export function isolationMark(disk: Disk, directory: string): IsolationMark {
-  const path = joinPath(directory, isolatedName);
+  return mark(disk, directory, isolatedName);
+}
+
+/** Records that a member has had proof of its removal. @internal */
+export function removalMark(disk: Disk, directory: string): IsolationMark {
+  return mark(disk, directory, removedName);
+}
+
+function mark(disk: Disk, directory: string, name: string): IsolationMark {
+  const path = joinPath(directory, name);
   return {
-    isSet: async () => (await unless("not-found", disk.list(directory)))?.includes(isolatedName) ?? false,
+    isSet: async () => (await unless("not-found", disk.list(directory)))?.includes(name) ?? false,
     async set(text) {
       const file = await unless("exists", disk.open(path, "create"));
       if (file !== null) {

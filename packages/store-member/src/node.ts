@@ -113,13 +113,13 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
   await checkWhole(disk, dataDir, restored !== null || (await readIntactIdentity(disk, walDir)) !== null);
   const names = namesToJoin(given.join);
   const settings = { ...given, ...restored, ...(names === null ? {} : { join: names }) };
+  const state = repairableState(host, dataDir, settings);
   // A server keeps the registry's journal beside the state.
   await makeWayForNewMember(
     host,
     { ...settings, dataDir: walDir },
-    { directory: dataDir, names: ["state", "registry"] },
+    { directory: dataDir, names: ["state", "registry"], state },
   );
-  const state = repairableState(host, dataDir, settings);
   const storeMember = await startWithRepairs(
     host,
     { ...settings, dataDir: walDir },

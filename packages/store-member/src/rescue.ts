@@ -17,7 +17,7 @@ import {
   type Survey,
   survey,
 } from "@quorate/member";
-import { isNewcomerAt, type NodeSettings, readMemberIdentityOn } from "@quorate/member/node";
+import { findRunningMember, type NodeSettings, readMemberIdentityOn } from "@quorate/member/node";
 import { DiskError, type HostDisk, type Identity, joinPath, LogStore, nodeSha256 } from "@quorate/storage";
 import { Store, StoreMachine } from "@quorate/store";
 import { isPortOpen } from "@quorate/transport";
@@ -212,19 +212,26 @@ export async function forceNewCluster(
 export async function forceNewClusterOn(
   host: StoreHost,
   place: SurvivorPlace & Pick<NewClusterSettings, "bumpRevision">,
-  access: Pick<NodeSettings, "tls" | "secret"> = {},
+  access: Pick<NodeSettings, "tls" | "secret" | "advertise"> & { readonly join?: readonly string[] } = {},
 ): Promise<StoreRescueReport | null> {
   const { disk } = host;
   const hasData = (await readMemberIdentityOn(disk, logOf(place))) !== null;
   if (!hasData || (await disk.list(place.dataDir)).includes(forcedName)) return null;
   const report = await withSurvivor(host, place, async (identity, log) => {
     const found = await surveyOpen(host, place, identity, log);
-    for (const living of await answeringMembersOn(host, found)) {
-      // A node that has lost its data and waits to join is no longer that member.
-      if (await isNewcomerAt(host, access, identity, living.address)) continue;
+    const others = found.members.filter(({ id }) => id !== identity.memberId);
+    const running = await findRunningMember(
+      host,
+      access,
+      identity,
+      others.flatMap(({ addresses }) => addresses),
+    );
+    if (running !== null) {
+      const name =
+        others.find(({ addresses }) => addresses.includes(running))?.name ?? "found through --join";
       throw definiteError(
         "refused",
-        `cannot force a new cluster while another member may be running: there is a response from ${living.address} (${living.name}). If a majority is running, start this member normally; otherwise stop the others first`,
+        `cannot force a new cluster while another member may be running: there is a response from ${running} (${name}). If a majority is running, start this member normally; otherwise stop the others first`,
       );
     }
     if (found.self === null)

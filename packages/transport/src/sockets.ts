@@ -2,19 +2,43 @@
  * The socket seam: plain TCP as `node:net` provides it. The simulator replaces it with streams in virtual time. TLS always uses Node's.
  */
 
-import { connect, createServer, type Server, type Socket } from "node:net";
+import { lookup } from "node:dns/promises";
+import { connect, createServer, isIP, type LookupFunction, type Server, type Socket } from "node:net";
 import type { HostPort } from "./address.ts";
+
+/** Where to connect. With `ips`, the host is not resolved again. */
+export type Destination = HostPort & { readonly ips?: readonly string[] };
 
 /** Opens and accepts TCP connections. */
 export type Sockets = {
   /** Begins to connect. The socket emits `connect`, after calling `onConnect`, or `error`. */
-  connect(to: HostPort, onConnect?: () => void): Socket;
+  connect(to: Destination, onConnect?: () => void): Socket;
+  /** The IP addresses of a host name. Rejects with the code `ENOTFOUND` if it has none. If absent, `connect` resolves names. */
+  lookUp?(host: string): Promise<readonly string[]>;
   /** Creates a server that is not listening yet. */
   createServer(options?: { readonly allowHalfOpen?: boolean; readonly noDelay?: boolean }): Server;
 };
 
 /** The operating system's sockets. */
 export const nodeSockets: Sockets = {
-  connect: ({ host, port }, onConnect) => connect({ host, port }, onConnect),
+  connect: (to, onConnect) => connect(connectOptions(to), onConnect),
+  lookUp: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
   createServer: (options) => createServer(options),
 };
+
+/** The options with which `node:net` and `node:tls` try the addresses of a destination in turn. */
+export function connectOptions({
+  host,
+  port,
+  ips = [],
+}: Destination): HostPort & { lookup?: LookupFunction } {
+  const found = ips.map((address) => ({ address, family: isIP(address) }));
+  const [first] = found;
+  if (first === undefined) return { host, port };
+  return {
+    host,
+    port,
+    lookup: (_host, { all }, done) =>
+      queueMicrotask(() => (all === true ? done(null, found) : done(null, first.address, first.family))),
+  };
+}

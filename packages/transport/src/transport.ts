@@ -110,7 +110,7 @@ export type Transport = {
   note(peer: NodeId, type: MessageType, bytes: Uint8Array): void;
   /** Sets the other members. Links to members that are not listed are closed; an entry for this member is ignored. */
   setPeers(peers: PeerAddresses): void;
-  /** Dials a known peer at the addresses where it was just found. Absent in transports whose members cannot move. */
+  /** Dials a known peer at the addresses where it was just found, unless it is connected. Absent in transports whose members cannot move. */
   locate?(peer: NodeId, addresses: readonly string[]): void;
   /** The addresses at which a peer is dialed now. Absent where `locate` is. */
   addressesOf?(peer: NodeId): readonly string[];

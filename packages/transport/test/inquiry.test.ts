@@ -133,7 +133,12 @@ describe("inquiries", () => {
       const answer = ask(one.address, { clock });
       await eventually(() => asked === 1);
       clock.advance(3000);
-      assert.deepEqual(await answer, { ok: false, cause: null, text: "no response within 3000 ms" });
+      assert.deepEqual(await answer, {
+        ok: false,
+        cause: null,
+        contact: "stalled",
+        text: "no response within 3000 ms",
+      });
       const dialer = await dial();
       dialer.socket.write(inquiry());
       await eventually(() => asked === 2);

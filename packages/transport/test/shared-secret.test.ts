@@ -35,6 +35,22 @@ test("a member with the secret is followed to its new address", { timeout: 30_00
   assert.doesNotMatch(inspect(one.tcp, { depth: 6 }), /secret of these/);
 });
 
+test("a second process with a connected member's ID is refused, and gets none of its messages", {
+  timeout: 30_000,
+}, async (context) => {
+  const network = networkFor(context);
+  const one = await network.add(1, { secret, followsMoves: true });
+  const two = await network.add(2, { secret });
+  one.transport.setPeers(network.addresses());
+  await eventually(() => one.transport.stats(2)?.connected === true);
+  const copy = await networkFor(context).add(2, { secret, incarnation: 99 });
+  copy.transport.setPeers(network.addresses());
+  await eventually(() => copy.of("refused-by-peer").some(({ cause }) => cause === "identity"));
+  one.transport.send([heartbeat(1, 2, 0)]);
+  await eventually(() => two.messages.length === 1);
+  assert.deepEqual(one.tcp.addressesOf(2), [two.address]);
+});
+
 for (const [what, other] of [
   ["another secret", { secret: "the secret of somebody else" }],
   ["no secret", {}],
@@ -83,6 +99,7 @@ test("a server with a certificate in place of the secret gets no question", {
   assert.deepEqual(response, {
     ok: false,
     cause: null,
+    contact: "rejected",
     text: "the peer uses a certificate, not the shared secret",
   });
   assert.equal(received, 0);

@@ -204,7 +204,7 @@ function listenAddress(urls: readonly string[]): string {
 }
 
 /** `host:port` of a member's URL. */
-function peerAddress(url: string): string {
+export function peerAddress(url: string): string {
   const match = /^https?:\/\/([^/?#@]+:\d+)\/?$/.exec(url);
   if (match === null)
     throw new Error(`"${url}" is not a peer URL; give http://host:port or https://host:port`);

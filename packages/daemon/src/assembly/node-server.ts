@@ -26,7 +26,7 @@ import {
   startStoreMemberOn,
 } from "@quorate/store-member/node";
 import { assembleServer, type MemberWiring, type StartedMember } from "./assemble-server.ts";
-import { memberSettings, peerAccess, withOwnHost } from "./member-settings.ts";
+import { memberSettings, peerAccess, peerAddress, withOwnHost } from "./member-settings.ts";
 import { serverSettingNames } from "./setting-names.ts";
 
 /**
@@ -117,13 +117,17 @@ async function applyForceNewCluster(host: StoreHost, settings: ServerSettings, l
       bumpRevision,
       ...(walDir === null ? {} : { walDir }),
     },
-    peerAccess(settings),
+    {
+      ...peerAccess(settings),
+      advertise: settings.advertisePeerUrls.map(peerAddress),
+      join: settings.join ?? [],
+    },
   );
   log(
     "new-cluster-forced",
     made === null
       ? "no new cluster was created: the data directory is empty, or an earlier start created it. Remove --force-new-cluster; the flag takes effect again only after a start without it"
-      : `a new cluster was created from the data of ${made.self.name}, which is its only member, with all entries up to ${made.index - 1}. ${settings.join === undefined ? "Add the others with quorate member add and empty data directories" : "The others join by themselves"}, and remove --force-new-cluster`,
+      : `a new cluster was created from the data of ${made.self.name}, which is its only member, with all entries up to ${made.index - 1}. ${settings.join === undefined ? "Add the others with quorate member add and empty data directories" : "Start the others with empty data directories"}, and remove --force-new-cluster`,
   );
   if (made === null) return;
   log(

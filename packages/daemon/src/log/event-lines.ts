@@ -125,6 +125,7 @@ const memberLines: Table<EventOf<"member">> = {
     const text = `membership: ${message}`;
     if (step === "removed") return ["removed", text, { step }];
     if (step === "other-birth") return ["peer-other-incarnation", text, { step, peer: nameOf(peer) }];
+    if (step === "identity-conflict") return [step, `identity conflict: ${message}`, { error: message }];
     if (step === "moved" || step === "publish")
       return ["membership-conflict", text, { step, error: message }];
     return ["membership-step", text, { step }];

@@ -139,6 +139,17 @@ export const quorateProblems: Problems = {
       "quorate member update ID --peer-urls URL   # for an address that has changed",
     ],
   },
+  "identity-conflict": {
+    rule: "wrong-cluster",
+    severity: "critical",
+    title: "reports a copy of a member, or a second cluster",
+    cause:
+      "a data directory was cloned, another cluster uses an address in --join, or a new cluster was forced beside this one",
+    remedy: () => [
+      "quorate endpoint status -w table --endpoints ADDRESS   # on each side: compare the members and revisions",
+      "stop the copy or the unwanted cluster, or correct --join. Keep its data directories until you know that no write in them is needed",
+    ],
+  },
   "member-list-conflict": {
     rule: "peer-address",
     severity: "warning",

@@ -97,6 +97,7 @@ const meanings: Meanings = {
   "member-added": (field) => as("member-added", { peer: field("peer"), detail: field("peerId") }),
   "member-removed": (field) => as("member-removed", { peer: field("peer"), detail: field("peerId") }),
   "membership-conflict": (field) => problem("member-list-conflict", field("error")),
+  "identity-conflict": (field) => problem("identity-conflict", field("error")),
   "peer-other-incarnation": (field) =>
     as("wrong-cluster", { peer: field("peer"), detail: "data from another bootstrap of this cluster" }),
   removed: () => as("removed", { detail: "removed" }),

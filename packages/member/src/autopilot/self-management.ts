@@ -7,6 +7,7 @@ import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/pe
 import { stepDown } from "../cluster/step-down.ts";
 import { pause } from "../cluster/waiting.ts";
 import type { Discovery } from "../forming/discovery.ts";
+import type { IdentityGuard } from "../forming/identity-guard.ts";
 import { type Admitted, decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { describeMembership, Presence } from "../forming/presence.ts";
 import type { Forming } from "../forming/settings.ts";
@@ -25,23 +26,43 @@ const handoverAttempts = 10;
 export class SelfManagement implements Management {
   isStopping = false;
   private readonly deps: ManagementDeps;
+  private readonly guard: IdentityGuard | null;
   private heard = { messages: 0, atMs: 0 };
   /** Null for a static member. */
-  private readonly parts: { discovery: Discovery; autopilot: Autopilot; presence: Presence } | null = null;
+  private readonly parts: { autopilot: Autopilot; presence: Presence } | null = null;
 
-  constructor(deps: ManagementDeps, forming: SelfForming | null) {
+  constructor(deps: ManagementDeps, forming: SelfForming | null, guard: IdentityGuard | null) {
     this.deps = deps;
-    if (forming === null) return;
+    this.guard = guard;
+    const { replica, incarnationGuard, node, conditions } = deps.engine;
+    guard?.start(() => ({
+      roster: replica.roster,
+      incarnation: incarnationGuard.incarnation,
+      lastIndex: node.lastIndex,
+      hasLeader: node.lead !== none,
+      hasLostQuorum: conditions.hasLostQuorum,
+    }));
+    if (forming === null || guard === null) return;
     const { self, discovery, timing, expect } = forming;
     this.parts = {
-      discovery,
       autopilot: new Autopilot({ ...deps, timing, voters: expect === "all" ? 0 : expect }),
-      presence: new Presence({ engine: deps.engine, self, discovery, register: () => this.register(self) }),
+      presence: new Presence({
+        engine: deps.engine,
+        self,
+        discovery,
+        guard,
+        register: () => this.register(self),
+      }),
     };
   }
 
   poll(nowMs: number): void {
     if (this.isStopping) return;
+    const { engine } = this.deps;
+    if (!engine.conditions.isIsolated)
+      this.guard
+        ?.poll()
+        ?.catch((error: unknown) => engine.fail("this member could not check its identity", error));
     this.parts?.autopilot.poll();
     this.parts?.presence.poll();
     if (this.parts !== null) this.watchLeader(nowMs);
@@ -65,8 +86,8 @@ export class SelfManagement implements Management {
     const question = decodeQuestion(bytes);
     if (question === null) return null;
     if (question.ask === "status") {
-      this.parts?.discovery.mention(question.at.slice(0, 1));
-      return encodeMessage(describeMembership(this.deps.engine, question.id));
+      const status = describeMembership(this.deps.engine, question);
+      return encodeMessage(this.guard?.answer(question, status) ?? status);
     }
     if (this.parts === null) throw staticMember("this member");
     if (this.deps.engine.conditions.hasLostQuorum) {

@@ -4,10 +4,19 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { InquiryResponse } from "@quorate/transport";
+import type { InquiryResponse, RefusalCauseName } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { FormatError } from "../format.ts";
-import { addressesPolledMax, decodeStatus, encodeMessage, type Question, type Status } from "./messages.ts";
+import { clusterIdOf } from "../identity.ts";
+import { type FoundMember, isOtherIncarnation, isUnrelated } from "./affiliation.ts";
+import {
+  addressesPolledMax,
+  decodeStatus,
+  encodeMessage,
+  type Question,
+  type Scope,
+  type Status,
+} from "./messages.ts";
 
 /** Returns the `host:port` addresses that a name stands for. `port` applies if the name has none. Rejects if there are none. */
 export type ResolveName = (name: string, port: number) => Promise<readonly string[]>;
@@ -18,21 +27,27 @@ export type DiscoveryDeps = {
   readonly self: { readonly id: NodeId; readonly addresses: readonly string[] };
   readonly resolve: ResolveName;
   readonly inquire: (address: string, question: Uint8Array, timeoutMs: number) => Promise<InquiryResponse>;
-  readonly clock: Pick<MemberClock, "now">;
+  readonly close: () => void;
+  readonly clock: MemberClock;
+  /** A random number, by which this process recognizes its own responses. */
+  readonly process: number;
 };
 
 /** An address, or a name, that gave no status. */
 export type Failure = {
   readonly address: string;
   readonly text: string;
-  /** Something that speaks the peer protocol is there, and may belong to a cluster. */
-  readonly isRefusal: boolean;
+  /** Null if nobody is there. Otherwise a process has accepted the connection, and may belong to a cluster. */
+  readonly cause: RefusalCauseName | "stalled" | "rejected" | null;
 };
 
 /** The result of asking everybody once. */
 export type Poll = {
   /** The other nodes, by the address at which each responded. */
   readonly statuses: ReadonlyMap<string, Status>;
+  /** The same for nodes of another cluster incarnation, or with unrelated names. Their contacts are not followed. */
+  readonly foreign: ReadonlyMap<string, Status>;
+  readonly scope: Scope;
   readonly failures: readonly Failure[];
   /** For each address that the names stand for, the node that responded there, or null. A name without addresses counts as one. */
   readonly named: readonly (NodeId | null)[];
@@ -42,22 +57,36 @@ const statusTimeoutMs = 1000;
 /** Longer than the leader needs for a membership change, and shorter than the time after which a member drops the inquiry. */
 const joinTimeoutMs = 3000;
 const resolveEveryMs = 1000;
+/** How long a poll waits for the name server before it uses the previous addresses. */
+const resolvePatienceMs = 200;
 /** How long an address that no name stands for is polled after it was last mentioned. */
 const forgetAfterMs = 10_000;
 
 export class Discovery {
   /** The addresses of the nodes that responded to the last poll. */
   contacts: readonly string[] = [];
+  readonly process: number;
   private readonly deps: DiscoveryDeps;
   private readonly mentionedAtMs = new Map<string, number>();
-  private resolved: { readonly addresses: readonly string[]; readonly failures: readonly Failure[] } = {
-    addresses: [],
-    failures: [],
-  };
+  private scope: Scope;
+  private unresolved: readonly Failure[] = [];
   private resolvedAtMs = Number.NEGATIVE_INFINITY;
+  private resolving: Promise<void> | null = null;
 
   constructor(deps: DiscoveryDeps) {
     this.deps = deps;
+    this.process = deps.process;
+    this.scope = { names: clusterIdOf(deps.names.toSorted().join()).toString(16), addresses: [] };
+  }
+
+  close(): void {
+    this.deps.close();
+  }
+
+  /** The scope as last resolved. A requester that finds it out of date gets a newer one when it polls again. */
+  refreshedScope(): Scope {
+    void this.resolve();
+    return this.scope;
   }
 
   /** Includes addresses in the next polls. */
@@ -71,19 +100,21 @@ export class Discovery {
         mentionedAtMs.set(address, nowMs);
   }
 
-  /** Never rejects. `onStatus` gets each response as it arrives. */
-  async poll(onStatus?: (status: Status) => void): Promise<Poll> {
+  /** Never rejects. `incarnation` is this node's cluster incarnation, if it has one. `onStatus` gets each response as it arrives. */
+  async poll(incarnation: number | null = null, onStatus?: (status: Status) => void): Promise<Poll> {
     const { self } = this.deps;
     await this.resolve();
     this.mention([]);
-    const { addresses: named, failures: unresolved } = this.resolved;
+    const { scope, unresolved } = this;
+    const named = scope.addresses;
     const statuses = new Map<string, Status>();
+    const foreign = new Map<string, Status>();
     const failures = [...unresolved];
     const responders = new Map(self.addresses.map((address) => [address, self.id]));
     const targets = [...new Set([...named, ...this.mentionedAtMs.keys()])].filter(
       (one) => !responders.has(one),
     );
-    const question = { ask: "status", id: self.id, at: self.addresses } as const;
+    const question = this.question(self.addresses, incarnation);
     const results = await Promise.all(
       targets.map(async (address) => {
         const result = await this.ask(address, question, decodeStatus);
@@ -93,26 +124,43 @@ export class Discovery {
     );
     for (const [at, result] of results.entries()) {
       const address = targets[at] as string;
-      if ("isRefusal" in result) {
-        if (result.isRefusal || named.includes(address)) failures.push(result);
+      if ("cause" in result) {
+        if (result.cause !== null || named.includes(address)) failures.push(result);
         continue;
       }
       responders.set(address, result.node.id);
-      if (result.node.id === self.id) continue;
+      const member = result.stage === "member" ? result : null;
+      if (result.node.id === self.id && (member === null || member.process === this.process)) continue;
+      if (isOtherIncarnation(incarnation, member?.incarnation) || isUnrelated(scope, result)) {
+        foreign.set(address, result);
+        continue;
+      }
       statuses.set(address, result);
       this.mention([address, ...result.contacts]);
     }
     this.contacts = [
-      ...new Set([...statuses.values()].flatMap(({ node }) => node.addresses.slice(0, 1))),
+      ...new Set([...statuses].map(([address, { node }]) => node.addresses[0] ?? address)),
     ].slice(0, addressesPolledMax);
     const counted = withoutUnusedFamily(named, (address) => responders.has(address));
     return {
-      statuses,
+      ...{ statuses, foreign, scope },
       failures: failures.filter(
-        ({ address, isRefusal }) => isRefusal || counted.includes(address) || !named.includes(address),
+        ({ address, cause }) => cause !== null || counted.includes(address) || !named.includes(address),
       ),
       named: [...counted.map((address) => responders.get(address) ?? null), ...unresolved.map(() => null)],
     };
+  }
+
+  /** Requests the status at addresses that the names have not led to. Neither side learns a contact from that. Never rejects. */
+  async probe(
+    addresses: readonly string[],
+    incarnation: number | null,
+  ): Promise<Map<string, Status | Failure>> {
+    const question = this.question([], incarnation);
+    const responses = [...new Set(addresses)].map(
+      async (address) => [address, await this.ask(address, question, decodeStatus)] as const,
+    );
+    return new Map(await Promise.all(responses));
   }
 
   /** Never rejects. */
@@ -123,35 +171,61 @@ export class Discovery {
   ): Promise<Value | Failure> {
     const timeoutMs = question.ask === "join" ? joinTimeoutMs : statusTimeoutMs;
     const response = await this.deps.inquire(address, encodeMessage(question), timeoutMs);
-    if (!response.ok) return { address, text: response.text, isRefusal: response.cause !== null };
+    if (!response.ok)
+      return { address, text: response.text, cause: response.cause ?? response.contact ?? null };
     try {
       return decode(response.bytes);
     } catch (error) {
       if (!(error instanceof FormatError)) throw error;
-      return { address, text: error.message, isRefusal: true };
+      return { address, text: error.message, cause: "rejected" };
     }
   }
 
-  /** One name at a time, because a look-up occupies a thread that the log's writes need too. */
+  private question(at: readonly string[], incarnation: number | null): Question {
+    const { self, process } = this.deps;
+    return { ask: "status", id: self.id, at, process, ...(incarnation !== null && { incarnation }) };
+  }
+
   private async resolve(): Promise<void> {
-    const { names, port, resolve, clock } = this.deps;
+    const { clock } = this.deps;
     if (clock.now() - this.resolvedAtMs < resolveEveryMs) return;
+    this.resolving ??= this.resolveNames().finally(() => (this.resolving = null));
+    if (!Number.isFinite(this.resolvedAtMs)) return this.resolving;
+    const late = Promise.withResolvers<void>();
+    await Promise.race([this.resolving, late.promise]).finally(
+      clock.setTimer(late.resolve, resolvePatienceMs),
+    );
+  }
+
+  /** Node gives look-ups at most half of the threads that the log's writes use too. */
+  private async resolveNames(): Promise<void> {
+    const { names, port, resolve, clock } = this.deps;
     const addresses = new Set<string>();
     const failures: Failure[] = [];
-    for (const name of names) {
-      try {
-        const found = await resolve(name, port);
-        if (addresses.size + found.length > addressesPolledMax)
-          throw new Error(`the names stand for more than ${addressesPolledMax} addresses`);
-        for (const address of found) addresses.add(address);
-      } catch (error) {
-        const text = error instanceof Error ? error.message : String(error);
-        failures.push({ address: name, text, isRefusal: false });
-      }
+    const results = await Promise.all(
+      names.map((name) => resolve(name, port).catch((error: unknown) => (error as Error).message)),
+    );
+    for (const [at, found] of results.entries()) {
+      const fail = (text: string): void =>
+        void failures.push({ address: names[at] as string, text, cause: null });
+      if (typeof found === "string") fail(found);
+      else if (addresses.size + found.length > addressesPolledMax)
+        fail(`the names stand for more than ${addressesPolledMax} addresses`);
+      else for (const address of found) addresses.add(address);
     }
-    this.resolved = { addresses: [...addresses], failures };
+    this.scope = { ...this.scope, addresses: [...addresses] };
+    this.unresolved = failures;
     this.resolvedAtMs = clock.now();
   }
+}
+
+/** The members among responses, each with the address at which it responded. */
+export function membersAmong(
+  responses: Iterable<readonly [string, Status | Failure]>,
+): readonly FoundMember[] {
+  return [...responses].flatMap(([address, one]) =>
+    "stage" in one && one.stage === "member" ? [{ ...one, address }] : [],
+  );
 }
 
 /** Hosts often have both an IPv4 and an IPv6 address, and listen on one. The others would count as silent nodes. */

@@ -15,9 +15,24 @@ export const addressesPolledMax = 128;
 export const votersMax = 9;
 
 /** Earlier releases take an inquiry with a field `addresses` for a look-up, and reject all others. */
-export type Question =
-  | { readonly ask: "status"; readonly id: NodeId; readonly at: readonly string[] }
-  | { readonly ask: "join"; readonly candidate: Candidate };
+export type Question = StatusQuestion | { readonly ask: "join"; readonly candidate: Candidate };
+
+/** Here and in the statuses, earlier releases omit the optional fields. */
+export type StatusQuestion = {
+  readonly ask: "status";
+  readonly id: NodeId;
+  /** Where the requester wants to be polled in return. Empty if its names to join have not led it here. */
+  readonly at: readonly string[];
+  /** The requester's cluster incarnation, and the random number of its process. */
+  readonly incarnation?: number;
+  readonly process?: number;
+};
+
+/** A hash of a node's names to join, and the addresses that they stand for. */
+export type Scope = { readonly names: string; readonly addresses: readonly string[] };
+
+/** Whether a process uses its ID, is still checking that no other does, or has found one that does. */
+export type Claim = "held" | "pending" | "copy";
 
 /** The status of a node that has no data. */
 export type NewcomerStatus = {
@@ -30,6 +45,7 @@ export type NewcomerStatus = {
   readonly hasSeenCluster: boolean;
   /** Other nodes that it is in contact with. */
   readonly contacts: readonly string[];
+  readonly scope?: Scope;
 };
 
 /** The status of a member, with or without a leader. */
@@ -41,6 +57,14 @@ export type MemberStatusResponse = {
   /** Whether the requester was removed from the cluster. */
   readonly isRemoved: boolean;
   readonly contacts: readonly string[];
+  /** Absent for a static member. */
+  readonly scope?: Scope;
+  readonly incarnation?: number;
+  readonly process?: number;
+  readonly claim?: Claim;
+  readonly hasLeader?: boolean;
+  /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
+  readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
 
 export type Status = NewcomerStatus | MemberStatusResponse;
@@ -64,16 +88,24 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
   if (fields.ask === undefined) return null;
   if (fields.ask === "join") return { ask: "join", candidate: candidateOf(fields.candidate) };
   check(fields.ask === "status", "question");
-  return { ask: "status", id: idOf(fields.id), at: addressesOf(fields.at) };
+  return { ask: "status", id: idOf(fields.id), at: addressesOf(fields.at), ...processOf(fields) };
 }
 
 /** @throws FormatError */
 export function decodeStatus(bytes: Uint8Array): Status {
-  const { stage, node, contacts, founding, isRemoved, expect, vote, hasSeenCluster } = parse(bytes);
-  const common = { contacts: addressesOf(contacts) };
+  const fields = parse(bytes);
+  const { stage, node, contacts, scope, expect, vote, hasSeenCluster } = fields;
+  const common = { contacts: addressesOf(contacts), ...(scope !== undefined && { scope: scopeOf(scope) }) };
   if (stage === "member") {
-    const own = founding === null ? null : foundingOf(founding);
-    return { ...common, stage, node: locationOf(node), founding: own, isRemoved: isRemoved === true };
+    const { founding, isRemoved, hasLeader, claim = "held", requester } = fields;
+    check(claim === "held" || claim === "pending" || claim === "copy", "claim");
+    return {
+      ...{ ...common, ...processOf(fields), stage, claim, node: locationOf(node) },
+      ...(requester !== undefined && { requester: requesterOf(requester) }),
+      founding: founding === null ? null : foundingOf(founding),
+      isRemoved: isRemoved === true,
+      hasLeader: hasLeader === true,
+    };
   }
   check(stage === "newcomer", "stage");
   const state = { expect: wholeOf(expect), vote: voteOf(vote), hasSeenCluster: hasSeenCluster === true };
@@ -100,6 +132,25 @@ function parse(bytes: Uint8Array): Fields {
   } catch (error) {
     throw error instanceof SyntaxError ? new FormatError("the message is not JSON") : error;
   }
+}
+
+function processOf({ incarnation, process }: Fields): Pick<StatusQuestion, "incarnation" | "process"> {
+  return {
+    ...(incarnation !== undefined && { incarnation: wholeOf(incarnation) }),
+    ...(process !== undefined && { process: wholeOf(process) }),
+  };
+}
+
+function scopeOf(value: unknown): Scope {
+  const { names, addresses } = fieldsOf(value);
+  check(typeof names === "string", "scope");
+  return { names, addresses: addressesOf(addresses) };
+}
+
+function requesterOf(value: unknown): NonNullable<MemberStatusResponse["requester"]> {
+  const { name, addresses, acknowledged } = fieldsOf(value);
+  check(typeof name === "string", "name");
+  return { name, addresses: addressesOf(addresses), acknowledged: wholeOf(acknowledged) };
 }
 
 function voteOf(value: unknown): Vote {

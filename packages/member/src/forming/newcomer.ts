@@ -11,8 +11,9 @@ import { randomIncarnation } from "../cluster/bootstrap.ts";
 import { definiteError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
+import { chooseCluster } from "./affiliation.ts";
 import { advance, type Founding, noVote, type Vote } from "./agreement.ts";
-import type { Discovery, Failure, Poll } from "./discovery.ts";
+import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import {
   type Admitted,
   decodeAdmitted,
@@ -36,7 +37,7 @@ export type NewcomerDeps = {
   readonly random: Random;
   readonly signal: AbortSignal | undefined;
   /** Called when the reason for waiting has lasted for a moment, and again at intervals. */
-  readonly onWaiting: (reason: string) => void;
+  readonly onWaiting: (reason: string, isConflict: boolean) => void;
 };
 
 /** The pause between polls per address, while progress is possible and while it is not. */
@@ -63,6 +64,8 @@ export class Newcomer {
   private quorumSinceMs: number | null = null;
   private startedAtMs = 0;
   private leadAtMs = 0;
+  /** The latest reason for waiting that was an identity conflict. */
+  private conflict = "";
   private reported = { reason: "", atMs: 0 };
 
   constructor(deps: NewcomerDeps) {
@@ -76,7 +79,15 @@ export class Newcomer {
     const { self, discovery } = this.deps;
     if (vote === null || question.ask !== "status") return null;
     discovery.mention(question.at.slice(0, 1));
-    return { stage: "newcomer", node: self, expect, vote, hasSeenCluster, contacts: discovery.contacts };
+    return {
+      stage: "newcomer",
+      node: self,
+      expect,
+      vote,
+      hasSeenCluster,
+      contacts: discovery.contacts,
+      scope: discovery.refreshedScope(),
+    };
   }
 
   /**
@@ -120,12 +131,16 @@ export class Newcomer {
     this.vote = vote;
   }
 
-  /** Returns the entrance, the reason for waiting, or null if no member has responded. */
-  private async join({ statuses }: Poll): Promise<Entrance | string | null> {
+  /** Returns the entrance, the reason for waiting, or null if no member of its cluster has responded. */
+  private async join({ statuses, foreign, scope }: Poll): Promise<Entrance | string | null> {
     const { self, discovery, record, random } = this.deps;
-    const members = [...statuses].flatMap(([address, status]) =>
-      status.stage === "member" ? [{ address, ...status }] : [],
-    );
+    const found = membersAmong([...statuses, ...foreign]);
+    const members = chooseCluster({ ...self, scope, mayBootstrap: this.deps.expect !== 0 }, found);
+    if (typeof members === "string") {
+      this.quorumSinceMs = null;
+      this.conflict = members;
+      return members;
+    }
     if (members.length === 0) return null;
     this.hasSeenCluster = true;
     this.quorumSinceMs = null;
@@ -141,9 +156,7 @@ export class Newcomer {
     // The first one might be cut off from the leader.
     const { address } = members[random.below(members.length)] as (typeof members)[number];
     const response = await discovery.ask(address, { ask: "join", candidate: self }, decodeAdmitted);
-    return "isRefusal" in response
-      ? `the member at ${address} cannot add this node: ${response.text}`
-      : response;
+    return "cause" in response ? `the member at ${address} cannot add this node: ${response.text}` : response;
   }
 
   /** Takes one step of the agreement. Returns the founding if this node is a founder, or else the reason for waiting. */
@@ -208,13 +221,13 @@ export class Newcomer {
 
   /** Why no new cluster may be proposed, however many nodes respond; null if one may. */
   private objection({ failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string | null {
-    const refusal = failures.find(({ isRefusal }) => isRefusal);
+    const refusal = failures.find(({ cause }) => cause !== null);
     // The refusal reads "cluster OWN is not OTHER".
     const otherCluster = /^cluster \w+ is not (\w+)$/.exec(refusal?.text ?? "")?.[1];
     if (otherCluster !== undefined)
       return `${refusal?.address} has another cluster token; to join its cluster, use the same token or --initial-cluster-id ${otherCluster}`;
     if (refusal !== undefined)
-      return `${refusal.address} may belong to a cluster, and responds: ${refusal.text}`;
+      return `${refusal.address} accepts connections, and may belong to a cluster: ${refusal.text}`;
     const witness = [...peers.values()].find(({ hasSeenCluster }) => hasSeenCluster)?.node.name;
     if (this.hasSeenCluster || witness !== undefined)
       return `${this.hasSeenCluster ? "this node" : witness} has seen a cluster, whose members do not respond now. Start them, or restart all waiting nodes to bootstrap a new cluster${describeFailures(failures)}`;
@@ -253,7 +266,7 @@ export class Newcomer {
     if (nowMs - this.reported.atMs < (reason === this.reported.reason ? repeatEveryMs : reportEveryMs))
       return;
     this.reported = { reason, atMs: nowMs };
-    this.deps.onWaiting(reason);
+    this.deps.onWaiting(reason, reason === this.conflict);
   }
 }
 

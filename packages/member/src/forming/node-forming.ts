@@ -3,7 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import { type Identity, joinRecord } from "@quorate/storage";
+import { type Identity, joinRecord, LogStore, StorageError } from "@quorate/storage";
 import {
   findOwnHost,
   formatAddress,
@@ -17,8 +17,11 @@ import {
 } from "@quorate/transport";
 import type { Host } from "../host.ts";
 import { definiteError } from "../member-error.ts";
-import { Discovery } from "./discovery.ts";
-import { decodePromises, decodeStatus, encodeMessage } from "./messages.ts";
+import { Roster } from "../replica/roster.ts";
+import { latestSnapshot, readHead } from "../replica/state-loading.ts";
+import { Discovery, membersAmong, type Poll } from "./discovery.ts";
+import { isRemovalProven } from "./identity-rules.ts";
+import { decodePromises } from "./messages.ts";
 import { advertisedMax, type Forming } from "./settings.ts";
 
 /** The settings that say where a node is and how it authenticates. */
@@ -63,59 +66,126 @@ export async function ownAddresses(
   return { listen, advertised };
 }
 
-/** The caller closes the result. @throws TransportError `config` */
-export async function openDiscovery(
+/** The caller closes the result. Credentials are read at its first request. */
+export function openDiscovery(
   host: Host,
   { listen = listenDefault, advertise = [], tls, secret }: PeerAccess,
-  { names }: Forming,
+  names: readonly string[],
   { clusterId, memberId }: Identity,
-): Promise<{ readonly discovery: Discovery; readonly close: () => void }> {
-  const { sockets, clock, wallNow } = host;
+): Discovery {
+  const { sockets, clock, wallNow, random } = host;
   const { port } = parseListenAddress(advertise[0] ?? listen);
   const security = { tls: tls ?? null, secret: secret ?? null, anyHost: true };
-  const inquirer = await Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
-  const discovery = new Discovery({
-    ...{ names, port, clock },
+  let opening: Promise<Inquirer> | null = null;
+  let isClosed = false;
+  return new Discovery({
+    ...{ names, port, clock, process: random.below(idMax) },
     self: { id: memberId, addresses: advertise.filter(isAddress) },
     resolve: host.resolveName ?? resolveName,
-    inquire: (address, question, timeoutMs) => inquirer.ask(address, question, timeoutMs),
+    async inquire(address, question, timeoutMs) {
+      if (isClosed) return { ok: false, cause: null, text: "the search has ended" };
+      opening ??= Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
+      return opening.then(
+        (inquirer) => inquirer.ask(address, question, timeoutMs),
+        (error: unknown) => {
+          opening = null;
+          return { ok: false, cause: null, text: (error as Error).message, contact: "rejected" };
+        },
+      );
+    },
+    close() {
+      isClosed = true;
+      void opening?.then(
+        (inquirer) => inquirer.close(),
+        () => undefined,
+      );
+    },
   });
-  return { discovery, close: () => inquirer.close() };
 }
 
-/** Whether the cluster has removed a member. A removal is final, so the first member that responds decides; false if none does. */
+/**
+ * Whether a stopped member's cluster responds, and proves at once that it was removed. Otherwise the member starts. If it gets the
+ * proof later, it leaves a mark, and its next start waits here for all responses.
+ * @throws DiskError
+ */
 export async function wasRemoved(
   host: Host,
-  access: PeerAccess,
-  forming: Forming,
+  settings: PeerAccess & { readonly dataDir: string },
+  { names }: Forming,
   identity: Identity,
+  isMarked: boolean,
 ): Promise<boolean> {
-  const { discovery, close } = await openDiscovery(host, access, forming, identity);
-  const { promise, resolve } = Promise.withResolvers<boolean>();
-  const cancel = host.clock.setTimer(() => resolve(false), removalCheckMs);
+  const discovery = openDiscovery(host, settings, names, identity);
+  const { promise, resolve } = Promise.withResolvers<Poll | null>();
+  const cancel = host.clock.setTimer(() => resolve(null), removalCheckMs);
+  if (isMarked) cancel();
   void discovery
-    .poll((status) => status.stage === "member" && resolve(status.isRemoved))
-    .then(() => resolve(false))
-    .finally(close);
-  return promise.finally(cancel);
+    .poll(null, (status) => {
+      if (status.stage !== "member" || isMarked) return;
+      if (status.isRemoved) cancel();
+      else resolve(null);
+    })
+    .then(resolve);
+  const members = membersAmong((await promise)?.statuses ?? []);
+  cancel();
+  discovery.close();
+  if (!members.some(({ isRemoved }) => isRemoved)) return false;
+  if (isMarked) return true;
+  try {
+    return isRemovalProven(await storedIncarnation(host, settings.dataDir, identity), members);
+  } catch (error) {
+    // The start repairs or reports it.
+    if (error instanceof StorageError) return false;
+    throw error;
+  }
 }
 
-/** Whether the process at an address says that it has no data, and so is no member. @throws TransportError `config` @internal */
-export async function isNewcomerAt(
-  { sockets, clock, wallNow }: Host,
-  { tls, secret }: PeerAccess,
-  { clusterId, memberId }: Identity,
-  address: string,
-): Promise<boolean> {
-  const inquirer = await Inquirer.open({
-    clusterId,
-    sockets,
-    clock,
-    wallNow,
-    tls: tls ?? null,
-    secret: secret ?? null,
-  });
-  const response = await inquirer.ask(address, encodeMessage({ ask: "status", id: memberId, at: [] }));
-  inquirer.close();
-  return response.ok && decodeStatus(response.bytes).stage === "newcomer";
+/** Null if the member has received nothing from its cluster. */
+async function storedIncarnation(host: Host, logDir: string, identity: Identity): Promise<number | null> {
+  const log = await LogStore.open(host.disk, logDir, { ...host.logOptions, identity });
+  try {
+    const snapshot = latestSnapshot(log);
+    if (snapshot.metadata.index === 0) return null;
+    const roster = new Roster();
+    roster.decode((await readHead(log, snapshot)).roster);
+    return roster.birth;
+  } finally {
+    await log.close();
+  }
+}
+
+/**
+ * An address at which another member may be running: one of `recorded`, or one that the names to join lead to. Only a node that
+ * reports that it has no data is certainly none. Null if there is no such address.
+ * @throws MemberError `refused` if the name server does not respond
+ * @internal
+ */
+export async function findRunningMember(
+  host: Host,
+  access: PeerAccess & { readonly join?: readonly string[] },
+  identity: Identity,
+  recorded: readonly string[],
+): Promise<string | null> {
+  const discovery = openDiscovery(host, access, access.join ?? [], identity);
+  try {
+    // The second poll includes the contacts of the nodes that have responded to the first.
+    for (let round = 0; round < 2; round++) {
+      discovery.mention(recorded);
+      const { statuses, foreign, failures } = await discovery.poll();
+      const [found] = [
+        ...membersAmong([...statuses, ...foreign]),
+        ...failures.filter(({ cause }) => cause !== null),
+      ];
+      if (found !== undefined) return found.address;
+      const unknown = failures.find(({ text }) => /cannot be resolved \((?!ENOTFOUND|ENODATA)/.test(text));
+      if (unknown !== undefined)
+        throw definiteError(
+          "refused",
+          `cannot check whether other members are running at ${unknown.address}: ${unknown.text}. Repair the name server, or give IP addresses in --join`,
+        );
+    }
+    return null;
+  } finally {
+    discovery.close();
+  }
 }

@@ -1,24 +1,27 @@
 /**
- * Keeps a running member findable, and finds the others. It keeps its own entry in the member list current and, while it has no
- * leader, looks for peers that have moved. That needs no quorum, so all members may move at once.
+ * Keeps a running member findable: it keeps its entry in the member list current, and responds to polls.
  */
 
-import { type NodeId, none } from "@quorate/raft";
+import { none } from "@quorate/raft";
 import type { Engine } from "../loop/engine.ts";
 import { MemberError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import type { Discovery } from "./discovery.ts";
-import { addressesPolledMax, decodeAdmitted, type MemberStatusResponse } from "./messages.ts";
+import type { IdentityGuard } from "./identity-guard.ts";
+import {
+  addressesPolledMax,
+  decodeAdmitted,
+  type MemberStatusResponse,
+  type StatusQuestion,
+} from "./messages.ts";
 
-/** The first search starts so long after the leader was lost, which is after an ordinary election. Later pauses grow. */
-const searchAfterMs = 500;
-const searchEveryMsMax = 5000;
 const registerEveryMs = 1000;
 
 export type PresenceDeps = {
   readonly engine: Engine;
   readonly self: Candidate;
   readonly discovery: Discovery;
+  readonly guard: IdentityGuard;
   /** Asks the leader to add or update this member's entry. @throws MemberError */
   readonly register: () => Promise<unknown>;
 };
@@ -26,8 +29,6 @@ export type PresenceDeps = {
 export class Presence {
   private readonly deps: PresenceDeps;
   private isBusy = false;
-  private leaderlessSinceMs: number | null = null;
-  private searchAtMs = 0;
   private registerAtMs = 0;
   private reportedConflict = "";
 
@@ -40,18 +41,13 @@ export class Presence {
     const { engine, self } = this.deps;
     const { node, conditions, clock, replica } = engine;
     const nowMs = clock.now();
-    if (node.lead !== none) this.leaderlessSinceMs = null;
-    else if (this.leaderlessSinceMs === null) {
-      this.leaderlessSinceMs = nowMs;
-      this.searchAtMs = nowMs + searchAfterMs;
-    }
-    if (this.isBusy || conditions.isIsolated || replica.roster.isRemoved(self.id)) return;
-    if (node.lead === none) {
-      if (nowMs >= this.searchAtMs) this.occupy(() => this.search());
-    } else if (nowMs >= this.registerAtMs && replica.roster.autopilot !== null) {
-      this.registerAtMs = nowMs + registerEveryMs;
-      if (!replica.roster.isCurrent(self)) this.occupy(() => this.register());
-    }
+    const { roster } = replica;
+    if (this.isBusy || nowMs < this.registerAtMs || conditions.isIsolated || roster.isRemoved(self.id))
+      return;
+    if (this.deps.guard.isSuspended || roster.isCurrent(self)) return;
+    if (node.lead === none ? roster.get(self.id) !== undefined : roster.autopilot === null) return;
+    this.registerAtMs = nowMs + registerEveryMs;
+    this.occupy(() => (node.lead === none ? this.introduce() : this.register()));
   }
 
   private occupy(work: () => Promise<void>): void {
@@ -74,24 +70,17 @@ export class Presence {
     }
   }
 
-  private async search(): Promise<void> {
-    const { engine, self, discovery } = this.deps;
-    const { statuses } = await discovery.poll();
-    if (!engine.isRunning) return;
-    const members = [...statuses].filter(([, { stage }]) => stage === "member");
-    for (const [, { node }] of members) engine.transport.locate?.(node.id, node.addresses);
-    // A member that has received nothing yet knows no peers, so it must tell the leader where it is.
-    const [address] = members[Math.floor(engine.clock.now()) % Math.max(1, members.length)] ?? [];
-    if (address !== undefined && engine.replica.roster.get(self.id) === undefined)
-      await discovery.ask(address, { ask: "join", candidate: self }, decodeAdmitted);
-    const nowMs = engine.clock.now();
-    const leaderlessMs = nowMs - (this.leaderlessSinceMs ?? nowMs);
-    this.searchAtMs = nowMs + Math.min(searchEveryMsMax, Math.max(searchAfterMs, leaderlessMs / 10));
+  /** A member that has received nothing yet knows no peers, so it must tell the leader where it is. */
+  private async introduce(): Promise<void> {
+    const { engine, self, discovery, guard } = this.deps;
+    const member = guard.members[Math.floor(engine.clock.now()) % guard.members.length];
+    if (member !== undefined)
+      await discovery.ask(member.address, { ask: "join", candidate: self }, decodeAdmitted);
   }
 }
 
-/** A member's response to the node `asker`. Static members respond too, so that no cluster is founded beside theirs. */
-export function describeMembership(engine: Engine, asker: NodeId): MemberStatusResponse {
+/** A member's response to a poll. Static members respond too, so that no cluster is founded beside theirs. */
+export function describeMembership(engine: Engine, question: StatusQuestion): MemberStatusResponse {
   const { id, advertised, replica, transport, conditions } = engine;
   const { roster } = replica;
   const [first] = roster.history();
@@ -103,13 +92,18 @@ export function describeMembership(engine: Engine, asker: NodeId): MemberStatusR
     .peers()
     .filter((peer) => conditions.health(peer) === "alive")
     .flatMap((peer) => transport.addressesOf?.(peer).slice(0, 1) ?? []);
+  const known =
+    roster.get(question.id) ??
+    roster.list().find(({ addresses }) => addresses.some((one) => question.at.includes(one)));
+  const acknowledged = engine.status().progress.get(question.id)?.match ?? 0;
   return {
     stage: "member",
+    ...(known && { requester: { name: known.name, addresses: known.addresses, acknowledged } }),
     node: { id, addresses: advertised ?? [] },
-    founding: founders.some((founder) => founder.id === asker)
+    founding: founders.some((founder) => founder.id === question.id)
       ? { founders, incarnation: roster.birth }
       : null,
-    isRemoved: roster.isRemoved(asker),
+    isRemoved: roster.isRemoved(question.id),
     contacts: contacts.slice(0, addressesPolledMax),
   };
 }

@@ -125,6 +125,7 @@ async function repairOpenLog(
       seams,
       self,
       log,
+      roster: local.roster,
       incarnation: local.incarnation,
       addresses,
       electionMs,

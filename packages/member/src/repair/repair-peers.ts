@@ -9,6 +9,7 @@ import type { MemberSeams } from "../assemble.ts";
 import { FormatError } from "../format.ts";
 import { decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { requestKind } from "../peer-requests.ts";
+import type { Roster } from "../replica/roster.ts";
 import { encodeTail, noTail, TailSurvey } from "../tail-survey.ts";
 import { piece, sourceOf } from "./log-chain.ts";
 import {
@@ -29,6 +30,8 @@ export type RepairPeersDeps = {
   readonly seams: MemberSeams;
   readonly self: NodeId;
   readonly log: DamagedLog;
+  /** The latest roster that is left. */
+  readonly roster: Roster;
   /** Null if the damage has destroyed every record of it. */
   readonly incarnation: number | null;
   readonly addresses: ReadonlyMap<NodeId, readonly string[]>;
@@ -40,7 +43,6 @@ export type RepairPeersDeps = {
 
 const statusTimeoutMs = 1000;
 const dataTimeoutMs = 30_000;
-const searchEveryMs = 1000;
 
 export class RepairPeers {
   /** Why each peer's latest request failed. */
@@ -51,7 +53,6 @@ export class RepairPeers {
   private incarnation: number | null;
   private witness: Witness | null = null;
   private failure: { readonly error: unknown } | null = null;
-  private searchAtMs = 0;
   private reconstructor: StateReconstructor | null;
 
   constructor(deps: RepairPeersDeps) {
@@ -76,6 +77,13 @@ export class RepairPeers {
     };
     if (incarnation !== null)
       this.witness = new Witness({ log, incarnation, transport, clock, promiseMs, supports, onFailure });
+    seams.guard?.start(() => ({
+      roster: deps.roster,
+      incarnation: this.incarnation,
+      lastIndex: log.last?.index ?? 0,
+      hasLeader: false,
+      hasLostQuorum: false,
+    }));
     transport.start(this.handlers());
     transport.setPeers(this.addresses);
   }
@@ -135,16 +143,10 @@ export class RepairPeers {
 
   /** Peers may have moved, or joined, since this member last ran. */
   private search(): void {
-    const { forming, transport, clock } = this.deps.seams;
-    if (forming === undefined || clock.now() < this.searchAtMs) return;
-    this.searchAtMs = Number.POSITIVE_INFINITY;
-    void forming.discovery
-      .poll(({ stage, node }) => {
-        if (stage !== "member") return;
-        if (!this.addresses.has(node.id)) transport.setPeers(this.addresses.set(node.id, node.addresses));
-        transport.locate?.(node.id, node.addresses);
-      })
-      .then(() => (this.searchAtMs = clock.now() + searchEveryMs));
+    const { guard, transport } = this.deps.seams;
+    guard?.poll()?.catch((error: unknown) => (this.failure ??= { error }));
+    for (const { node } of guard?.members ?? [])
+      if (!this.addresses.has(node.id)) transport.setPeers(this.addresses.set(node.id, node.addresses));
   }
 
   private handlers(): TransportHandlers {
@@ -162,9 +164,11 @@ export class RepairPeers {
       },
       // It counts as a member, so that moved peers find it and newcomers found no second cluster.
       onInquiry: async (bytes) => {
-        if (decodeQuestion(bytes)?.ask !== "status") throw underRepair();
+        const question = decodeQuestion(bytes);
+        if (question?.ask !== "status") throw underRepair();
         const node = { id: self, addresses: seams.advertised ?? [] };
-        return encodeMessage({ stage: "member", node, founding: null, isRemoved: false, contacts: [] });
+        const status = { stage: "member", node, founding: null, isRemoved: false, contacts: [] } as const;
+        return encodeMessage(seams.guard?.answer(question, status) ?? status);
       },
       snapshotSource: null,
       snapshotSink: null,

@@ -86,6 +86,7 @@ export class MemberMetrics {
     leaderChanges: 0,
     failedProposals: 0,
     lateHeartbeats: 0,
+    identityConflicts: 0,
     slowReads: 0,
     failedReads: 0,
     preVotesRefusedHere: 0,
@@ -153,6 +154,9 @@ export class MemberMetrics {
         break;
       case "leader-changed":
         this.noteLeader(event.lead);
+        break;
+      case "membership":
+        if (event.step === "identity-conflict" || event.step === "other-birth") counts.identityConflicts++;
         break;
       case "heartbeat-late":
         counts.lateHeartbeats += event.peers;
@@ -292,6 +296,11 @@ export class MemberMetrics {
       "etcd_server_heartbeat_send_failures_total",
       "Heartbeats that this leader sent later than twice their interval.",
       () => counts.lateHeartbeats,
+    );
+    counter(
+      "quorate_identity_conflicts_total",
+      "Reports of a copy of a member or of a second cluster, repeated while the conflict lasts.",
+      () => counts.identityConflicts,
     );
     counter(
       "etcd_server_slow_read_indexes_total",

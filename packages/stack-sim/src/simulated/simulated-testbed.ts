@@ -72,6 +72,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   private readonly disconnectedIps = new Set<string>();
   private readonly random: RandomStream;
   private processes = 0;
+  private lookUpMs = 0;
 
   constructor(plan: Plan, recorder: Recorder, log: SimulatedTestbed["log"], listen: ListenToProcess | null) {
     const launch = ({ name }: { readonly name: string }, gate: ProcessGate): Promise<Running> =>
@@ -157,6 +158,16 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     this.dns.set(name, addresses);
   }
 
+  delayLookUps(delayMs: number): void {
+    this.lookUpMs = delayMs;
+  }
+
+  startOutsider(machine: SimulatedMachine, flags: ReadonlyMap<string, string>): void {
+    machine.outsiderFlags = flags;
+    machine.machine.brokenBy = null;
+    machine.machine.start();
+  }
+
   assignIp(machine: SimulatedMachine, ip: string): void {
     this.byIp.set(ip, machine.machine);
     this.tcp.aliases.set(ip, machine.ip);
@@ -192,8 +203,8 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return machine.hasData(machine.flags.get("data-dir") as string);
   }
 
-  memberOf({ machine }: SimulatedMachine): Member<unknown> | null {
-    return machine.member;
+  memberOf({ machine, outsiderFlags }: SimulatedMachine): Member<unknown> | null {
+    return outsiderFlags !== null ? null : machine.member;
   }
 
   breakDisk({ machine: { disk } }: SimulatedMachine, fault: "full" | "stalled"): () => void {
@@ -228,15 +239,24 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
   makeHost(ip: string, gate: ProcessGate, machineClock: MachineClock, disk: MachineDisk): StoreHost {
     const clock = machineClock.attach(gate);
     const random = this.world.streams.stream(`process ${ip} ${++this.processes}`);
+    const respond = (addresses: readonly string[]): Promise<readonly string[]> =>
+      new Promise((resolve) => {
+        if (this.lookUpMs === 0) resolve(addresses);
+        else clock.setTimer(() => resolve(addresses), this.lookUpMs);
+      });
     return {
       ...attachHostDisk(disk, gate),
       clock,
       wallNow: () => Math.floor(machineClock.servedNowMs()),
       random: { below: (bound) => random.below(bound) },
-      sockets: this.tcp.attach({ ip, gate, clock }),
+      sockets: {
+        ...this.tcp.attach({ ip, gate, clock }),
+        lookUp: (name) => respond([name.replace(/\.test$/, "")]),
+      },
       logOptions: { segmentBytes },
       isNetworkTrusted: true,
-      resolveName: async (name, port) => this.dns.get(name) ?? [`${name}:${port}`],
+      resolveName: (name, port) =>
+        respond(this.dns.get(name) ?? [name.includes(":") ? name : `${name}:${port}`]),
     };
   }
 
@@ -272,6 +292,8 @@ class SimulatedMachine implements ServerMachine {
   readonly expectedExits = new Set<RegExp>();
   readonly eventReaders = new Set<(event: MemberEvent) => void>();
   damageCount = 0;
+  /** Replace `flags` while the server is not part of the cluster. */
+  outsiderFlags: ReadonlyMap<string, string> | null = null;
   isEnabled = false;
   lastExit: string | null = null;
   private readonly testbed: SimulatedTestbed;
@@ -296,6 +318,7 @@ class SimulatedMachine implements ServerMachine {
   }
 
   start(): void {
+    this.outsiderFlags = null;
     this.isEnabled = true;
     this.lastExit = null;
     this.machine.brokenBy = null;
@@ -377,7 +400,9 @@ class SimulatedMachine implements ServerMachine {
     const host = this.makeHost(gate);
     const listener = testbed.world.listen?.(this.describeProcess(host)) ?? null;
     this.listener = listener;
-    const { assignments } = readArguments([...this.flags].map(([flag, value]) => `--${flag}=${value}`));
+    const { assignments } = readArguments(
+      [...(this.outsiderFlags ?? this.flags)].map(([flag, value]) => `--${flag}=${value}`),
+    );
     const readFile = (path: string): Buffer =>
       Buffer.from(this.provisioned.contents(this.files.get(path) ?? path));
     const {
@@ -407,7 +432,7 @@ class SimulatedMachine implements ServerMachine {
         const { kind } = sourced.event;
         if (sourced.source !== "storage") testbed.recorder.note("", `${name} ${kind}`);
         if (kind === "repair-needed" || kind === "repair-started") needsRepair = kind === "repair-needed";
-        if (sourced.source === "member") this.noteEvent(sourced.event);
+        if (sourced.source === "member" && this.outsiderFlags === null) this.noteEvent(sourced.event);
         removal.take(sourced);
         listener?.event(sourced);
       },
@@ -452,6 +477,10 @@ class SimulatedMachine implements ServerMachine {
     const { testbed, name } = this;
     for (const read of this.eventReaders) read(event);
     if (event.kind === "repair-waiting") testbed.log?.(name, `${event.kind}: ${event.reason}`);
+    if (event.kind === "membership" && event.step === "identity-conflict") {
+      testbed.log?.(name, `${event.step}: ${event.message}`);
+      testbed.recorder.mark("identity conflict");
+    }
     if (event.kind === "repaired") testbed.log?.(name, `repaired from ${event.from}`);
     // Faults that make reads fail cause this event too.
     const isFound = event.kind === "damage-found" && (event.cause as { code?: unknown }).code === "corrupt";

@@ -56,8 +56,8 @@ export class TcpNetwork {
   attach(process: TcpProcess): Sockets {
     process.gate.onDeath(() => this.release(process));
     return {
-      connect: ({ host, port }, onConnect) => {
-        const { socket } = this.connect(process, host, port);
+      connect: ({ host, port, ips }, onConnect) => {
+        const { socket } = this.connect(process, ips?.[0] ?? host, port);
         return onConnect === undefined ? socket : socket.once("connect", onConnect);
       },
       createServer: ({ allowHalfOpen = false } = {}) => this.createServer(process, allowHalfOpen),

@@ -23,10 +23,12 @@ export const RefusalCause = {
   crowded: 7,
   /** The certificate's name is not allowed. */
   certificateName: 8,
-  /** The inquiry cannot be served now: there are too many, or the member lacks the information. */
+  /** The member is not ready for peers, has too many inquiries, or lacks the information for one. */
   notNow: 9,
   /** The certificate is missing, or not good. */
   certificate: 10,
+  /** Another process has the peer's ID, or the peer is not where its ID is known to be. */
+  identity: 11,
 } as const;
 export type RefusalCause = (typeof RefusalCause)[keyof typeof RefusalCause];
 export type RefusalCauseName = keyof typeof RefusalCause;
@@ -58,6 +60,8 @@ const remedies: Readonly<Record<RefusalCauseName, string>> = {
   notNow: "Retry later, or try another member.",
   certificate:
     "Give this member a certificate that is signed by a CA the other members trust and is valid for client authentication.",
+  identity:
+    "If the process runs on a copy of a data directory, stop it. If the member has moved, check that --join leads to the other members.",
 };
 
 /** What an operator can do about a refused connection. */
@@ -76,6 +80,8 @@ export type AdmissionPolicy = {
   isRemoved(id: NodeId): boolean;
   /** Whether there is room for this member, if it is unannounced. */
   hasRoomFor(id: NodeId): boolean;
+  /** Why this process may not act as that member now; null if it may. */
+  objectionTo?(hello: Hello): Admission | null;
   /** Whether the peer's certificate has an allowed name; true without TLS. */
   isNameAllowed(): boolean;
 };
@@ -96,12 +102,13 @@ export function admit(hello: Hello, policy: AdmissionPolicy): Admission {
     return refuse("removed", `member ${hello.from} was removed from the cluster`);
   if (hello.to !== self) return refuse("wrongTarget", `this is member ${self}, not ${hello.to}`);
   const admission = agree(hello.versions, policy);
-  if (!admission.admitted || policy.hasRoomFor(hello.from)) return admission;
+  if (!admission.admitted) return admission;
+  if (policy.hasRoomFor(hello.from)) return policy.objectionTo?.(hello) ?? admission;
   return refuse("crowded", `member ${hello.from} is unknown here`);
 }
 
 /** The checks that also apply to peers without an identity. */
-export type InquiryPolicy = Omit<AdmissionPolicy, "isRemoved" | "hasRoomFor">;
+export type InquiryPolicy = Omit<AdmissionPolicy, "isRemoved" | "hasRoomFor" | "objectionTo">;
 
 /** Decides about an inquiry. */
 export function admitInquiry({ clusterId, versions }: Inquiry, policy: InquiryPolicy): Admission {
@@ -126,7 +133,7 @@ function agree(versions: VersionRange, policy: InquiryPolicy): Admission {
   return { admitted: true, version };
 }
 
-function refuse(cause: RefusalCauseName, detail: string): Admission {
+export function refuse(cause: RefusalCauseName, detail: string): Admission {
   return { admitted: false, cause, detail };
 }
 

@@ -5,16 +5,17 @@
 import type { Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import type { NodeId } from "@quorate/raft";
-import { type HostPort, parseAddress } from "../address.ts";
+import { parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import type { DisconnectCause } from "../event.ts";
-import type { Sockets } from "../sockets.ts";
-import { TransportError, WireError } from "../transport-error.ts";
+import { connectOptions, type Destination, type Sockets } from "../sockets.ts";
+import { WireError } from "../transport-error.ts";
 import { encodeHandshake, parseHandshake, type Refused, type Welcome } from "../wire/handshake.ts";
 import { type Lane, laneName } from "../wire/lane.ts";
 import { refusalCauseName, remedyOf } from "./admission.ts";
 import { Connection } from "./connection.ts";
 import type { Environment } from "./environment.ts";
+import { lookUpHost, needsLookUp } from "./host-lookup.ts";
 
 export type DialTarget = { readonly peer: NodeId; readonly address: string; readonly lane: Lane };
 
@@ -24,7 +25,7 @@ export type DialOutcome =
       readonly ok: false;
       readonly cause: DisconnectCause;
       readonly text: string;
-      /** Whether the peer refused this member in the handshake, which makes an early redial pointless. */
+      /** Whether the peer refused this member for a lasting reason, which makes an early redial pointless. */
       readonly refused: boolean;
     };
 
@@ -53,10 +54,10 @@ class Dial {
   private readonly environment: Environment;
   private readonly target: DialTarget;
   private readonly onOutcome: (outcome: DialOutcome) => void;
-  private readonly beganAtMs: number;
+  private beganAtMs = 0;
   private readonly timeoutFactor: number;
   private socket: Socket | null = null;
-  private cancelTimer: () => void;
+  private cancelTimer: () => void = () => {};
   private received: Uint8Array = new Uint8Array(0);
   private settled = false;
 
@@ -64,28 +65,26 @@ class Dial {
     this.environment = environment;
     this.target = target;
     this.onOutcome = onOutcome;
-    this.beganAtMs = environment.clock.now();
     this.timeoutFactor = environment.timeoutFactors.get(target.peer) ?? 1;
-    this.cancelTimer = this.armTimer(environment.limits.dialTimeoutMs, `no connection to ${target.address}`);
-    try {
-      void this.connect(parseAddress(target.address));
-    } catch (error) {
-      if (!(error instanceof TransportError)) throw error;
-      queueMicrotask(() => this.fail("error", error.message));
-    }
+    this.connect().catch((error: unknown) => this.fail("error", (error as Error).message));
   }
 
   cancel(): void {
     if (!this.settled) this.settle()?.destroy();
   }
 
-  /** Never rejects. */
-  private async connect(to: HostPort): Promise<void> {
-    const { tls } = this.environment;
+  /** @throws if the address is invalid or cannot be resolved */
+  private async connect(): Promise<void> {
+    const { tls, clock, limits, sockets } = this.environment;
+    const named = parseAddress(this.target.address);
+    const to = needsLookUp(sockets, named.host) ? await lookUpHost(sockets, clock, named) : named;
+    if (this.settled) return;
+    this.beganAtMs = clock.now();
+    this.cancelTimer = this.armTimer(limits.dialTimeoutMs, `no connection to ${this.target.address}`);
     // Certificates that were replaced count for this connection.
     if (tls !== null) await tls.look();
     if (this.settled) return;
-    const socket = openSocket(this.environment.sockets, to, tls, () => this.sayHello(socket));
+    const socket = openSocket(sockets, to, tls, () => this.sayHello(socket));
     this.socket = socket;
     socket.setNoDelay(true);
     socket.setKeepAlive(true, this.environment.limits.keepAliveMs);
@@ -161,7 +160,8 @@ class Dial {
       text: refusal.detail,
       remedy: name === null ? "The peer runs a later version; see its log." : remedyOf(name),
     });
-    this.finish({ ok: false, cause: "refused", text: refusal.detail, refused: true });
+    const isLasting = name !== "identity" && name !== "notNow";
+    this.finish({ ok: false, cause: "refused", text: refusal.detail, refused: isLasting });
   }
 
   private fail(cause: DisconnectCause, text: string): void {
@@ -188,7 +188,7 @@ class Dial {
  */
 export function openSocket(
   sockets: Sockets,
-  to: HostPort,
+  to: Destination,
   tls: LinkSecurity | null,
   onReady: () => void,
   host: string | null = to.host,
@@ -196,7 +196,7 @@ export function openSocket(
   if (tls === null) return sockets.connect(to, onReady);
   // The peer is verified below, where the error can be more specific.
   const options = {
-    ...to,
+    ...connectOptions(to),
     ...tls.dialOptions(host),
     minVersion: "TLSv1.3",
     rejectUnauthorized: false,

@@ -8,6 +8,7 @@ import { createServer as createTlsServer, TLSSocket, type Server as TlsServer } 
 import { formatAddress } from "../address.ts";
 import { rejectionText } from "../certificates/certificate-rejection.ts";
 import {
+  type Admission,
   type AdmissionPolicy,
   admit,
   admitInquiry,
@@ -28,6 +29,7 @@ export type AcceptorHandlers = {
   isIsolated(): boolean;
   isRemoved(id: number): boolean;
   hasRoomFor(id: number): boolean;
+  objectionTo(hello: Hello): Admission | null;
   /** A peer is in. The connection must be started before this returns. */
   onAdmitted(connection: Connection, hello: Hello, rest: Uint8Array): void;
   /** Handles an inquiry; null if inquiries are not served. */
@@ -264,6 +266,7 @@ class PendingConnection {
       ...this.policy(socket),
       isRemoved: (id) => this.handlers.isRemoved(id),
       hasRoomFor: (id) => this.handlers.hasRoomFor(id),
+      objectionTo: (one) => this.handlers.objectionTo(one),
     };
     const admission = admit(hello, policy);
     this.settled = true;

@@ -11,9 +11,10 @@ import type { TlsOptions } from "../certificates/tls-identity.ts";
 import type { Clock, WallClock } from "../clock.ts";
 import { type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
 import { openSocket } from "../connections/dial.ts";
+import { lookUpHost } from "../connections/host-lookup.ts";
 import { type TcpLimits, tcpLimitsDefault } from "../limits.ts";
 import { nodeSockets, type Sockets } from "../sockets.ts";
-import { TransportError, WireError } from "../transport-error.ts";
+import { WireError } from "../transport-error.ts";
 import {
   encodeHandshake,
   inquiryBytesMax,
@@ -45,7 +46,13 @@ export type InquirerOptions = {
  */
 export type InquiryResponse =
   | { readonly ok: true; readonly bytes: Uint8Array }
-  | { readonly ok: false; readonly cause: RefusalCauseName | null; readonly text: string };
+  | {
+      readonly ok: false;
+      readonly cause: RefusalCauseName | null;
+      readonly text: string;
+      /** Set if there is no `cause`, but a process accepted the connection, and then sent nothing or ended it. */
+      readonly contact?: "stalled" | "rejected";
+    };
 
 /** The client side of inquiries. */
 export class Inquirer {
@@ -64,7 +71,7 @@ export class Inquirer {
   }
 
   /**
-   * Sends an inquiry to an address, with a timeout. Never rejects.
+   * Sends an inquiry to an address, with a timeout that begins when its name is resolved. Never rejects.
    * @throws RangeError if the inquiry exceeds 900 bytes
    */
   ask(
@@ -74,32 +81,33 @@ export class Inquirer {
   ): Promise<InquiryResponse> {
     if (bytes.length > inquiryBytesMax)
       throw new RangeError(`an inquiry of ${bytes.length} bytes is too long`);
+    return this.exchange(address, bytes, timeoutMs).catch((error: unknown) => ({
+      ok: false,
+      cause: null,
+      text: (error as Error).message,
+    }));
+  }
+
+  /** @throws if the address is invalid or cannot be resolved */
+  private async exchange(address: string, bytes: Uint8Array, timeoutMs: number): Promise<InquiryResponse> {
     const { clusterId, clock, sockets = nodeSockets, anyHost = false } = this.options;
     const question = encodeHandshake({ kind: "inquiry", clusterId, versions: protocolVersions, bytes });
+    const to = await lookUpHost(sockets, clock, parseAddress(address));
     const { promise, resolve } = Promise.withResolvers<InquiryResponse>();
-    let socket: Socket | null = null;
-    const fail = (text: string): void => resolve({ ok: false, cause: null, text });
-    const cancel = clock.setTimer(() => fail(`no response within ${timeoutMs} ms`), timeoutMs);
-    try {
-      const to = parseAddress(address);
-      const opened = openSocket(
-        sockets,
-        to,
-        this.tls,
-        () => opened.write(question),
-        anyHost ? null : to.host,
-      );
-      socket = opened;
-      opened.on("error", (error: Error) => fail(this.tls?.explain(error) ?? error.message));
-      opened.on("close", () => fail("the connection was closed without a response"));
-      listen(opened, resolve);
-    } catch (error) {
-      if (!(error instanceof TransportError)) throw error;
-      fail(error.message);
-    }
+    const socket = openSocket(sockets, to, this.tls, () => socket.write(question), anyHost ? null : to.host);
+    let isConnected = false;
+    const fail = (text: string, contact: "stalled" | "rejected"): void =>
+      resolve({ ok: false, cause: null, text, ...(isConnected && { contact }) });
+    const cancel = clock.setTimer(() => fail(`no response within ${timeoutMs} ms`, "stalled"), timeoutMs);
+    socket.on("connect", () => (isConnected = true));
+    socket.on("error", (error: Error) => fail(this.tls?.explain(error) ?? error.message, "rejected"));
+    socket.on("close", () => fail("the connection was closed without a response", "rejected"));
+    listen(socket, (response) =>
+      response.ok || response.cause !== null ? resolve(response) : fail(response.text, "rejected"),
+    );
     return promise.finally(() => {
       cancel();
-      socket?.destroy();
+      socket.destroy();
     });
   }
 

@@ -98,6 +98,11 @@ export class Peer {
     return this.incoming.size > 0;
   }
 
+  /** The process that this member's own link reaches; null while the link is down. */
+  get holder(): Connection["identity"] | null {
+    return this.links[0].connection?.identity ?? null;
+  }
+
   /** Takes the addresses from the member list. They may be older or newer than the peer's own, so both are tried after a change. */
   configure(addresses: readonly string[]): void {
     if (addresses.join() === this.configured.join()) return;

@@ -3,17 +3,20 @@
  */
 
 import { parseAddress } from "../address.ts";
+import { needsLookUp } from "../connections/host-lookup.ts";
 import { nodeSockets, type Sockets } from "../sockets.ts";
 
-/** Resolves with whether a TCP connection to `address` succeeds within `timeoutMs`. */
-export function isPortOpen(
+/** Resolves with whether a TCP connection to `address` succeeds within `timeoutMs`, not counting the look-up of its name. */
+export async function isPortOpen(
   address: string,
   timeoutMs: number,
   sockets: Sockets = nodeSockets,
 ): Promise<boolean> {
   const { host, port } = parseAddress(address);
+  const ips = needsLookUp(sockets, host) ? await sockets.lookUp(host).catch(() => null) : undefined;
+  if (ips === null) return false;
   return new Promise((resolve) => {
-    const socket = sockets.connect({ host, port }).setTimeout(timeoutMs);
+    const socket = sockets.connect({ host, port, ...(ips && { ips }) }).setTimeout(timeoutMs);
     const end = (isThere: boolean) => (): void => {
       socket.destroy();
       resolve(isThere);

@@ -7,6 +7,7 @@ import { formatAddress, isAddress, parseAddress, withPort } from "../address.ts"
 import { loadSecurity } from "../certificates/load-security.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
 import type { CancelTimer, Clock, WallClock } from "../clock.ts";
+import { type Admission, refuse } from "../connections/admission.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";
 import type { TransportEventSink } from "../event.ts";
@@ -55,6 +56,8 @@ export type TcpTransportOptions = {
   readonly secret?: string | null;
   /** Whether a known peer is dialed at the addresses in its latest hello. Use it only if peers are authenticated. Default false. */
   readonly followsMoves?: boolean;
+  /** Decides on a hello from an unknown ID, or from a known one at new addresses. Default: all are admitted. @internal */
+  readonly isExpected?: (peer: NodeId, addresses: readonly string[]) => boolean;
   /** Members that were removed, ever. */
   readonly tombstones?: Iterable<NodeId>;
   readonly limits?: Partial<TcpLimits>;
@@ -75,6 +78,7 @@ export class TcpTransport implements Transport {
   private readonly peersById: Map<NodeId, Peer> = new Map();
   private readonly tombstones: Set<NodeId>;
   private readonly followsMoves: boolean;
+  private readonly isExpected: NonNullable<TcpTransportOptions["isExpected"]>;
   private readonly owner: PeerOwner;
   private handlers: TransportHandlers | null = null;
   private receivers: SnapshotReceivers | null = null;
@@ -84,6 +88,7 @@ export class TcpTransport implements Transport {
   private readonly sending: Set<Promise<void>> = new Set();
   private cancelTick: CancelTimer = () => {};
   private isolated = false;
+  private suspended = false;
   private closed = false;
 
   private constructor(environment: Environment, acceptor: Acceptor, options: TcpTransportOptions) {
@@ -91,6 +96,7 @@ export class TcpTransport implements Transport {
     this.acceptor = acceptor;
     this.tombstones = new Set(options.tombstones);
     this.followsMoves = options.followsMoves ?? false;
+    this.isExpected = options.isExpected ?? (() => true);
     this.requests = new RequestTable(environment.clock, environment.limits.requestsPendingMax);
     this.owner = {
       requests: this.requests,
@@ -171,6 +177,7 @@ export class TcpTransport implements Transport {
       isIsolated: () => this.isolated,
       isRemoved: (id) => this.tombstones.has(id),
       hasRoomFor: (id) => this.peersById.has(id) || this.hasProvisionalRoom(),
+      objectionTo: (hello) => this.objectionTo(hello),
       onAdmitted: (connection, hello, rest) => this.onAdmitted(connection, hello, rest),
       onInquiry: handlers.onInquiry === undefined ? null : (bytes) => this.answerInquiry(bytes),
       onIsolatedInquiry:
@@ -184,7 +191,7 @@ export class TcpTransport implements Transport {
     if (this.closed) return;
     const touched = new Set<Peer>();
     for (const message of messages) {
-      const peer = this.isolated ? undefined : this.peersById.get(message.to);
+      const peer = this.isOffline ? undefined : this.peersById.get(message.to);
       if (peer === undefined) {
         this.noteUnreachable(message.to);
         if (message.type === MessageType.MsgSnap) this.reportSnapshot(message.to, false);
@@ -213,15 +220,15 @@ export class TcpTransport implements Transport {
       const peer = this.peersById.get(id) ?? this.addPeer(id, false);
       peer.isProvisional = false;
       peer.configure(addresses);
-      if (!this.isolated) peer.connect();
+      if (!this.isOffline) peer.connect();
     }
   }
 
   locate(id: NodeId, addresses: readonly string[]): void {
     const peer = this.peersById.get(id);
-    if (peer === undefined || this.isolated) return;
+    if (peer === undefined || this.isolated || peer.holder !== null) return;
     peer.locate(addresses);
-    peer.connect();
+    if (!this.suspended) peer.connect();
   }
 
   addressesOf(id: NodeId): readonly string[] {
@@ -266,10 +273,25 @@ export class TcpTransport implements Transport {
   isolate(on: boolean): void {
     if (this.isolated === on || this.closed) return;
     this.isolated = on;
+    this.switchLinks("this member is isolated");
+  }
+
+  /** Closes all links and refuses hellos, or ends that. Unlike an isolated member, this one still serves inquiries. @internal */
+  suspend(on: boolean): void {
+    if (this.suspended === on || this.closed) return;
+    this.suspended = on;
+    this.switchLinks("this member has suspended its links");
+  }
+
+  private get isOffline(): boolean {
+    return this.isolated || this.suspended;
+  }
+
+  private switchLinks(text: string): void {
     for (const peer of this.peersById.values()) {
-      if (!on) peer.connect();
-      else if (peer.isProvisional) this.removePeer(peer, "this member is isolated");
-      else this.stopPeer(peer, "this member is isolated");
+      if (!this.isOffline) peer.connect();
+      else if (peer.isProvisional) this.removePeer(peer, text);
+      else this.stopPeer(peer, text);
     }
   }
 
@@ -294,6 +316,19 @@ export class TcpTransport implements Transport {
     const answer = this.isolated ? handlers?.onIsolatedInquiry?.(bytes) : handlers?.onInquiry?.(bytes);
     if (answer === undefined) throw new TransportError("closed", "the transport is closing", false);
     return answer;
+  }
+
+  /** An ID belongs to one process at a time. After a restart, the link to the former process fails at its next ping. */
+  private objectionTo({ from, incarnation, addresses }: Hello): Admission | null {
+    if (this.suspended) return refuse("notNow", `member ${this.environment.self} does not take part yet`);
+    const peer = this.peersById.get(from);
+    const holder = peer?.holder ?? null;
+    if (holder?.incarnation === incarnation) return null;
+    if (holder !== null)
+      return refuse("identity", `another process runs as member ${from.toString(16)} at ${holder.address}`);
+    const isInPlace = addresses.some((address) => peer?.addresses.includes(address));
+    if (isInPlace || this.isExpected(from, addresses)) return null;
+    return refuse("identity", `member ${from.toString(16)} is not known to be at ${addresses.join(", ")}`);
   }
 
   private onAdmitted(connection: Connection, hello: Hello, rest: Uint8Array): void {

@@ -7,6 +7,7 @@ import { DiskError } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
 import type { Round } from "../../run/round.ts";
 import type { ServerMachine } from "../../testbed.ts";
+import { writeBytes } from "./snapshot-contents.ts";
 
 /** Runs a tool until it ends without a power failure or a disk fault. Returns its value or its OperationError. */
 export async function runToEnd<Value>(
@@ -90,4 +91,23 @@ async function runOnce<Value>(
 function isDiskFault(error: unknown): boolean {
   if (error instanceof DiskError) return error.code === "io" || error.code === "full";
   return error instanceof Error && isDiskFault(error.cause);
+}
+
+/** Replaces `directory` with a machine's log and state as of one instant, as a volume snapshot has them. */
+export async function copyData(
+  from: ServerMachine,
+  disk: StoreHost["disk"],
+  directory: string,
+): Promise<void> {
+  const parts = ["log", "state"].map(async (part) => ({
+    target: `${directory}/${part}`,
+    files: await from.readFiles(`${from.flags.get("data-dir")}/${part}`),
+  }));
+  const contents = await Promise.all(parts);
+  await disk.removeTree(directory);
+  for (const { target, files } of contents) {
+    await disk.createDirectory(target);
+    for (const [name, bytes] of files) await writeBytes(disk, `${target}/${name}`, bytes);
+    await disk.syncDirectory(target);
+  }
 }

@@ -14,8 +14,7 @@ import { allowNewClusterOn, type StoreHost, type StoreRescueReport } from "@quor
 import type { Round } from "../../run/round.ts";
 import type { ServerMachine } from "../../testbed.ts";
 import { addressOf, dataDirOf, type Recovery, type Scene, startFounder } from "./new-cluster.ts";
-import { createDataDirectory, exists, removeTree, runToEnd } from "./offline-tools.ts";
-import { writeBytes } from "./snapshot-contents.ts";
+import { copyData, createDataDirectory, exists, removeTree, runToEnd } from "./offline-tools.ts";
 
 type Rescue = (host: StoreHost, options: RescueOptions) => Promise<RescueResult>;
 
@@ -101,15 +100,7 @@ async function withCopies(
   await machine.stop("power-loss");
   await runToEnd(round, machine, async ({ disk }) => {
     await disk.removeTree(directory);
-    for (const other of others) {
-      for (const part of ["log", "state"]) {
-        const target = `${directory}/${other.name}/${part}`;
-        await disk.createDirectory(target);
-        for (const [name, bytes] of await other.readFiles(`${dataDirOf(other)}/${part}`))
-          await writeBytes(disk, `${target}/${name}`, bytes);
-        await disk.syncDirectory(target);
-      }
-    }
+    for (const other of others) await copyData(other, disk, `${directory}/${other.name}`);
   });
   const all = [
     dataDirOf(machine),

@@ -22,6 +22,7 @@ export function assignAddresses(round: Round, machines: readonly ServerMachine[]
   for (const [at, url] of random.shuffle(free).slice(0, machines.length).entries()) {
     const machine = machines[at] as ServerMachine;
     infrastructureOf(testbed).assignIp(machine, new URL(url).hostname);
+    machine.flags.delete("initial-advertise-peer-urls");
     machine.flags.set("listen-peer-urls", url);
   }
 }

@@ -23,7 +23,9 @@ export async function settle(session: OperatorSession): Promise<readonly Member[
     const actual = members
       .map(({ name, peerURLs }) => `${name || "a former ID"} at ${peerURLs.join()}`)
       .toSorted();
-    const expected = round.enabledMachines.map((one) => `${one.name} at ${peerUrlOf(one)}`);
+    const expected = round.enabledMachines.map(
+      (one) => `${one.name} at ${one.flags.get("initial-advertise-peer-urls") ?? peerUrlOf(one)}`,
+    );
     if (actual.join() === expected.join()) return null;
     return `${machine.name} lists ${actual.join(", ")} instead of ${expected.join(", ")}`;
   };

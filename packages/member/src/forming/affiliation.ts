@@ -1,0 +1,84 @@
+/**
+ * Decides which of the nodes that respond belong with this one. Two clusters may have the same token, secret and, after a copy, even
+ * the same data. What tells them apart then is what their names to join stand for. See "Identity rules" in the README.
+ */
+
+import type { MemberStatusResponse, Scope, Status } from "./messages.ts";
+
+/** A shorter list names seeds, and says nothing about the rest of a cluster. */
+const listMin = 3;
+
+/** Whether both nodes have lists of addresses, and less than half of each list is known to the other node. */
+export function isUnrelated(own: Scope, { scope, contacts, node }: Status): boolean {
+  if (scope === undefined || Math.min(own.addresses.length, scope.addresses.length) < listMin) return false;
+  const known = [...scope.addresses, ...contacts, ...node.addresses];
+  return shareOf(own.addresses, known) < 0.5 && shareOf(scope.addresses, own.addresses) < 0.5;
+}
+
+/** Whether two cluster incarnations are both known, and differ. */
+export function isOtherIncarnation(own: number | null, other: number | undefined): boolean {
+  return own !== null && other !== undefined && own !== other;
+}
+
+export type FoundMember = MemberStatusResponse & { readonly address: string };
+
+/** A node without data. */
+export type Applicant = {
+  readonly name: string;
+  readonly addresses: readonly string[];
+  readonly scope: Scope;
+  readonly mayBootstrap: boolean;
+};
+
+/**
+ * The members of the cluster that a node without data should join, which are none if all belong to other clusters. Returns the
+ * conflict as a text if the node may neither join nor ignore them.
+ */
+export function chooseCluster(
+  self: Applicant,
+  found: readonly FoundMember[],
+): readonly FoundMember[] | string {
+  const founders = found.filter(({ founding }) => founding !== null);
+  if (founders.length > 0) return founders;
+  // Members of earlier releases do not report their incarnation.
+  const reported = found.find(({ incarnation }) => incarnation !== undefined)?.incarnation;
+  const clusters = [...Map.groupBy(found, ({ incarnation = reported }) => incarnation).values()];
+  const own = clusters.filter((members) => isOwnCluster(self, members));
+  const chosen = own.length === 1 ? own[0] : own.find((members) => namedShare(self, members) > 0.5);
+  if (chosen !== undefined) return chosen;
+  if (own.length > 1)
+    return `the addresses to join lead to two clusters, at ${own.map(([first]) => first?.address).join(" and at ")}. Stop one of them, or correct --join`;
+  const doubtful = found.find(
+    ({ address, scope }) =>
+      self.scope.addresses.includes(address) ||
+      self.scope.names === scope?.names ||
+      shareOf(self.scope.addresses, scope?.addresses ?? []) > 0.5,
+  );
+  if (doubtful === undefined) return [];
+  return `the member at ${doubtful.address} may belong to another cluster, because its --join stands for other addresses. To join it, name its members in --join; to bootstrap a new cluster, use addresses that it does not`;
+}
+
+function isOwnCluster(self: Applicant, members: readonly FoundMember[]): boolean {
+  const { scope: own } = self;
+  const share = namedShare(self, members);
+  if (share >= 0.5 || (share > 0 && !self.mayBootstrap)) return true;
+  if (share > 0) return members.some((member) => !isUnrelated(own, member));
+  // The members have dialed this address, or other nodes have mentioned them.
+  return members.some(({ scope, contacts, node, requester }) => {
+    const known = [...(scope?.addresses ?? self.addresses), ...contacts, ...node.addresses];
+    if (shareOf(scope?.addresses ?? [], own.addresses) > 0.5) return true;
+    return shareOf(own.addresses, known) > 0.5 && (scope === undefined || requester?.name === self.name);
+  });
+}
+
+function namedShare({ scope }: Applicant, members: readonly FoundMember[]): number {
+  return shareOf(
+    scope.addresses,
+    members.map(({ address }) => address),
+  );
+}
+
+/** The fraction of `addresses` that is among `others`; 0 if there are none. */
+function shareOf(addresses: readonly string[], others: readonly string[]): number {
+  return addresses.filter((address) => others.includes(address)).length / Math.max(1, addresses.length);
+}

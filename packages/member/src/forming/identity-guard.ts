@@ -1,0 +1,363 @@
+/**
+ * Applies the README's identity rules to one process. It polls the other nodes, and decides from their responses where its peers
+ * are, whether it may use its ID, and whether it was removed. None of that needs a quorum, so all members may move at once.
+ */
+
+import type { NodeId } from "@quorate/raft";
+import { isAddress, type TcpTransport, type TransportEvent } from "@quorate/transport";
+import type { MemberClock } from "../clock.ts";
+import type { MemberEvent } from "../event.ts";
+import type { Roster } from "../replica/roster.ts";
+import { type FoundMember, isOtherIncarnation, isUnrelated } from "./affiliation.ts";
+import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
+import { isRemovalProven, moveDelayMs } from "./identity-rules.ts";
+import {
+  addressesPolledMax,
+  type Claim,
+  type MemberStatusResponse,
+  type Status,
+  type StatusQuestion,
+} from "./messages.ts";
+
+/** What a running member, or one under repair, knows of itself. */
+export type OwnState = {
+  readonly roster: Roster;
+  readonly incarnation: number | null;
+  readonly lastIndex: number;
+  readonly hasLeader: boolean;
+  readonly hasLostQuorum: boolean;
+};
+
+export type IdentityGuardDeps = {
+  readonly id: NodeId;
+  /** A static member polls only when a peer rejects it as removed. */
+  readonly isStatic: boolean;
+  /** Whether the node had no data at its start. */
+  readonly isNew: boolean;
+  readonly transport: TcpTransport;
+  readonly discovery: Discovery;
+  readonly clock: MemberClock;
+  readonly emit: (event: MemberEvent) => void;
+  /** Called once, when the member must stop. */
+  readonly onRemoved: (refusal: Refusal) => Promise<void>;
+};
+
+type Refusal = Extract<TransportEvent, { kind: "refused-by-peer" }>;
+
+/** The first search starts so long after the leader was lost, which is after an ordinary election. Later pauses grow. */
+const searchAfterMs = 500;
+const searchEveryMsMax = 5000;
+/** With a leader, a search only serves to notice a second cluster. */
+const routineSearchMs = 30_000;
+/** Restarts and moves cause refusals for a moment. One that lasts so long is a conflict. */
+const lastingMs = 5000;
+/** Longer than the pause between two dials. */
+const recurrenceMs = 3000;
+const reportEveryMs = 25_000;
+
+export class IdentityGuard {
+  /** The other members of this cluster that responded to the last search. */
+  members: readonly FoundMember[] = [];
+  private readonly deps: IdentityGuardDeps;
+  private readState: (() => OwnState) | null = null;
+  private claim: Claim;
+  private hasMoved = false;
+  private hasHadLeader = false;
+  /** A cluster that was rescued from this one responds, and this one has no leader. */
+  private isReplaced = false;
+  private isRemoved = false;
+  /** The latest rejection as removed, until a search has disproved it. */
+  private rejection: Refusal | null = null;
+  private startedAtMs = 0;
+  private leaderAtMs = 0;
+  private searchedAtMs = Number.NEGATIVE_INFINITY;
+  private isSearching = false;
+  private hasNews = false;
+  /** A dial's failure is reported right after the refusal that caused it. */
+  private isRefusalTaken = false;
+  private readonly conflicts = new Map<string, { expiresAtMs: number; reportAtMs: number }>();
+
+  constructor(deps: IdentityGuardDeps) {
+    this.deps = deps;
+    this.claim = deps.isStatic || deps.isNew ? "held" : "pending";
+    // Until the member list is read, no hello can be judged.
+    deps.transport.suspend(this.claim === "pending");
+  }
+
+  /** Call once the member's data are read, before it dials its peers. */
+  start(readState: () => OwnState): void {
+    const { id, clock } = this.deps;
+    const { roster } = readState();
+    this.readState = readState;
+    this.startedAtMs = clock.now();
+    this.leaderAtMs = clock.now();
+    this.hasMoved = roster.list().length > 1 && this.elsewhere(roster.get(id)?.addresses).length > 0;
+    this.updateLinks();
+  }
+
+  /** Call ten times per second. Returns the search, if it starts one. */
+  poll(): Promise<void> | null {
+    if (this.readState === null || this.isRemoved) return null;
+    const state = this.readState();
+    const nowMs = this.deps.clock.now();
+    // A sole voter elects itself even without links.
+    const hasLeader = state.hasLeader && !this.isSuspended;
+    if (hasLeader) {
+      this.leaderAtMs = nowMs;
+      this.hasHadLeader = true;
+      this.claim = "held";
+    }
+    const leaderlessMs = nowMs - this.leaderAtMs;
+    const isUrgent = !hasLeader && (leaderlessMs >= searchAfterMs || !this.hasHadLeader);
+    const pauseMs = isUrgent ? Math.min(searchEveryMsMax, leaderlessMs / 10) : routineSearchMs;
+    const isDue = nowMs - this.searchedAtMs >= Math.max(searchAfterMs, this.hasNews ? 0 : pauseMs);
+    if (this.isSearching || !isDue || (this.deps.isStatic && this.rejection === null)) return null;
+    this.isSearching = true;
+    this.hasNews = false;
+    return this.search(this.readState).finally(() => (this.isSearching = false));
+  }
+
+  /** Whether discovery has found this member at these addresses. If not, a search follows. */
+  isExpected(peer: NodeId, addresses: readonly string[]): boolean {
+    if (this.deps.isStatic) return true;
+    const isFound = this.members.some(
+      ({ node }) => node.id === peer && node.addresses.join() === addresses.join(),
+    );
+    this.hasNews ||= !isFound;
+    return isFound;
+  }
+
+  /** Completes this member's response to a poll. */
+  answer(question: StatusQuestion, status: MemberStatusResponse): MemberStatusResponse {
+    const { discovery, isStatic, id } = this.deps;
+    const { incarnation = null, hasLeader = false } = this.readState?.() ?? {};
+    const { claim } = this;
+    const [at] = question.at;
+    if (isOtherIncarnation(incarnation, question.incarnation)) {
+      if (at !== undefined) this.reportOtherCluster(at);
+    } else if (question.id === id && question.process !== discovery.process && this.hasHadLeader) {
+      this.report(
+        "another process has this member's ID, and is kept out. It runs on a copy of this data directory: stop it",
+      );
+    } else if (at !== undefined) discovery.mention([at]);
+    return {
+      ...status,
+      ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
+      ...(incarnation !== null && { incarnation }),
+      ...(!isStatic && { scope: discovery.refreshedScope() }),
+      // Peers of any release dial the addresses in a status.
+      node: claim === "held" ? status.node : { id, addresses: [] },
+    };
+  }
+
+  /** Takes the transport's events that concern identity. Returns false for the others, which the caller passes on. */
+  take(event: TransportEvent): boolean {
+    const { isStatic, isNew, discovery } = this.deps;
+    if (event.kind === "dial-failed") return event.cause === "refused" && this.isRefusalTaken;
+    if (event.kind !== "peer-refused" && event.kind !== "refused-by-peer") return false;
+    const { cause, text, remedy } = event;
+    const isDialer = event.kind === "refused-by-peer";
+    // Where addresses change hands, a dial that reaches another member is no mistake of the operator's.
+    const isMisdirected = cause === "wrongTarget" && !isStatic;
+    const isRejection = isDialer && cause === "removed" && this.readState !== null;
+    // A member that dials this address for its former owner shows that there is a cluster.
+    if (isMisdirected && !isDialer && isNew && this.readState === null)
+      discovery.mention((event.advertised ?? []).filter(isAddress));
+    if (isRejection) this.noteRejection(event);
+    if (cause === "identity") {
+      const who = isDialer
+        ? `${event.address} rejects this process`
+        : `a process at ${event.advertised?.join(", ")} is kept out`;
+      this.report(`${who}: ${text}. ${remedy}`, lastingMs);
+      this.hasNews ||= isDialer;
+    }
+    this.isRefusalTaken = isMisdirected || isRejection || cause === "identity" || cause === "notNow";
+    return this.isRefusalTaken;
+  }
+
+  close(): void {
+    this.readState = null;
+    this.deps.discovery.close();
+  }
+
+  private noteRejection(refusal: Refusal): void {
+    // The members of a replaced cluster must not elect a leader while the search runs.
+    this.isReplaced ||= !this.hasHadLeader && this.rejection === null;
+    this.rejection = refusal;
+    this.hasNews = true;
+    this.deps.clock.defer(() => this.updateLinks());
+  }
+
+  /** Whether the member stays away from its peers. */
+  get isSuspended(): boolean {
+    return this.isReplaced || this.claim === "copy" || (this.claim === "pending" && this.hasMoved);
+  }
+
+  private updateLinks(): void {
+    this.deps.transport.suspend(this.isSuspended);
+  }
+
+  private async search(readState: () => OwnState): Promise<void> {
+    const { id, discovery, transport, clock } = this.deps;
+    const { rejection, claim } = this;
+    const { incarnation, roster } = readState();
+    // Peers with a link can lead to the others while the names do not.
+    for (const peer of transport.peers())
+      if (transport.stats(peer)?.connected) discovery.mention(transport.addressesOf(peer).slice(0, 1));
+    const witnesses =
+      rejection === null
+        ? []
+        : [rejection.address, ...transport.peers().flatMap((peer) => transport.addressesOf(peer))];
+    const recorded = claim !== "held" && this.hasMoved ? this.elsewhere(roster.get(id)?.addresses) : [];
+    const [poll, testimony, former] = await Promise.all([
+      discovery.poll(incarnation),
+      discovery.probe(witnesses, incarnation),
+      discovery.probe(recorded, incarnation),
+    ]);
+    const members = membersAmong(poll.statuses);
+    if (this.claim !== "held") {
+      const known = members.flatMap(({ requester }) => this.elsewhere(requester?.addresses));
+      const more = await discovery.probe(
+        known.filter((address) => !former.has(address)),
+        incarnation,
+      );
+      for (const [address, response] of more) former.set(address, response);
+    }
+    if (this.readState === null) return;
+    this.searchedAtMs = clock.now();
+    this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
+    for (const { node } of this.members) transport.locate(node.id, node.addresses);
+    for (const { address, node, scope, incarnation: other } of membersAmong(poll.foreign)) {
+      // Equal names stand for different addresses only until their records are up to date.
+      const isOwn = scope?.names === poll.scope.names || transport.addressesOf(node.id).includes(address);
+      if (isOtherIncarnation(incarnation, other) || !isOwn) this.reportOtherCluster(address);
+    }
+    this.judgeClaim(readState(), poll, former);
+    await this.judgeRemoval(readState(), poll, testimony, rejection);
+    this.updateLinks();
+  }
+
+  private judgeClaim(state: OwnState, poll: Poll, former: ReadonlyMap<string, Status | Failure>): void {
+    const { id, discovery, clock, emit } = this.deps;
+    const members = membersAmong(poll.statuses).filter(({ claim }) => claim !== "copy");
+    const twins = [...members, ...membersAmong(former)].filter(
+      (one) =>
+        one.node.id === id &&
+        one.process !== discovery.process &&
+        one.claim !== "copy" &&
+        !isOtherIncarnation(state.incarnation, one.incarnation),
+    );
+    if (this.claim === "pending" && twins.some(({ claim }) => claim !== "pending")) this.claim = "copy";
+    if (this.claim === "copy") {
+      this.report(
+        "another process runs or ran with this member's ID, so this data directory is a copy, and takes no part in the cluster. To add this machine, empty the directory; to copy a cluster, restore a snapshot; to move the member here, stop the other process and restart this one",
+      );
+    } else if (twins.length > 0) {
+      this.report(
+        `the process at ${twins[0]?.address} has this member's ID too. Stop the one that runs on a copy of the data directory`,
+      );
+    }
+    if (this.claim !== "pending" || twins.length > 0) return;
+    const delayMs = moveDelayMs({
+      former,
+      named: poll.scope.addresses,
+      isNamed: poll.named.includes(id),
+      isOutdated: members.some(({ requester }) => (requester?.acknowledged ?? 0) > state.lastIndex),
+    });
+    const waitedMs = clock.now() - this.startedAtMs;
+    if (members.length > 0 && waitedMs >= delayMs) {
+      this.claim = "held";
+      this.hasNews = true;
+    } else if (former.size > 0) {
+      const reason =
+        members.length === 0
+          ? "until the names to join lead to another member"
+          : Number.isFinite(delayMs)
+            ? `for ${delayMs / 1000} s, in case this is a copy and the member is restarting there`
+            : "until the process there has identified itself";
+      const message = `this member was at ${[...former.keys()].join(", ")}, and waits ${reason}`;
+      if (this.isDue(message, searchAfterMs)) emit({ kind: "join-waiting", reason: message });
+    }
+  }
+
+  private async judgeRemoval(
+    state: OwnState,
+    poll: Poll,
+    testimony: ReadonlyMap<string, Status | Failure>,
+    rejection: Refusal | null,
+  ): Promise<void> {
+    const { id, isStatic, onRemoved } = this.deps;
+    const { incarnation } = state;
+    const responses = new Map([...poll.foreign, ...poll.statuses, ...testimony]);
+    for (const failure of poll.failures)
+      if (failure.cause === "removed") responses.set(failure.address, failure);
+    const related = membersAmong(responses).filter((one) => !isUnrelated(poll.scope, one));
+    const members = related.filter((one) => !isOtherIncarnation(incarnation, one.incarnation));
+    const [accuser] =
+      [...responses].find(([, one]) =>
+        "stage" in one ? one.stage === "member" && one.isRemoved : one.cause === "removed",
+      ) ?? [];
+    const isWorking =
+      (this.hasHadLeader && !state.hasLostQuorum) || members.some((one) => one.hasLeader && !one.isRemoved);
+    const witness = members.find(({ isRemoved }) => isRemoved);
+    // A static member keeps its data when it stops. Peers of earlier releases cannot prove anything.
+    const mustStop = isStatic && (!isWorking || (witness !== undefined && witness.incarnation === undefined));
+    if (mustStop || state.roster.isRemoved(id) || isRemovalProven(incarnation, related)) {
+      this.isRemoved = true;
+      const text = `member ${id} was removed from the cluster`;
+      return onRemoved(
+        rejection ?? {
+          kind: "refused-by-peer",
+          cause: "removed",
+          peer: witness?.node.id ?? 0,
+          address: witness?.address ?? "",
+          text,
+          remedy: "",
+        },
+      );
+    }
+    // A rejection that arrived during this search is examined by the next.
+    if (rejection === null && this.rejection !== null) return;
+    this.isReplaced = accuser !== undefined && !isWorking;
+    if (accuser === undefined) {
+      this.rejection = null;
+      return;
+    }
+    this.report(
+      `the member at ${accuser} reports that this one was removed, but is not known to belong to the same cluster incarnation: it may have been rescued, or forced to be a new cluster. This member keeps its data${isWorking ? "" : " and waits"}. If the other cluster is the right one, stop this member and move its data directory away; otherwise stop the other cluster`,
+      // Some members apply a removal a moment later than others.
+      witness?.incarnation === undefined ? 0 : lastingMs,
+    );
+  }
+
+  /** The addresses on record, unless this process has one of them. */
+  private elsewhere(recorded: readonly string[] = []): readonly string[] {
+    return recorded.some((address) => this.deps.transport.advertised.includes(address)) ? [] : recorded;
+  }
+
+  private reportOtherCluster(address: string): void {
+    this.report(
+      `the member at ${address} belongs to another cluster with the same token, and the names to join lead from one to the other. The two clusters have different data: stop one of them, or correct --join`,
+    );
+  }
+
+  private report(message: string, afterMs = 0): void {
+    if (this.isDue(message, afterMs))
+      this.deps.emit({ kind: "membership", step: "identity-conflict", message });
+  }
+
+  /** True once a message has recurred for `afterMs`, and then at intervals for as long as it does. */
+  private isDue(message: string, afterMs: number): boolean {
+    const { conflicts } = this;
+    const nowMs = this.deps.clock.now();
+    for (const [key, { expiresAtMs }] of conflicts) if (nowMs > expiresAtMs) conflicts.delete(key);
+    if (conflicts.size >= addressesPolledMax && !conflicts.has(message)) return false;
+    const { reportAtMs = nowMs + afterMs, expiresAtMs = 0 } = conflicts.get(message) ?? {};
+    const isDue = nowMs >= reportAtMs;
+    conflicts.set(message, {
+      reportAtMs: isDue ? nowMs + reportEveryMs : reportAtMs,
+      expiresAtMs: Math.max(expiresAtMs, nowMs + (isDue ? reportEveryMs : recurrenceMs)),
+    });
+    return isDue;
+  }
+}

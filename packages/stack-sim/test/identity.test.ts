@@ -1,0 +1,306 @@
+/** The identity rules of the member's README, on whole servers in virtual time. */
+
+import assert from "node:assert/strict";
+import { copyData } from "../src/operators/recovery/offline-tools.ts";
+import { type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
+
+function setFlag(cluster: SelfFormingCluster, names: string, flag: string, value: string): void {
+  for (const { flags } of cluster.machines(names)) flags.set(flag, value);
+}
+
+function addressesOf(names: string): string {
+  return Array.from(names, (name) => `10.0.0.${"abcdef".indexOf(name) + 1}:2380`).join();
+}
+
+/** Keeps the writing client away from these machines. */
+function hide(cluster: SelfFormingCluster, names: string): void {
+  for (const { flags, ip } of cluster.machines(names))
+    flags.set("listen-client-urls", `http://${ip}:3379`).set("advertise-client-urls", `http://${ip}:3379`);
+}
+
+async function clone(cluster: SelfFormingCluster, from: string, to: string): Promise<void> {
+  hide(cluster, to);
+  for (const [at, source] of cluster.machines(from).entries())
+    await cluster.machines(to)[at]?.runTool(({ disk }) => copyData(source, disk, "srv/data"));
+}
+
+function memberOn(cluster: SelfFormingCluster, name: string) {
+  const [{ machine } = assert.fail()] = cluster.machines(name);
+  return machine.isUp ? machine.member : null;
+}
+
+function haveLeader(cluster: SelfFormingCluster, names: string): boolean {
+  return Array.from(names).every((name) => (memberOn(cluster, name)?.lead ?? 0) !== 0);
+}
+
+/** No configuration has ever had a member at another address. */
+function assertOnlyAt(cluster: SelfFormingCluster, names: string): void {
+  const history = memberOn(cluster, names.charAt(0))?.history() ?? [];
+  const addresses = history.flatMap(({ members }) => members.flatMap((member) => member.addresses));
+  assert.equal([...new Set(addresses)].toSorted().join(), addressesOf(names));
+}
+
+function reuseAddress(cluster: SelfFormingCluster, of: string, by: string): void {
+  const [{ ip } = assert.fail()] = cluster.machines(of);
+  for (const machine of cluster.machines(by)) cluster.testbed.assignIp(machine, ip);
+  setFlag(cluster, by, "listen-peer-urls", `http://${ip}:2380`);
+}
+
+for (const [down, when] of [
+  ["", "all originals run"],
+  ["a", "one original is down"],
+  ["abc", "all originals are down"],
+] as const) {
+  scenario(`copies with their own --join stay out if they start while ${when}`, async (cluster) => {
+    await cluster.form("abc");
+    await clone(cluster, "abc", "def");
+    setFlag(cluster, "def", "join", addressesOf("def"));
+    await cluster.stop(down);
+    cluster.start("def");
+    await cluster.sleep(6000);
+    cluster.start(down);
+    await cluster.sleep(6000);
+    assertOnlyAt(cluster, "abc");
+    assert.equal(cluster.logged(/e: .*identity-conflict: .*this data directory is a copy/), down !== "abc");
+    assert.equal(
+      cluster.logged(/b: .*identity-conflict: another process has this member's ID/),
+      down !== "abc",
+    );
+    await cluster.stop("def");
+  });
+}
+
+scenario("two copies that have a leader do not take over the third original", async (cluster) => {
+  await cluster.form("abc");
+  await clone(cluster, "ab", "de");
+  await cluster.stop("abc");
+  setFlag(cluster, "def", "join", addressesOf("de"));
+  hide(cluster, "f");
+  cluster.start("def");
+  await cluster.until(() => haveLeader(cluster, "def"));
+  cluster.start("c");
+  await cluster.until(() => cluster.logged(/c: .*identity-conflict: a process at 10.0.0.6:2380 is kept out/));
+  cluster.start("ab");
+  await cluster.until(() => haveLeader(cluster, "abc"));
+  assertOnlyAt(cluster, "abc");
+  await cluster.stop("def");
+});
+
+scenario("a copy that has seen its original stays out when the original stops", async (cluster) => {
+  await cluster.form("abc");
+  await clone(cluster, "c", "d");
+  cluster.publish("abcd");
+  cluster.start("d");
+  await cluster.until(() => cluster.logged(/d: .*this data directory is a copy/));
+  await cluster.stop("c");
+  cluster.publish("abd");
+  await cluster.sleep(35_000);
+  cluster.start("c");
+  await cluster.until(() => haveLeader(cluster, "abc"));
+  assertOnlyAt(cluster, "abc");
+  await cluster.stop("d");
+});
+
+for (const [named, downMs] of [
+  ["abc", 20_000],
+  ["abcd", 6000],
+] as const) {
+  scenario(
+    `a copy leaves its ID to a member that restarts within ${downMs} ms, with ${named} to join`,
+    async (cluster) => {
+      await cluster.form("abc");
+      await cluster.stop("c", "gracefully");
+      await clone(cluster, "c", "d");
+      cluster.publish(named);
+      cluster.start("d");
+      await cluster.sleep(downMs);
+      cluster.start("c");
+      await cluster.until(
+        () => haveLeader(cluster, "abc") && cluster.logged(/d: .*is a copy, and takes no part/),
+      );
+      assertOnlyAt(cluster, "abc");
+      await cluster.stop("d");
+    },
+  );
+}
+
+scenario("an outdated copy leaves its ID to a restarting member that the names omit", async (cluster) => {
+  await cluster.form("abc");
+  const follower = cluster.leader?.name === "c" ? "b" : "c";
+  await clone(cluster, follower, "d");
+  await cluster.sleep(1000);
+  await cluster.stop(follower);
+  cluster.publish("abcd".replace(follower, ""));
+  cluster.start("d");
+  await cluster.sleep(15_000);
+  cluster.start(follower);
+  await cluster.until(() => haveLeader(cluster, "abc"));
+  assertOnlyAt(cluster, "abc");
+  await cluster.stop("d");
+});
+
+scenario(
+  "a member moves to an unlisted address after a wait, and its old machine then stays out",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("c");
+    await clone(cluster, "c", "d");
+    cluster.start("d");
+    await cluster.until(() => cluster.roles === "abd+", 40_000);
+    assert.ok(cluster.logged(/d: join-waiting: this member was at 10.0.0.3:2380, and waits for 30 s/));
+    cluster.start("c");
+    await cluster.until(() => cluster.logged(/c: .*this data directory is a copy/));
+    await cluster.stop("d");
+    await cluster.sleep(5000);
+    assert.equal(cluster.roles, "abd+");
+    await cluster.stop("c");
+  },
+);
+
+scenario("--force-new-cluster is rejected while a majority runs at new addresses", async (cluster) => {
+  await cluster.form("abc");
+  await cluster.stop("abc");
+  for (const { flags, otherPeerUrl } of cluster.machines("ab")) flags.set("listen-peer-urls", otherPeerUrl);
+  cluster.publish("abc");
+  cluster.start("ab");
+  await cluster.until(() => haveLeader(cluster, "ab"));
+  const [stale = assert.fail()] = cluster.machines("c");
+  stale.expectedExits.add(/cannot force a new cluster/);
+  stale.flags.set("force-new-cluster", "true");
+  stale.start();
+  await cluster.until(() => stale.lastExit !== null);
+  assert.match(stale.lastExit ?? "", /there is a response from 10.0.0.[12]:2381/);
+  stale.flags.delete("force-new-cluster");
+  await cluster.until(() => haveLeader(cluster, "abc"));
+});
+
+for (const kind of ["self-forming", "static"]) {
+  scenario(
+    `a ${kind} majority keeps serving beside a member that was forced during a partition`,
+    async (cluster) => {
+      if (kind === "static") cluster.makeStatic("abc");
+      await cluster.form("abc");
+      await cluster.stop("c");
+      const heal = cluster.partition("c");
+      hide(cluster, "c");
+      setFlag(cluster, "c", "force-new-cluster", "true");
+      cluster.start("c");
+      await cluster.until(() => haveLeader(cluster, "abc"));
+      heal();
+      await cluster.until(() =>
+        cluster.logged(/a: .*identity-conflict: .*reports that this one was removed/),
+      );
+      await cluster.sleep(5000);
+      await (memberOn(cluster, "a") ?? assert.fail()).read(() => undefined);
+      assert.ok(!cluster.logged(/membership: removed|data-set-aside/));
+      await cluster.stop("c");
+    },
+  );
+}
+
+scenario(
+  "a majority that returns after --force-new-cluster keeps its data, and waits while the new cluster runs",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("c");
+    await cluster.sleep(2000);
+    await cluster.stop("ab");
+    hide(cluster, "c");
+    setFlag(cluster, "c", "force-new-cluster", "true");
+    cluster.start("c");
+    await cluster.until(() => haveLeader(cluster, "c"));
+    cluster.start("ab");
+    await cluster.sleep(10_000);
+    assert.ok(cluster.logged(/a: .*identity-conflict: .*keeps its data and waits/));
+    assert.ok(!haveLeader(cluster, "a") && !haveLeader(cluster, "b"));
+    await cluster.stop("c");
+    await cluster.until(() => haveLeader(cluster, "ab"));
+  },
+);
+
+scenario(
+  "new nodes bootstrap their own cluster although one has a former address of another",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("c");
+    reuseAddress(cluster, "c", "d");
+    hide(cluster, "def");
+    setFlag(cluster, "def", "join", addressesOf("cef"));
+    cluster.start("def");
+    await cluster.until(() => haveLeader(cluster, "def"));
+    await cluster.until(() => cluster.logged(/a: .*identity-conflict: .*belongs to another cluster/), 35_000);
+    assert.deepEqual(
+      memberOn(cluster, "e")
+        ?.members()
+        .map(({ name }) => name)
+        .toSorted(),
+      ["d", "e", "f"],
+    );
+    await cluster.stop("def");
+    assert.equal(cluster.roles, "abc+");
+  },
+);
+
+scenario(
+  "new nodes wait if one of their addresses belongs to a running member of another cluster",
+  async (cluster) => {
+    await cluster.form("abc");
+    setFlag(cluster, "de", "join", addressesOf("cde"));
+    cluster.start("de");
+    await cluster.sleep(8000);
+    assert.ok(
+      cluster.logged(/d: .*identity-conflict: the member at 10.0.0.3:2380 may belong to another cluster/),
+    );
+    assert.deepEqual([cluster.roles, cluster.running.length], ["abc+", 3]);
+  },
+);
+
+scenario("two clusters under one name both report it", async (cluster) => {
+  await cluster.form("abc");
+  await cluster.stop("abc");
+  hide(cluster, "def");
+  cluster.publish("def");
+  cluster.start("def");
+  await cluster.until(() => haveLeader(cluster, "def"));
+  cluster.publish("abcdef");
+  cluster.start("abc");
+  for (const name of "abcdef")
+    await cluster.until(
+      () => cluster.logged(new RegExp(` ${name}: .*identity-conflict: .*another cluster`)),
+      3000,
+    );
+  await cluster.stop("def");
+});
+
+scenario(
+  "empty nodes do not bootstrap beside a member that accepts connections but is paused",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("bc");
+    cluster.machines("a")[0]?.machine.process?.gate.pause();
+    cluster.publish("adef");
+    cluster.start("def");
+    await cluster.sleep(12_000);
+    assert.ok(cluster.logged(/d: .*10.0.0.1:2380 accepts connections, and may belong to a cluster/));
+    assert.equal(memberOn(cluster, "d"), null);
+    await cluster.stop("adef");
+    cluster.publish("abc");
+    cluster.start("abc");
+  },
+);
+
+scenario(
+  "members with host names bootstrap, restart and rejoin although each look-up takes 5 s",
+  async (cluster) => {
+    cluster.testbed.delayLookUps(5000);
+    for (const { flags, ip } of cluster.machines("abcd"))
+      flags.set("initial-advertise-peer-urls", `http://${ip}.test:2380`);
+    await cluster.form("abcd");
+    await cluster.stop("abcd");
+    cluster.start("abc");
+    await cluster.until(() => cluster.roles === "abc+");
+    cluster.start("d");
+    await cluster.until(() => cluster.roles === "abc+d" && haveLeader(cluster, "abcd"), 60_000);
+    assert.ok(!cluster.logged(/identity-conflict/));
+  },
+);

@@ -1,0 +1,45 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { lookUpHost } from "../src/connections/host-lookup.ts";
+import { nodeSockets } from "../src/sockets.ts";
+import { ManualClock } from "./manual-clock.ts";
+
+function nameServer() {
+  const clock = new ManualClock();
+  const queries: PromiseWithResolvers<readonly string[]>[] = [];
+  const sockets = {
+    ...nodeSockets,
+    lookUp() {
+      const query = Promise.withResolvers<readonly string[]>();
+      queries.push(query);
+      return query.promise;
+    },
+  };
+  const lookUp = async () => (await lookUpHost(sockets, clock, { host: "peer.test", port: 1 })).ips;
+  return { clock, queries, lookUp };
+}
+
+test("host look-up: concurrent dials share one query, however long it takes", async () => {
+  const { clock, queries, lookUp } = nameServer();
+  const results = Promise.all([lookUp(), lookUp()]);
+  clock.advance(5000);
+  assert.equal(queries.length, 1);
+  queries[0]?.resolve(["10.0.0.1"]);
+  assert.deepEqual(await results, [["10.0.0.1"], ["10.0.0.1"]]);
+});
+
+test("host look-up: keeps the last addresses while the name server is slow or down, but not for a deleted name", async () => {
+  const { clock, queries, lookUp } = nameServer();
+  const first = lookUp();
+  queries[0]?.resolve(["10.0.0.1"]);
+  await first;
+  const slow = lookUp();
+  clock.advance(100);
+  assert.deepEqual(await slow, ["10.0.0.1"]);
+  const failed = lookUp();
+  queries[1]?.reject({ code: "EAI_AGAIN" });
+  assert.deepEqual(await failed, ["10.0.0.1"]);
+  const deleted = lookUp();
+  queries[2]?.reject({ code: "ENOTFOUND" });
+  await assert.rejects(deleted, { code: "ENOTFOUND" });
+});
