@@ -255,6 +255,16 @@ scenario(
   },
 );
 
+scenario("a member that loses power again and again is not reported as a copy", async (cluster) => {
+  await cluster.form("abc");
+  for (let round = 0; round < 80; round++) {
+    await cluster.stop("c");
+    cluster.start("c");
+    await cluster.sleep(330);
+  }
+  assert.ok(!cluster.logged(/identity-conflict/));
+});
+
 scenario("two clusters under one name both report it", async (cluster) => {
   await cluster.form("abc");
   await cluster.stop("abc");

@@ -3,18 +3,36 @@
  */
 
 import { createSocket } from "node:dgram";
-import { lookup, resolveSrv } from "node:dns/promises";
+import { lookup, Resolver, resolveSrv } from "node:dns/promises";
 import { isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
 import { formatAddress, isAddress, isLoopback, parseAddress } from "./address.ts";
 import { TransportError } from "./transport-error.ts";
+
+/**
+ * The IP addresses of a host. The system's resolver discards a response that takes five seconds, so after a timeout the name servers
+ * are queried directly.
+ * @throws the error of the system's resolver
+ */
+export async function resolveHost(host: string): Promise<readonly string[]> {
+  try {
+    return (await lookup(host, { all: true })).map(({ address }) => address);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EAI_AGAIN") throw error;
+    const resolver = new Resolver({ timeout: 5000, tries: 2 });
+    const results = await Promise.allSettled([resolver.resolve4(host), resolver.resolve6(host)]);
+    const found = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+    if (found.length === 0) throw error;
+    return found;
+  }
+}
 
 /** A name stands for its A and AAAA records. Without a port, it stands for its SRV records if it has no others or begins with `_`. @internal */
 export async function resolveName(name: string, defaultPort: number): Promise<readonly string[]> {
   const hasPort = isAddress(name);
   const { host, port } = parseAddress(hasPort ? name : `${name}:${defaultPort}`);
   const hosts = async (): Promise<readonly string[]> =>
-    (await lookup(host, { all: true })).map(({ address }) => formatAddress(address, port));
+    (await resolveHost(host)).map((address) => formatAddress(address, port));
   const services = async (): Promise<readonly string[]> =>
     (await resolveSrv(host)).map((record) => formatAddress(record.name, record.port)).filter(isAddress);
   try {

@@ -2,9 +2,9 @@
  * The socket seam: plain TCP as `node:net` provides it. The simulator replaces it with streams in virtual time. TLS always uses Node's.
  */
 
-import { lookup } from "node:dns/promises";
 import { connect, createServer, isIP, type LookupFunction, type Server, type Socket } from "node:net";
 import type { HostPort } from "./address.ts";
+import { resolveHost } from "./names.ts";
 
 /** Where to connect. With `ips`, the host is not resolved again. */
 export type Destination = HostPort & { readonly ips?: readonly string[] };
@@ -22,7 +22,7 @@ export type Sockets = {
 /** The operating system's sockets. */
 export const nodeSockets: Sockets = {
   connect: (to, onConnect) => connect(connectOptions(to), onConnect),
-  lookUp: async (host) => (await lookup(host, { all: true })).map(({ address }) => address),
+  lookUp: resolveHost,
   createServer: (options) => createServer(options),
 };
 

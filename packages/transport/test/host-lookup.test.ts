@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
+import { execFile, spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
 import { lookUpHost } from "../src/connections/host-lookup.ts";
 import { nodeSockets } from "../src/sockets.ts";
 import { ManualClock } from "./manual-clock.ts";
@@ -42,4 +48,22 @@ test("host look-up: keeps the last addresses while the name server is slow or do
   const deleted = lookUp();
   queries[2]?.reject({ code: "ENOTFOUND" });
   await assert.rejects(deleted, { code: "ENOTFOUND" });
+});
+
+test("host look-up: succeeds with a name server that is too slow for the system's resolver", {
+  timeout: 60_000,
+  skip:
+    spawnSync("unshare", ["-mn", "ip", "link"]).status !== 0 &&
+    "needs ip, and the right to create namespaces",
+}, async (context) => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-dns-"));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const program = fileURLToPath(new URL("./slow-name-server.ts", import.meta.url));
+  const { stdout } = await promisify(execFile)("unshare", [
+    "-mn",
+    process.execPath,
+    program,
+    join(folder, "resolv.conf"),
+  ]);
+  assert.equal(stdout, "127.0.0.7");
 });

@@ -325,7 +325,10 @@ export class TcpTransport implements Transport {
     const holder = peer?.holder ?? null;
     if (holder?.incarnation === incarnation) return null;
     if (holder !== null)
-      return refuse("identity", `another process runs as member ${from.toString(16)} at ${holder.address}`);
+      return refuse(
+        "identity",
+        `another process (incarnation ${holder.incarnation}) runs as member ${from.toString(16)} at ${holder.address}`,
+      );
     const isInPlace = addresses.some((address) => peer?.addresses.includes(address));
     if (isInPlace || this.isExpected(from, addresses)) return null;
     return refuse("identity", `member ${from.toString(16)} is not known to be at ${addresses.join(", ")}`);
