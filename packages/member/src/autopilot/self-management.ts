@@ -43,6 +43,7 @@ export class SelfManagement implements Management {
       hasLostQuorum: conditions.hasLostQuorum,
     }));
     if (forming === null || guard === null) return;
+    conditions.mayLeadAlone = () => guard.mayLeadAlone(node.lastIndex);
     const { self, discovery, timing, expect } = forming;
     this.parts = {
       autopilot: new Autopilot({ ...deps, timing, voters: expect === "all" ? 0 : expect }),

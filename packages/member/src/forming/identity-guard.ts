@@ -49,6 +49,8 @@ const searchAfterMs = 500;
 const searchEveryMsMax = 5000;
 /** With a leader, a search only serves to notice a second cluster. */
 const routineSearchMs = 30_000;
+/** How long a sole voter waits for its first search, which a name server may delay. */
+const firstSearchMsMax = 10_000;
 /** Restarts and moves cause refusals for a moment. One that lasts so long is a conflict. */
 const lastingMs = 5000;
 /** Longer than the pause between two dials. */
@@ -61,6 +63,8 @@ export class IdentityGuard {
   private readonly deps: IdentityGuardDeps;
   private readState: (() => OwnState) | null = null;
   private claim: Claim;
+  /** The member with the highest commit index in the last search. */
+  private ahead: FoundMember | undefined;
   private hasMoved = false;
   private hasHadLeader = false;
   /** A cluster that was rescued from this one responds, and this one has no leader. */
@@ -115,6 +119,20 @@ export class IdentityGuard {
     this.isSearching = true;
     this.hasNews = false;
     return this.search(this.readState).finally(() => (this.isSearching = false));
+  }
+
+  /** Whether a member that is the only voter by its own data may elect itself. The cluster may have grown since they were written. */
+  mayLeadAlone(lastIndex: number): boolean {
+    const { isNew, clock } = this.deps;
+    if (isNew) return true;
+    if (!Number.isFinite(this.searchedAtMs)) return clock.now() - this.startedAtMs > firstSearchMsMax;
+    const { ahead } = this;
+    if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex) return this.claim !== "copy" && !this.isReplaced;
+    this.report(
+      `the member at ${ahead.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, stop all members, and start that one once with --force-new-cluster`,
+      lastingMs,
+    );
+    return false;
   }
 
   /** Whether discovery has found this member at these addresses. If not, a search follows. */
@@ -225,6 +243,7 @@ export class IdentityGuard {
     }
     if (this.readState === null) return;
     this.searchedAtMs = clock.now();
+    this.ahead = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0];
     this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
     for (const { address, node, scope, incarnation: other } of membersAmong(poll.foreign)) {

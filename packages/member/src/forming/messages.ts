@@ -63,6 +63,7 @@ export type MemberStatusResponse = {
   readonly process?: number;
   readonly claim?: Claim;
   readonly hasLeader?: boolean;
+  readonly commit?: number;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
@@ -97,7 +98,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
   const { stage, node, contacts, scope, expect, vote, hasSeenCluster } = fields;
   const common = { contacts: addressesOf(contacts), ...(scope !== undefined && { scope: scopeOf(scope) }) };
   if (stage === "member") {
-    const { founding, isRemoved, hasLeader, claim = "held", requester } = fields;
+    const { founding, isRemoved, hasLeader, commit = 0, claim = "held", requester } = fields;
     check(claim === "held" || claim === "pending" || claim === "copy", "claim");
     return {
       ...{ ...common, ...processOf(fields), stage, claim, node: locationOf(node) },
@@ -105,6 +106,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       founding: founding === null ? null : foundingOf(founding),
       isRemoved: isRemoved === true,
       hasLeader: hasLeader === true,
+      commit: wholeOf(commit),
     };
   }
   check(stage === "newcomer", "stage");

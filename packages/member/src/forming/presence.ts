@@ -98,6 +98,7 @@ export function describeMembership(engine: Engine, question: StatusQuestion): Me
   const acknowledged = engine.status().progress.get(question.id)?.match ?? 0;
   return {
     stage: "member",
+    commit: engine.node.commit,
     ...(known && { requester: { name: known.name, addresses: known.addresses, acknowledged } }),
     node: { id, addresses: advertised ?? [] },
     founding: founders.some((founder) => founder.id === question.id)

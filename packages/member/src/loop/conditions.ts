@@ -32,6 +32,8 @@ export type RequestSource = {
 
 /** One member's view of its own state and its environment. */
 export class Conditions {
+  /** Whether a sole voter may elect itself now. */
+  mayLeadAlone = (): boolean => true;
   /** Parts of the member that are polled too. */
   readonly polled: { poll(nowMs: number): void }[] = [];
   readonly addressBook: AddressBook;

@@ -17,15 +17,15 @@ const earlyDutyTicks = 3;
 /** Gives the core of one member its ticks. */
 export class Ticker {
   private readonly loop: LoopContext;
-  private readonly conditions: Pick<Conditions, "isHeldBack">;
+  private readonly conditions: Pick<Conditions, "isHeldBack" | "mayLeadAlone">;
   private readonly pacer: Pacer;
   private ticksToDuty = dutyTicks;
   private cancel: (() => void) | null = null;
   private armedForMs = 0;
-  /** True until the first iteration of a member that started from stored state. */
+  /** True until a member that started from stored state may first campaign. */
   private isRestarting: boolean;
 
-  constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack">) {
+  constructor(loop: LoopContext, conditions: Pick<Conditions, "isHeldBack" | "mayLeadAlone">) {
     this.loop = loop;
     this.conditions = conditions;
     this.pacer = new Pacer(loop.clock.now());
@@ -46,9 +46,9 @@ export class Ticker {
 
   /** Lets the core send due heartbeats or campaign. Called after the input, which may make that unnecessary. */
   act(): void {
+    if (this.isHeld) return;
     const { isRestarting } = this;
     this.isRestarting = false;
-    if (this.isHeld) return;
     // A sole voter has no leader to wait for. If the core rejects the campaign, the election timeout still applies.
     if (isRestarting && this.isSoleVoter) this.loop.check(this.loop.node.campaign());
     this.loop.check(this.loop.node.actOnTime());
@@ -99,7 +99,8 @@ export class Ticker {
 
   /** A member whose disk stalls must not campaign: it could not even vote for itself. */
   private get isHeld(): boolean {
-    return this.conditions.isHeldBack && this.loop.node.role !== Role.leader;
+    if (this.loop.node.role === Role.leader) return false;
+    return this.conditions.isHeldBack || (this.isSoleVoter && !this.conditions.mayLeadAlone());
   }
 }
 
