@@ -265,29 +265,32 @@ scenario("a member that loses power again and again is not reported as a copy", 
   assert.ok(!cluster.logged(/identity-conflict/));
 });
 
-scenario("a member that is rolled back to when it was the only voter does not elect itself", async (cluster) => {
-  const [first = assert.fail(), spare = assert.fail()] = cluster.machines("af");
-  setFlag(cluster, "abc", "bootstrap-expect", "1");
-  cluster.publish("a");
-  cluster.start("a");
-  await cluster.until(() => cluster.roles === "a+");
-  const id = cluster.leader?.id;
-  await clone(cluster, "a", "f");
-  await cluster.leader?.setAutopilot({ voters: 3 });
-  await cluster.form("abc");
-  await cluster.stop("ac");
-  await first.runTool(({ disk }) => copyData(spare, disk, "srv/data"));
-  await cluster.sleep(2000);
-  let hasLedAlone = false;
-  cluster.testbed.followEvents(first, (event) => {
-    hasLedAlone ||= event.kind === "leader-changed" && event.lead === id;
-  });
-  cluster.start("a");
-  await cluster.sleep(8000);
-  assert.equal(hasLedAlone, false);
-  cluster.start("c");
-  await cluster.until(() => haveLeader(cluster, "abc"));
-});
+scenario(
+  "a member that is rolled back to when it was the only voter does not elect itself",
+  async (cluster) => {
+    const [first = assert.fail(), spare = assert.fail()] = cluster.machines("af");
+    setFlag(cluster, "abc", "bootstrap-expect", "1");
+    cluster.publish("a");
+    cluster.start("a");
+    await cluster.until(() => cluster.roles === "a+");
+    const id = cluster.leader?.id;
+    await clone(cluster, "a", "f");
+    await cluster.leader?.setAutopilot({ voters: 3 });
+    await cluster.form("abc");
+    await cluster.stop("ac");
+    await first.runTool(({ disk }) => copyData(spare, disk, "srv/data"));
+    await cluster.sleep(2000);
+    let hasLedAlone = false;
+    cluster.testbed.followEvents(first, (event) => {
+      hasLedAlone ||= event.kind === "leader-changed" && event.lead === id;
+    });
+    cluster.start("a");
+    await cluster.sleep(8000);
+    assert.equal(hasLedAlone, false);
+    cluster.start("c");
+    await cluster.until(() => haveLeader(cluster, "abc"));
+  },
+);
 
 scenario("two clusters under one name both report it", async (cluster) => {
   await cluster.form("abc");

@@ -82,6 +82,8 @@ export type HeldPosition = { readonly turn: QueuePosition; readonly leave: () =>
 const defaultTtlSeconds = 15;
 /** Time limit for cleaning up after an unsuccessful wait. */
 const tidyMs = 2_000;
+/** The pause before a holder watches its key again. */
+const rewatchMs = 1000;
 
 /** The key prefix of all contenders for `name`. */
 export function queuePrefix(name: Bytes): Uint8Array {
@@ -407,14 +409,18 @@ async function watchOwnKey(
   signal: AbortSignal,
 ): Promise<boolean> {
   const from = { startRevision: fencingToken + 1, without: "puts", onCompacted: "restart" } as const;
-  try {
-    for await (const { kind } of new Watch(watches, { key, ...from, signal })) {
-      if (kind === "events") return true;
-      if (kind === "gap" && (await get(caller, key, { signal }))?.createRevision !== fencingToken)
-        return true;
+  while (!signal.aborted) {
+    try {
+      for await (const { kind } of new Watch(watches, { key, ...from, signal })) {
+        if (kind === "events") return true;
+        if (kind === "gap" && (await get(caller, key, { signal }))?.createRevision !== fencingToken)
+          return true;
+      }
+    } catch (error) {
+      if (error instanceof ClientError && error.code === "closed") break;
     }
-  } catch {
-    // Loss of the lease is still detected; only a deletion by another client goes unnoticed.
+    // The server has ended the watch, for a limit or a permission. The next one begins at the same revision.
+    await pause(caller.settings.clock, rewatchMs, signal);
   }
   return false;
 }

@@ -127,7 +127,8 @@ export class IdentityGuard {
     if (isNew) return true;
     if (!Number.isFinite(this.searchedAtMs)) return clock.now() - this.startedAtMs > firstSearchMsMax;
     const { ahead } = this;
-    if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex) return this.claim !== "copy" && !this.isReplaced;
+    if (ahead === undefined || (ahead.commit ?? 0) <= lastIndex)
+      return this.claim !== "copy" && !this.isReplaced;
     this.report(
       `the member at ${ahead.address} has committed entries that this one lacks, so this data directory is an older copy. Start the other voters; if there are none, stop all members, and start that one once with --force-new-cluster`,
       lastingMs,
