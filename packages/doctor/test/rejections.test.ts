@@ -329,7 +329,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
         [2, 2, "", { event: "identity-conflict", error: "another process has this member's ID" }],
       ]),
     },
-    /^critical \w+ \[c\] c reports a copy of a member, or a second cluster/,
+    /^critical \w+ \[\] c reports a copy of a member, or a second cluster/,
   ],
   [
     "Quorate: a removed member that its peers know only by its ID",

@@ -134,7 +134,10 @@ test("a member that was removed while it was away learns it when it comes back",
   // Behind a write of its own it has applied the removal too.
   await written(second);
   const again = await members.start("c", peers);
-  await members.until("c", /^removed: this member, c .*remove the data directory and add it as a new member/);
+  await members.until(
+    "c",
+    /^removed: this member, c .*move the data directory away and add it as a new member/,
+  );
   assert.equal(again.health().isRemoved, true);
   await assert.rejects(again.propose(text("two")), { code: "removed", definite: true });
   await members.stop(again);

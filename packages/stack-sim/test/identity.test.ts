@@ -1,6 +1,7 @@
 /** The identity rules of the member's README, on whole servers in virtual time. */
 
 import assert from "node:assert/strict";
+import { accessOn } from "@quorate/operations/on-host";
 import { copyData } from "../src/operators/recovery/offline-tools.ts";
 import { type SelfFormingCluster, scenario } from "./self-forming-cluster.ts";
 
@@ -199,7 +200,7 @@ for (const kind of ["self-forming", "static"]) {
 }
 
 scenario(
-  "a majority that returns after --force-new-cluster keeps its data, and waits while the new cluster runs",
+  "a majority that returns after --force-new-cluster keeps its data, and waits even while the new cluster is down",
   async (cluster) => {
     await cluster.form("abc");
     await cluster.stop("c");
@@ -212,8 +213,11 @@ scenario(
     cluster.start("ab");
     await cluster.sleep(10_000);
     assert.ok(cluster.logged(/a: .*identity-conflict: .*keeps its data and waits/));
-    assert.ok(!haveLeader(cluster, "a") && !haveLeader(cluster, "b"));
     await cluster.stop("c");
+    await cluster.sleep(10_000);
+    assert.ok(!haveLeader(cluster, "a") && !haveLeader(cluster, "b"));
+    await cluster.stop("ab");
+    cluster.start("ab");
     await cluster.until(() => haveLeader(cluster, "ab"));
   },
 );
@@ -292,6 +296,51 @@ scenario(
   },
 );
 
+scenario(
+  "members move one at a time, each with the list of addresses that is current then",
+  async (cluster) => {
+    setFlag(cluster, "abc", "join", addressesOf("abc"));
+    await cluster.form("abc");
+    let list = addressesOf("abc");
+    for (const { name, ip, flags, otherPeerUrl } of cluster.machines("abc")) {
+      await cluster.stop(name, "gracefully");
+      list = list.replace(`${ip}:2380`, `${ip}:2381`);
+      flags.set("listen-peer-urls", otherPeerUrl).set("join", list);
+      cluster.start(name);
+      await cluster.until(() => haveLeader(cluster, "abc"), 5000);
+      await cluster.sleep(2000);
+    }
+    assert.ok(!cluster.logged(/identity-conflict/));
+  },
+);
+
+scenario(
+  "copies that have run on their own stay apart when the names lead to both sides",
+  async (cluster) => {
+    await cluster.form("abc");
+    await cluster.stop("abc");
+    await clone(cluster, "abc", "def");
+    cluster.publish("def");
+    cluster.start("def");
+    await cluster.until(() => cluster.roles === "def+");
+    await cluster.sleep(3000);
+    await cluster.stop("def");
+    cluster.publish("abc");
+    cluster.start("abc");
+    await cluster.sleep(8000);
+    await cluster.stop("ab");
+    cluster.publish("abcdef");
+    cluster.start("def");
+    await cluster.until(() => haveLeader(cluster, "def"));
+    cluster.start("ab");
+    await cluster.until(
+      () => haveLeader(cluster, "abc") && cluster.logged(/a: .*belongs to another cluster/),
+    );
+    assertOnlyAt(cluster, "abc");
+    await cluster.stop("def");
+  },
+);
+
 scenario("two clusters under one name both report it", async (cluster) => {
   await cluster.form("abc");
   await cluster.stop("abc");
@@ -306,6 +355,11 @@ scenario("two clusters under one name both report it", async (cluster) => {
       () => cluster.logged(new RegExp(` ${name}: .*identity-conflict: .*another cluster`)),
       3000,
     );
+  const endpoint = cluster.machines("a")[0]?.clientUrl ?? "";
+  const monitor = cluster.testbed.startApplication("monitor");
+  const access = accessOn(monitor.host, { endpoints: [endpoint], ...monitor.clientSeams({}) });
+  const { body } = await access.request({ endpoint, path: "/metrics", timeoutMs: 1000 });
+  assert.match(body, /^quorate_identity_conflicts_total\S* [1-9]/m);
   await cluster.stop("def");
 });
 

@@ -67,7 +67,7 @@ export function failedMember(history: History): readonly (LogFinding | null)[] {
         severity: severityOf(problem, evidence, isOver),
         confidence: problem.confidence ?? "high",
         title: `${name} ${problem.title}${isOver ? " (since resolved)" : ""}${quote(event.detail)}`,
-        members: [name],
+        members: problem.isMutual === true ? [] : [name],
         cause: problem.cause,
         remedy: isOver
           ? [`${name} works again; remove the cause so that it does not recur`]

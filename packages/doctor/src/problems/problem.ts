@@ -32,6 +32,8 @@ export type Problem = {
   readonly linesMin?: number;
   /** Whether this is the outcome of the earlier problems of its rule, even of those that stopped the member. */
   readonly isOutcome?: boolean;
+  /** Whether both sides report it, so that the reporter need not be at fault. */
+  readonly isMutual?: boolean;
   /** Events that show that the problem is over. By default, a critical one is over once the member restarts and works. */
   readonly endedBy?: readonly EventKind[];
   /** Follows the member's name, and is followed by the error text: `has a full disk`. */

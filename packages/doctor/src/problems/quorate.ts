@@ -142,6 +142,7 @@ export const quorateProblems: Problems = {
   "identity-conflict": {
     rule: "wrong-cluster",
     severity: "critical",
+    isMutual: true,
     title: "reports a copy of a member, or a second cluster",
     cause:
       "a data directory was cloned, another cluster uses an address in --join, or a new cluster was forced beside this one",

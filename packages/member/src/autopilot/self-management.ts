@@ -38,6 +38,7 @@ export class SelfManagement implements Management {
     guard?.start(() => ({
       roster: replica.roster,
       incarnation: incarnationGuard.incarnation,
+      applied: replica.applied,
       lastIndex: node.lastIndex,
       hasLeader: node.lead !== none,
       hasLostQuorum: conditions.hasLostQuorum,

@@ -1,9 +1,17 @@
 /**
  * Decides which of the nodes that respond belong with this one. Two clusters may have the same token, secret and, after a copy, even
- * the same data. What tells them apart then is what their names to join stand for. See "Identity rules" in the README.
+ * the same data. What tells them apart then is their history, or what their names to join stand for.
+ * See "Identity rules" in the README.
  */
 
-import type { MemberStatusResponse, Scope, Status } from "./messages.ts";
+import type { Roster } from "../replica/roster.ts";
+import {
+  addressesPolledMax,
+  type Lineage,
+  type MemberStatusResponse,
+  type Scope,
+  type Status,
+} from "./messages.ts";
 
 /** A shorter list names seeds, and says nothing about the rest of a cluster. */
 const listMin = 3;
@@ -18,6 +26,30 @@ export function isUnrelated(own: Scope, { scope, contacts, node }: Status): bool
 /** Whether two cluster incarnations are both known, and differ. */
 export function isOtherIncarnation(own: number | null, other: number | undefined): boolean {
   return own !== null && other !== undefined && own !== other;
+}
+
+export function lineageAt(applied: number, roster: Roster): Lineage {
+  const latest = roster.history().slice(-addressesPolledMax);
+  return {
+    applied,
+    changes: latest.map(({ index, proposedAtMs }) => ({
+      index,
+      atMs: Math.max(0, Math.floor(proposedAtMs)),
+    })),
+  };
+}
+
+/**
+ * Whether two members have different configuration changes among the entries that both have applied. Copies that have run on their
+ * own do, because they begin by recording their addresses.
+ */
+export function hasDiverged(own: Lineage, other: Lineage | undefined): boolean {
+  const [first, othersFirst] = [own.changes[0], other?.changes[0]];
+  if (other === undefined || first === undefined || othersFirst === undefined) return false;
+  const [low, high] = [Math.max(first.index, othersFirst.index), Math.min(own.applied, other.applied)];
+  const common = ({ changes }: Lineage): string =>
+    changes.flatMap(({ index, atMs }) => (index >= low && index <= high ? [index, atMs] : [])).join();
+  return common(own) !== common(other);
 }
 
 export type FoundMember = MemberStatusResponse & { readonly address: string };

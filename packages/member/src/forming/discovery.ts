@@ -8,7 +8,7 @@ import type { InquiryResponse, RefusalCauseName } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { FormatError } from "../format.ts";
 import { clusterIdOf } from "../identity.ts";
-import { type FoundMember, isOtherIncarnation, isUnrelated } from "./affiliation.ts";
+import { type FoundMember, isUnrelated } from "./affiliation.ts";
 import {
   addressesPolledMax,
   decodeStatus,
@@ -45,12 +45,21 @@ export type Failure = {
 export type Poll = {
   /** The other nodes, by the address at which each responded. */
   readonly statuses: ReadonlyMap<string, Status>;
-  /** The same for nodes of another cluster incarnation, or with unrelated names. Their contacts are not followed. */
+  /** The same for nodes of other clusters. Their contacts are not followed. */
   readonly foreign: ReadonlyMap<string, Status>;
   readonly scope: Scope;
   readonly failures: readonly Failure[];
   /** For each address that the names stand for, the node that responded there, or null. A name without addresses counts as one. */
   readonly named: readonly (NodeId | null)[];
+};
+
+export type PollOptions = {
+  /** This node's cluster incarnation, if it has one. */
+  readonly incarnation?: number | null;
+  /** Whether a node belongs to another cluster. Default: whether its names to join are unrelated. */
+  readonly isForeign?: (own: Scope, status: Status) => boolean;
+  /** Receives each response as it arrives. */
+  readonly onStatus?: (status: Status) => void;
 };
 
 const statusTimeoutMs = 1000;
@@ -100,8 +109,8 @@ export class Discovery {
         mentionedAtMs.set(address, nowMs);
   }
 
-  /** Never rejects. `incarnation` is this node's cluster incarnation, if it has one. `onStatus` gets each response as it arrives. */
-  async poll(incarnation: number | null = null, onStatus?: (status: Status) => void): Promise<Poll> {
+  /** Never rejects. */
+  async poll({ incarnation = null, isForeign = isUnrelated, onStatus }: PollOptions = {}): Promise<Poll> {
     const { self } = this.deps;
     await this.resolve();
     this.mention([]);
@@ -131,7 +140,7 @@ export class Discovery {
       responders.set(address, result.node.id);
       const member = result.stage === "member" ? result : null;
       if (result.node.id === self.id && (member === null || member.process === this.process)) continue;
-      if (isOtherIncarnation(incarnation, member?.incarnation) || isUnrelated(scope, result)) {
+      if (isForeign(scope, result)) {
         foreign.set(address, result);
         continue;
       }
@@ -183,7 +192,14 @@ export class Discovery {
 
   private question(at: readonly string[], incarnation: number | null): Question {
     const { self, process } = this.deps;
-    return { ask: "status", id: self.id, at, process, ...(incarnation !== null && { incarnation }) };
+    return {
+      ask: "status",
+      id: self.id,
+      at,
+      from: self.addresses.slice(0, 1),
+      process,
+      ...(incarnation !== null && { incarnation }),
+    };
   }
 
   private async resolve(): Promise<void> {

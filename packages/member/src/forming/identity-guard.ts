@@ -8,13 +8,14 @@ import { isAddress, type TcpTransport, type TransportEvent } from "@quorate/tran
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import type { Roster } from "../replica/roster.ts";
-import { type FoundMember, isOtherIncarnation, isUnrelated } from "./affiliation.ts";
+import { type FoundMember, hasDiverged, isOtherIncarnation, isUnrelated, lineageAt } from "./affiliation.ts";
 import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven, moveDelayMs } from "./identity-rules.ts";
 import {
   addressesPolledMax,
   type Claim,
   type MemberStatusResponse,
+  type Scope,
   type Status,
   type StatusQuestion,
 } from "./messages.ts";
@@ -23,6 +24,8 @@ import {
 export type OwnState = {
   readonly roster: Roster;
   readonly incarnation: number | null;
+  /** The index up to which the roster is known to be current. */
+  readonly applied: number;
   readonly lastIndex: number;
   readonly hasLeader: boolean;
   readonly hasLostQuorum: boolean;
@@ -57,6 +60,9 @@ const lastingMs = 5000;
 const recurrenceMs = 3000;
 const reportEveryMs = 25_000;
 
+const replacedRemedy =
+  "If the other cluster is the right one, move this member's data directory away; otherwise stop the other cluster. Then restart this member.";
+
 export class IdentityGuard {
   /** The other members of this cluster that responded to the last search. */
   members: readonly FoundMember[] = [];
@@ -67,7 +73,9 @@ export class IdentityGuard {
   private ahead: FoundMember | undefined;
   private hasMoved = false;
   private hasHadLeader = false;
-  /** A cluster that was rescued from this one responds, and this one has no leader. */
+  /** Where a cluster that was rescued from this one has responded, before this process had a leader. */
+  private successor: string | null = null;
+  /** This member is reported as removed, without proof, and has no leader. */
   private isReplaced = false;
   private isRemoved = false;
   /** The latest rejection as removed, until a search has disproved it. */
@@ -149,20 +157,22 @@ export class IdentityGuard {
   /** Completes this member's response to a poll. */
   answer(question: StatusQuestion, status: MemberStatusResponse): MemberStatusResponse {
     const { discovery, isStatic, id } = this.deps;
-    const { incarnation = null, hasLeader = false } = this.readState?.() ?? {};
+    const state = this.readState?.();
+    const { incarnation = null, hasLeader = false } = state ?? {};
     const { claim } = this;
     const [at] = question.at;
     if (isOtherIncarnation(incarnation, question.incarnation)) {
       if (at !== undefined) this.reportOtherCluster(at);
     } else if (question.id === id && question.process !== discovery.process && this.hasHadLeader) {
       this.report(
-        "another process has this member's ID, and is kept out. It runs on a copy of this data directory: stop it",
+        `another process has this member's ID, at ${question.from?.[0] ?? at ?? "an unknown address"}, and is kept out. It runs on a copy of this data directory: stop it`,
       );
     } else if (at !== undefined) discovery.mention([at]);
     return {
       ...status,
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
+      ...(state && { lineage: lineageAt(state.applied, state.roster) }),
       ...(!isStatic && { scope: discovery.refreshedScope() }),
       // Peers of any release dial the addresses in a status.
       node: claim === "held" ? status.node : { id, addresses: [] },
@@ -229,7 +239,10 @@ export class IdentityGuard {
         : [rejection.address, ...transport.peers().flatMap((peer) => transport.addressesOf(peer))];
     const recorded = claim !== "held" && this.hasMoved ? this.elsewhere(roster.get(id)?.addresses) : [];
     const [poll, testimony, former] = await Promise.all([
-      discovery.poll(incarnation),
+      discovery.poll({
+        incarnation,
+        isForeign: (scope, status) => this.isForeign(readState(), scope, status),
+      }),
       discovery.probe(witnesses, incarnation),
       discovery.probe(recorded, incarnation),
     ]);
@@ -247,14 +260,30 @@ export class IdentityGuard {
     this.ahead = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0))[0];
     this.members = members.filter(({ node }) => node.id !== id && node.addresses.length > 0);
     for (const { node } of this.members) transport.locate(node.id, node.addresses);
-    for (const { address, node, scope, incarnation: other } of membersAmong(poll.foreign)) {
-      // Equal names stand for different addresses only until their records are up to date.
-      const isOwn = scope?.names === poll.scope.names || transport.addressesOf(node.id).includes(address);
-      if (isOtherIncarnation(incarnation, other) || !isOwn) this.reportOtherCluster(address);
-    }
+    if (incarnation !== null)
+      for (const { address } of membersAmong(poll.foreign)) this.reportOtherCluster(address);
     this.judgeClaim(readState(), poll, former);
     await this.judgeRemoval(readState(), poll, testimony, rejection);
     this.updateLinks();
+  }
+
+  private isForeign(state: OwnState, scope: Scope, status: Status): boolean {
+    if (status.stage !== "member" || state.incarnation === null) return isUnrelated(scope, status);
+    return isOtherIncarnation(state.incarnation, status.incarnation) || this.isFork(state, scope, status);
+  }
+
+  /** Whether a member of the same cluster incarnation belongs to a copy of this cluster, or this one to a copy of that. */
+  private isFork(
+    { incarnation, applied, roster }: OwnState,
+    scope: Scope,
+    status: MemberStatusResponse,
+  ): boolean {
+    const { lineage, requester } = status;
+    if (status.incarnation !== incarnation) return false;
+    if (hasDiverged(lineageAt(applied, roster), lineage)) return true;
+    // This member may have applied too little to tell.
+    const hasMovedThere = !this.hasMoved && this.elsewhere(requester?.addresses).length > 0;
+    return hasMovedThere && (lineage?.applied ?? 0) > applied && isUnrelated(scope, status);
   }
 
   private judgeClaim(state: OwnState, poll: Poll, former: ReadonlyMap<string, Status | Failure>): void {
@@ -311,7 +340,9 @@ export class IdentityGuard {
     const responses = new Map([...poll.foreign, ...poll.statuses, ...testimony]);
     for (const failure of poll.failures)
       if (failure.cause === "removed") responses.set(failure.address, failure);
-    const related = membersAmong(responses).filter((one) => !isUnrelated(poll.scope, one));
+    for (const one of membersAmong(responses))
+      if (this.isFork(state, poll.scope, one)) responses.delete(one.address);
+    const related = membersAmong(responses);
     const members = related.filter((one) => !isOtherIncarnation(incarnation, one.incarnation));
     const [accuser] =
       [...responses].find(([, one]) =>
@@ -320,34 +351,33 @@ export class IdentityGuard {
     const isWorking =
       (this.hasHadLeader && !state.hasLostQuorum) || members.some((one) => one.hasLeader && !one.isRemoved);
     const witness = members.find(({ isRemoved }) => isRemoved);
-    // A static member keeps its data when it stops. Peers of earlier releases cannot prove anything.
-    const mustStop = isStatic && (!isWorking || (witness !== undefined && witness.incarnation === undefined));
-    if (mustStop || state.roster.isRemoved(id) || isRemovalProven(incarnation, related)) {
-      this.isRemoved = true;
-      const text = `member ${id} was removed from the cluster`;
-      return onRemoved(
-        rejection ?? {
-          kind: "refused-by-peer",
-          cause: "removed",
-          peer: witness?.node.id ?? 0,
-          address: witness?.address ?? "",
-          text,
-          remedy: "",
-        },
+    const isProven = state.roster.isRemoved(id) || isRemovalProven(incarnation, related);
+    // Without a witness, the accuser has another incarnation. Its restart must not let the former members resume.
+    if (!isProven && witness === undefined && !this.hasHadLeader) this.successor ??= accuser ?? null;
+    if (isWorking) this.successor = null;
+    const address = accuser ?? this.successor;
+    // Some members apply a removal a moment later than others, and those of earlier releases cannot prove one.
+    const isUnprovable = witness !== undefined && witness.incarnation === undefined;
+    if (!isProven && address !== null && !(isStatic && isUnprovable)) {
+      this.report(
+        `the member at ${address} reports that this one was removed, but is not known to belong to the same cluster incarnation: it may have been rescued, or forced to be a new cluster. This member keeps its data${isWorking ? "" : isStatic ? " and stops" : " and waits"}. ${replacedRemedy}`,
+        witness?.incarnation === undefined ? 0 : lastingMs,
       );
+    }
+    // A static member keeps its data when it stops.
+    if (isProven || (isStatic && (!isWorking || isUnprovable))) {
+      this.isRemoved = true;
+      return onRemoved({
+        ...{ kind: "refused-by-peer", cause: "removed", peer: witness?.node.id ?? 0, address: address ?? "" },
+        ...{ text: `member ${id} was removed from the cluster`, remedy: "" },
+        ...rejection,
+        ...(!isProven && witness === undefined && { remedy: replacedRemedy }),
+      });
     }
     // A rejection that arrived during this search is examined by the next.
     if (rejection === null && this.rejection !== null) return;
-    this.isReplaced = accuser !== undefined && !isWorking;
-    if (accuser === undefined) {
-      this.rejection = null;
-      return;
-    }
-    this.report(
-      `the member at ${accuser} reports that this one was removed, but is not known to belong to the same cluster incarnation: it may have been rescued, or forced to be a new cluster. This member keeps its data${isWorking ? "" : " and waits"}. If the other cluster is the right one, stop this member and move its data directory away; otherwise stop the other cluster`,
-      // Some members apply a removal a moment later than others.
-      witness?.incarnation === undefined ? 0 : lastingMs,
-    );
+    this.isReplaced = address !== null && !isWorking;
+    if (address === null) this.rejection = null;
   }
 
   /** The addresses on record, unless this process has one of them. */

@@ -23,6 +23,8 @@ export type StatusQuestion = {
   readonly id: NodeId;
   /** Where the requester wants to be polled in return. Empty if its names to join have not led it here. */
   readonly at: readonly string[];
+  /** Its first address, for messages. */
+  readonly from?: readonly string[];
   /** The requester's cluster incarnation, and the random number of its process. */
   readonly incarnation?: number;
   readonly process?: number;
@@ -30,6 +32,12 @@ export type StatusQuestion = {
 
 /** A hash of a node's names to join, and the addresses that they stand for. */
 export type Scope = { readonly names: string; readonly addresses: readonly string[] };
+
+/** A member's applied index, and its latest configuration changes with the times at which they were proposed. */
+export type Lineage = {
+  readonly applied: number;
+  readonly changes: readonly { readonly index: number; readonly atMs: number }[];
+};
 
 /** Whether a process uses its ID, is still checking that no other does, or has found one that does. */
 export type Claim = "held" | "pending" | "copy";
@@ -64,6 +72,7 @@ export type MemberStatusResponse = {
   readonly claim?: Claim;
   readonly hasLeader?: boolean;
   readonly commit?: number;
+  readonly lineage?: Lineage;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
@@ -89,7 +98,13 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
   if (fields.ask === undefined) return null;
   if (fields.ask === "join") return { ask: "join", candidate: candidateOf(fields.candidate) };
   check(fields.ask === "status", "question");
-  return { ask: "status", id: idOf(fields.id), at: addressesOf(fields.at), ...processOf(fields) };
+  return {
+    ask: "status",
+    id: idOf(fields.id),
+    at: addressesOf(fields.at),
+    from: addressesOf(fields.from ?? []),
+    ...processOf(fields),
+  };
 }
 
 /** @throws FormatError */
@@ -98,7 +113,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
   const { stage, node, contacts, scope, expect, vote, hasSeenCluster } = fields;
   const common = { contacts: addressesOf(contacts), ...(scope !== undefined && { scope: scopeOf(scope) }) };
   if (stage === "member") {
-    const { founding, isRemoved, hasLeader, commit = 0, claim = "held", requester } = fields;
+    const { founding, isRemoved, hasLeader, commit = 0, lineage, claim = "held", requester } = fields;
     check(claim === "held" || claim === "pending" || claim === "copy", "claim");
     return {
       ...{ ...common, ...processOf(fields), stage, claim, node: locationOf(node) },
@@ -107,6 +122,7 @@ export function decodeStatus(bytes: Uint8Array): Status {
       isRemoved: isRemoved === true,
       hasLeader: hasLeader === true,
       commit: wholeOf(commit),
+      ...(lineage !== undefined && { lineage: lineageOf(lineage) }),
     };
   }
   check(stage === "newcomer", "stage");
@@ -140,6 +156,17 @@ function processOf({ incarnation, process }: Fields): Pick<StatusQuestion, "inca
   return {
     ...(incarnation !== undefined && { incarnation: wholeOf(incarnation) }),
     ...(process !== undefined && { process: wholeOf(process) }),
+  };
+}
+
+function lineageOf(value: unknown): Lineage {
+  const { applied, changes } = fieldsOf(value);
+  return {
+    applied: wholeOf(applied),
+    changes: listOf(changes, fieldsOf).map(({ index, atMs }) => ({
+      index: wholeOf(index),
+      atMs: wholeOf(atMs),
+    })),
   };
 }
 

@@ -120,10 +120,12 @@ export async function wasRemoved(
   const cancel = host.clock.setTimer(() => resolve(null), removalCheckMs);
   if (isMarked) cancel();
   void discovery
-    .poll(null, (status) => {
-      if (status.stage !== "member" || isMarked) return;
-      if (status.isRemoved) cancel();
-      else resolve(null);
+    .poll({
+      onStatus(status) {
+        if (status.stage !== "member" || isMarked) return;
+        if (status.isRemoved) cancel();
+        else resolve(null);
+      },
     })
     .then(resolve);
   const members = membersAmong((await promise)?.statuses ?? []);

@@ -97,7 +97,7 @@ export class Conditions {
     const name = describeMember(replica.roster.get(id) ?? { id, name: "" });
     const remedy = this.loop.followsMoves
       ? "start it again"
-      : "remove the data directory and add it as a new member";
+      : "move the data directory away and add it as a new member";
     const message = `this member, ${name}, was removed from the cluster (${how}); to rejoin from this machine, ${remedy}`;
     this.loop.emit({ kind: "membership", step: "removed", message });
   }

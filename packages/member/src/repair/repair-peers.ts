@@ -80,6 +80,7 @@ export class RepairPeers {
     seams.guard?.start(() => ({
       roster: deps.roster,
       incarnation: this.incarnation,
+      applied: deps.roster.history().at(-1)?.index ?? 0,
       lastIndex: log.last?.index ?? 0,
       hasLeader: false,
       hasLostQuorum: false,

@@ -71,6 +71,8 @@ const tasks: Readonly<Record<string, Task>> = {
         await round.sleep(1000);
       });
       await useOutsiders(session, [spare]);
+      // Members that have met their successor wait until they are restarted.
+      await whileStopped(round, round.enabledMachines, () => round.sleep(1));
     });
   },
   async "slow name server"(session) {
