@@ -359,7 +359,7 @@ scenario("two clusters under one name both report it", async (cluster) => {
   const monitor = cluster.testbed.startApplication("monitor");
   const access = accessOn(monitor.host, { endpoints: [endpoint], ...monitor.clientSeams({}) });
   const { body } = await access.request({ endpoint, path: "/metrics", timeoutMs: 1000 });
-  assert.match(body, /^quorate_identity_conflicts_total\S* [1-9]/m);
+  assert.match(String(body), /^quorate_identity_conflicts_total\S* [1-9]/m);
   await cluster.stop("def");
 });
 

@@ -72,7 +72,15 @@ test("a member that reads a damaged record stops, and its next start fetches a s
 test("a lost database is fetched from a peer that has no quorum, and a failing disk is given up", async (context) => {
   const cluster = await DamagedCluster.started(context);
   await cluster.stop("c");
-  for (let repairs = 0; repairs <= 4; repairs++) {
+  await cluster.stop("a");
+  await until(() => cluster.member("b").member.lead === 0);
+  rmSync(cluster.path("a", "state"), { recursive: true });
+  await cluster.start("a");
+  assert.equal(cluster.eventsOf("a", "repaired")[0]?.from, "peer");
+  await cluster.verify();
+  // A member without any snapshot learns the cluster incarnation only from a leader.
+  await cluster.start("c");
+  for (let repairs = 1; repairs <= 4; repairs++) {
     await cluster.stop("a");
     rmSync(cluster.path("a", "state"), { recursive: true });
     for (const file of readdirSync(cluster.path("a", "log")).filter((name) => name.startsWith("snapshot-")))
