@@ -46,11 +46,11 @@ const drillSizes = {
 } as const;
 /** Those that take longest begin, so that no process is left alone in the end. */
 const everything = [
-  ...["packages/cli", "scripts/test", "packages/sim", "packages/member", "packages/store-member"],
+  ...["tests", "scripts/test", "packages/sim", "packages/member", "packages/store-member"],
   "packages",
 ];
 /** They start the command hundreds of times. */
-const commandTests = join(root, "packages/cli/");
+const commandTests = join(root, "tests/");
 /** Node names the folder of its own version in it. */
 const compileCache = dirname(getCompileCacheDir() ?? join(tmpdir(), "node-compile-cache", "any"));
 

@@ -247,8 +247,8 @@ describe("dead files", () => {
     const found = findIn({
       "package.json": `{ "name": "w", "scripts": { "count": "node scripts/count.ts" } }`,
       "scripts/count.ts": "export const one = 1;\n",
-      "packages/raft/bench/main.ts": `new Worker(new URL("./worker.ts", import.meta.url));\n`,
-      "packages/raft/bench/worker.ts": "export const one = 1;\n",
+      "bench/raft/main.ts": `new Worker(new URL("./worker.ts", import.meta.url));\n`,
+      "bench/raft/worker.ts": "export const one = 1;\n",
       "packages/raft/test/term.test.ts": `import "./oracle.ts";\n`,
       "packages/raft/test/oracle.ts": "export const one = 1;\n",
     });

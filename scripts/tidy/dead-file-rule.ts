@@ -16,6 +16,8 @@ export function checkDeadFiles(tree: Tree): Finding[] {
     alive.add(file);
     for (const { specifier } of tree.sources.get(file)?.imports ?? []) {
       if (specifier.startsWith(".")) waiting.push(posix.join(posix.dirname(file), specifier));
+      else if (specifier.startsWith("@quorate/testkit/fixtures/"))
+        waiting.push(`${specifier.replace("@quorate", "packages")}.ts`);
     }
   }
   const remedy =

@@ -65,9 +65,16 @@ function checkImport(tree: Tree, at: Import): Finding | null {
   return name.startsWith(scope) ? checkLayer(tree, at, name) : checkExternal(tree, at, name);
 }
 
+/** Integration tests, benchmarks and shared fixtures may use the sources of any package, but not its tests. */
+function isCrossPackage(file: string): boolean {
+  return /^(?:tests|bench|packages\/testkit\/fixtures)\//.test(file);
+}
+
 function checkRelative(at: Import): Finding | null {
   const from = placeOf(at.file);
   const to = placeOf(posix.join(posix.dirname(at.file), at.specifier));
+  if (isCrossPackage(at.file) && (to.area === "src" || (from.folder === null && to.folder === null)))
+    return null;
   if (from.folder !== to.folder || (from.folder === null && from.area !== to.area)) {
     return {
       ...describe(at, "relative-import", "leaves its package."),
@@ -98,6 +105,13 @@ function checkBuiltin(at: Import): Finding | null {
 function checkLayer(tree: Tree, at: Import, name: string): Finding | null {
   const { folder, area } = placeOf(at.file);
   const target = name.slice(scope.length);
+  const [, , subpath] = at.specifier.split("/");
+  if (subpath === "test" || (subpath === "fixtures" && area === "src"))
+    return {
+      ...describe(at, "layering", "reaches into test code."),
+      remedy: "move what both need to testkit.",
+    };
+  if (isCrossPackage(at.file) || (target === "testkit" && area !== "src")) return null;
   if (folder === null) {
     if (area === "examples") return null;
     return {

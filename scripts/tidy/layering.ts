@@ -55,6 +55,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["bytes", layer([], { isPure: true, isSeamed: true })],
   ["raft", layer([], { isPure: true, isSeamed: true })],
   ["options", layer([])],
+  ["testkit", layer([])],
   ["store", layer(["bytes"], { testImports: ["member"], isSeamed: true })],
   ["etcd-api", layer([])],
   ["storage", layer(["bytes", "raft"])],

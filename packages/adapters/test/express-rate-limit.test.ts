@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import type { Client, ClientError } from "@quorate/client";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { type Options, rateLimit } from "express-rate-limit";
 import { QuorateStore, type QuorateStoreOptions } from "../src/express-rate-limit.ts";
 import { startTestServer } from "./test-server.ts";

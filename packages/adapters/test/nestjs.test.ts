@@ -8,7 +8,7 @@ import { type TestContext, test } from "node:test";
 import { type INestApplicationContext, Injectable, Module, type ModuleMetadata, Scope } from "@nestjs/common";
 import { NestFactory } from "@nestjs/core";
 import { Client, type ClientOptions, type Hold, type JobContext } from "@quorate/client";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { QuorateModule, Scheduled, Singleton } from "../src/nestjs.ts";
 import { startTestServer } from "./test-server.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Client, ClientError } from "@quorate/client";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { schedule } from "node-cron";
 import { createRunCoordinator } from "../src/node-cron.ts";
 import { startTestServer } from "./test-server.ts";

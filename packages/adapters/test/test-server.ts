@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { type Client, type ClientOptions, connect } from "@quorate/client";
-import { Proxy } from "@quorate/client/test/proxy";
 import { startEmbeddedServer } from "@quorate/daemon/embedded";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 
 export type TestServer = {
   readonly url: string;

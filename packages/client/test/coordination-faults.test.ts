@@ -4,15 +4,15 @@
 
 import assert from "node:assert/strict";
 import { suite, type TestContext, test } from "node:test";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
+import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { Caller } from "../src/calls/caller.ts";
 import { newGrpcConnection } from "../src/calls/grpc-connection.ts";
 import { HistoryLimit } from "../src/coordination/history-limit.ts";
 import { type Client, type ClientOptions, connect, type Hold } from "../src/index.ts";
 import { resolveSettings } from "../src/settings.ts";
-import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
-import { ManualClock } from "./manual-clock.ts";
-import { Proxy } from "./proxy.ts";
 
 const longWindow = { windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
 

@@ -3,9 +3,9 @@
  */
 
 import { after, before, suite } from "node:test";
+import { coordinationSuite } from "@quorate/testkit/fixtures/client/coordination-suite";
+import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { type Client, connect } from "../src/index.ts";
-import { coordinationSuite } from "./coordination-suite.ts";
-import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
 
 suite("on etcd", { skip: noEtcd }, () => {
   let etcd: EtcdCluster;

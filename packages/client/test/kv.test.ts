@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { after, before, suite, test } from "node:test";
 import { kvService, RangeRequest } from "@quorate/etcd-api";
+import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { type Client, ClientError, compare, connect, op } from "../src/index.ts";
-import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
 
 suite("keys", { skip: noEtcd }, () => {
   let client: Client;

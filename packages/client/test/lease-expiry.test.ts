@@ -4,9 +4,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
 import { ClientError } from "../src/index.ts";
 import { LeaseExpiry } from "../src/leases/lease-expiry.ts";
-import { ManualClock } from "./manual-clock.ts";
 
 function hold(ttlSeconds = 9): { clock: ManualClock; expiry: LeaseExpiry; told: string[] } {
   const clock = new ManualClock();

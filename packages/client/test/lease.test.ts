@@ -7,8 +7,8 @@ import { once } from "node:events";
 import { suite, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
+import { noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { type Client, ClientError, type ClientEvent, connect, type Lease } from "../src/index.ts";
-import { noEtcd, startEtcd } from "./etcd.ts";
 
 async function aborted(signal: AbortSignal): Promise<ClientError> {
   if (!signal.aborted) await once(signal, "abort");

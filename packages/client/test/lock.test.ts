@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, suite, test } from "node:test";
 import { LockRequest, lockService, UnlockRequest } from "@quorate/etcd-api";
+import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { type Client, compare, connect, type Lock, op } from "../src/index.ts";
-import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
-import { Proxy } from "./proxy.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

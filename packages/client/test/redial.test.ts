@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http2";
 import { test } from "node:test";
-import { freePort } from "@quorate/member/test/free-ports";
+import { freePort } from "@quorate/testkit";
+import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
 import { dialGrpc } from "../src/calls/grpc-dial.ts";
-import { ManualClock } from "./manual-clock.ts";
 
 test("a call reaches a restarted server without waiting for the gRPC library's backoff", {
   timeout: 10_000,

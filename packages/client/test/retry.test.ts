@@ -7,9 +7,9 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, before, suite, test } from "node:test";
 import { WatchCreateRequest, WatchRequest, watchService } from "@quorate/etcd-api";
+import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { connect, createClient } from "../src/index.ts";
-import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
-import { Proxy } from "./proxy.ts";
 
 suite("trying again", { skip: noEtcd }, () => {
   let etcd: EtcdCluster;

@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaseKeepAliveRequest, leaseService } from "@quorate/etcd-api";
+import { noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { connect, type SessionStream } from "../src/index.ts";
-import { noEtcd, startEtcd } from "./etcd.ts";
-import { Proxy } from "./proxy.ts";
 
 test("a session is opened again when its endpoint is gone, or is left", { skip: noEtcd }, async () => {
   const etcd = await startEtcd();

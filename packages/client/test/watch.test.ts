@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { after, before, suite, test } from "node:test";
 import { WatchCreateRequest } from "@quorate/etcd-api";
+import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import {
   type Client,
   ClientError,
@@ -15,7 +16,6 @@ import {
   op,
   type Watch,
 } from "../src/index.ts";
-import { type EtcdCluster, noEtcd, startEtcd } from "./etcd.ts";
 
 /** Events of a watch as `type key value`, until there are `count`. */
 async function take(watch: Watch, count: number): Promise<string[]> {

@@ -3,7 +3,7 @@
  */
 
 import type { MemberClock } from "@quorate/member";
-import { VirtualClock } from "@quorate/member/test/virtual-clock";
+import { VirtualClock } from "@quorate/testkit/fixtures/member/virtual-clock";
 import { Api } from "../src/http/api.ts";
 import type { RequestHead } from "../src/http/request.ts";
 import type { ConsulResponse } from "../src/http/response.ts";

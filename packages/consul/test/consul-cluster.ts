@@ -2,14 +2,14 @@
  * Members with Consul's API in front of each, in virtual time, without sockets.
  */
 
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
 import { type Command, deleteRangeRequest, putRequest } from "@quorate/store";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import {
   bytesOf,
   responseOf,
   StoreCluster,
   type StoreClusterOptions,
-} from "@quorate/store-member/test/virtual-store";
+} from "@quorate/testkit/fixtures/member/virtual-store";
 import { Agent } from "../src/agent.ts";
 import { clusterRoutes } from "../src/routes/cluster-routes.ts";
 import type { Asking } from "../src/routes/kv-routes.ts";

@@ -7,12 +7,12 @@ import { execFile } from "node:child_process";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { ConsulServer } from "@quorate/consul";
-import { until } from "@quorate/member/test/until";
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
 import type { Server } from "@quorate/server";
-import { startGuardedServer } from "@quorate/server/test/guarded-server";
-import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { until } from "@quorate/testkit";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { startGuardedServer } from "@quorate/testkit/fixtures/server/guarded-server";
+import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { ConsulCluster } from "./consul-cluster.ts";
 import { consulEnv, consulProgram, skipWithoutConsul } from "./real-consul.ts";
 

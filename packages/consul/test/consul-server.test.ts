@@ -9,15 +9,15 @@ import { connect as connectHttp2 } from "node:http2";
 import { join } from "node:path";
 import { describe, it } from "node:test";
 import { ConsulServer, type ConsulSettings, emptyResponse, jsonResponse, type Route } from "@quorate/consul";
-import { until } from "@quorate/member/test/until";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { ask } from "@quorate/server/test/http-fixture";
+import { until } from "@quorate/testkit";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import {
   clusterSettings,
   singleSettings,
   startTestServer,
   temporaryDirectory,
-} from "@quorate/server/test/server-fixture";
+} from "@quorate/testkit/fixtures/server/server-fixture";
 
 const routes: readonly Route[] = [
   {

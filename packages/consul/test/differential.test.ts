@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { describe, test } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { startConsul, startQuorate } from "./differential/agents.ts";
 import { Comparison } from "./differential/comparison.ts";
 import { intendedDifferences } from "./differential/differences.ts";

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { bare } from "@quorate/registry/test/registry-cluster";
+import { bare } from "@quorate/testkit/fixtures/registry-cluster";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { DnsResolver } from "../src/dns/resolver.ts";
 import { nodeNamespace, nodeRegistration } from "../src/services/nodes.ts";

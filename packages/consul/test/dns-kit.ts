@@ -2,9 +2,9 @@
  * A registry to ask by DNS, and answers as lines.
  */
 
-import { SeededRandom } from "@quorate/member/test/seeded-random";
 import type { Registration } from "@quorate/registry";
-import { bare, RegistryCluster } from "@quorate/registry/test/registry-cluster";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { bare, RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import type { DnsRecord } from "../src/dns/records.ts";
 import { type AnswerSettings, DnsResolver, type DnsSource } from "../src/dns/resolver.ts";

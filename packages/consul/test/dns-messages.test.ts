@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { decode, encode, type OptAnswer } from "dns-packet";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { respond } from "../src/dns/message.ts";

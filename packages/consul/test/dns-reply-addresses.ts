@@ -9,7 +9,7 @@ import { createSocket, type RemoteInfo } from "node:dgram";
 import { once } from "node:events";
 import { isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { UdpListener } from "../src/dns/udp-listener.ts";
 
 /** The path of this program. */

@@ -3,8 +3,8 @@
  */
 
 import assert from "node:assert/strict";
-import { fuzz } from "@quorate/bytes/test/fuzz";
-import type { Mutator } from "@quorate/bytes/test/mutator";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
 import { decode, encode } from "dns-packet";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { respond } from "../src/dns/message.ts";

@@ -10,7 +10,7 @@ import { connect } from "node:net";
 import { resolve } from "node:path";
 import { before, describe, test } from "node:test";
 import { ConsulServer, Fields, type Route } from "@quorate/consul";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import {
   charsAtOne,
   type GrowthCase,
@@ -22,9 +22,9 @@ import {
   superLinear,
   urlCases,
   whileObserving,
-} from "@quorate/server/test/growth-meter";
-import { type GuardedServer, startGuardedServer } from "@quorate/server/test/guarded-server";
-import { ask } from "@quorate/server/test/http-fixture";
+} from "@quorate/testkit/fixtures/server/growth-meter";
+import { type GuardedServer, startGuardedServer } from "@quorate/testkit/fixtures/server/guarded-server";
+import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { streamEncode } from "dns-packet";
 
 const timeout = isThorough ? 1_200_000 : 240_000;

@@ -7,8 +7,8 @@ import { randomBytes } from "node:crypto";
 import { describe, it } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { ConsulServer } from "@quorate/consul";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { singleSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { acceptsGzip, encodeAnswer } from "../src/http/compression.ts";
 import { jsonResponse } from "../src/http/response.ts";
 

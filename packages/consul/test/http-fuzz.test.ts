@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { fuzz } from "@quorate/bytes/test/fuzz";
-import type { Mutator } from "@quorate/bytes/test/mutator";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
 import { ConsulCluster } from "./consul-cluster.ts";
 import { ServiceCluster } from "./services-kit.ts";
 

@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import { Callers } from "@quorate/server";
-import { authKit, grant, loginAs, passwordOf } from "@quorate/server/test/auth-kit";
-import type { ServerKit } from "@quorate/server/test/server-kit";
 import { PermissionType } from "@quorate/store";
+import { authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import type { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { kvRoutes } from "../src/routes/kv-routes.ts";
 import { sessionRoutes } from "../src/routes/session-routes.ts";
 import { txnRoutes } from "../src/routes/txn-routes.ts";

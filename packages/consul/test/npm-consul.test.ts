@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
-import { clusterSettings } from "@quorate/server/test/server-fixture";
+import { clusterSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import Consul from "consul";
 import { type MemberProcess, startMember } from "./member-process.ts";
 

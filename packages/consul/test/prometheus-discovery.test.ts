@@ -8,9 +8,9 @@ import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { buildWithGo, programPath } from "@quorate/server/test/go-client";
-import { singleSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { buildWithGo, programPath } from "@quorate/testkit/fixtures/server/go-client";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
 type Found = {
   readonly service: string;

@@ -11,8 +11,12 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { freePort } from "@quorate/member/test/free-ports";
-import { singleSettings, startTestServer, temporaryDirectory } from "@quorate/server/test/server-fixture";
+import { freePort } from "@quorate/testkit";
+import {
+  singleSettings,
+  startTestServer,
+  temporaryDirectory,
+} from "@quorate/testkit/fixtures/server/server-fixture";
 import { ConsulServer } from "../src/consul-server.ts";
 
 /** What is scraped: so many instances, so that an answer of DNS is cut and asked for again over TCP. */

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { bare } from "@quorate/registry/test/registry-cluster";
+import { bare } from "@quorate/testkit/fixtures/registry-cluster";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
 import { ApiKit } from "./api-kit.ts";
 import { ServiceCluster } from "./services-kit.ts";

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { before, test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { singleSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
 const register = "agent/service/register";
 const node = { Node: "h1", Address: "127.0.0.1" };

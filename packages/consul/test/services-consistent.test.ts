@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { singleSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
 test("a consistent namespace has the same routes, for instances that report their own health", async () => {
   const consul = await ConsulServer.listen({ urls: ["http://127.0.0.1:0"] });

@@ -4,9 +4,9 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
 import { hostMemberOf } from "@quorate/registry";
-import { alive, bare, dead } from "@quorate/registry/test/registry-cluster";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { alive, bare, dead } from "@quorate/testkit/fixtures/registry-cluster";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { DnsResolver } from "../src/dns/resolver.ts";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
-import { until } from "@quorate/member/test/until";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
 import type { Server, ServerSettings } from "@quorate/server";
-import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
 import { systemPrincipal } from "@quorate/store";
+import { until } from "@quorate/testkit";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
 type Member = { readonly server: Server; readonly consul: ConsulServer };
 type Response = { readonly status: number; readonly index: number; readonly text: string };

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import type { Seen } from "./api-kit.ts";
 import { ServiceCluster } from "./services-kit.ts";
 

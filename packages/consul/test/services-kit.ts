@@ -9,8 +9,8 @@ import {
   type RegistryNode,
   registeredAtAttribute,
 } from "@quorate/registry";
-import { RegistryCluster } from "@quorate/registry/test/registry-cluster";
 import { hostOf, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
+import { RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import type { ClusterView, MemberNode } from "../src/services/nodes.ts";
 import type { RegistryAccess } from "../src/services/registrar.ts";
 import { openServices, type Services } from "../src/services/services.ts";

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { Hosts, hostA, hostB, local, ttl } from "./hosts-kit.ts";
 
 type Service = { port: number; isPassing: boolean; isInMaintenance: boolean };

@@ -12,13 +12,13 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
-import { VirtualCluster } from "@quorate/member/test/virtual-cluster";
-import { bare } from "@quorate/registry/test/registry-cluster";
-import { Flag, FrameType, frame, headerBlock, preface } from "@quorate/rpc/test/raw-connection";
 import type { RegistryCaller } from "@quorate/server";
 import { MemoryDisk } from "@quorate/storage";
 import { MemoryBackend } from "@quorate/store";
 import { assembleStoreMember } from "@quorate/store-member";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { bare } from "@quorate/testkit/fixtures/registry-cluster";
+import { Flag, FrameType, frame, headerBlock, preface } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import {
   assembleServer,
   defaultServerSettings,

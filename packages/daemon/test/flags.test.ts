@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { test } from "node:test";
+import { assignments, given, refusal } from "@quorate/testkit/fixtures/server/given";
 import fc from "fast-check";
 import { findFlag, flagTable, suggestFlag } from "../src/config/flag-table.ts";
 import { readGiven } from "../src/config.ts";
-import { assignments, given, refusal } from "./given.ts";
 
 test("flags are written in every way that Go reads", () => {
   const table: readonly (readonly [string, readonly string[]])[] = [

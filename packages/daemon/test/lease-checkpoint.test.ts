@@ -7,11 +7,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freePort } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/until";
 import { type Server, startServer } from "@quorate/server";
+import { freePort, until } from "@quorate/testkit";
+import { settings } from "@quorate/testkit/fixtures/server/given";
 import { untilCurrent } from "../src/readiness.ts";
-import { settings } from "./given.ts";
 
 test("lease checkpoints are off unless the flag or a feature gate enables them", () => {
   const table: readonly (readonly [string, number])[] = [

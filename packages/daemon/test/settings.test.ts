@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { hostname } from "node:os";
 import { test } from "node:test";
-import { refusal, settings } from "./given.ts";
+import { refusal, settings } from "@quorate/testkit/fixtures/server/given";
 
 const server = (args: string) => settings({ args }).server;
 const texts = (args: string) => settings({ args }).notices.map(({ text }) => text);

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { assignments, refusal, settings } from "@quorate/testkit/fixtures/server/given";
 import { decodeConfig } from "../src/config/config-text.ts";
 import { isEffective } from "../src/config/flag.ts";
 import { flagTable } from "../src/config/flag-table.ts";
 import { DaemonError } from "../src/daemon-error.ts";
-import { assignments, refusal, settings } from "./given.ts";
 
 const fromFile = (yaml: string): readonly string[] => assignments({ args: "--config-file f", yaml });
 

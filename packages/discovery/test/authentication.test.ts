@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect, createClient } from "@quorate/client";
 import { authService, kvService, Permission, PermissionType, registryService } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const auth = authService.methods;

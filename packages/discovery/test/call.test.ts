@@ -9,8 +9,7 @@ import { createServer, type RequestListener, type Server } from "node:http";
 import { connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { ClientError } from "@quorate/client";
-import { freePort } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/until";
+import { freePort, until } from "@quorate/testkit";
 import type { Registry, Service } from "../src/index.ts";
 import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { ManualClock } from "@quorate/client/test/manual-clock";
+import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
 import { type Balance, Chooser } from "../src/calling/chooser.ts";
 import type { Target } from "../src/calling/target.ts";
 import type { ServiceInstance } from "../src/index.ts";

@@ -16,8 +16,8 @@ import {
   registryService,
   SetNamespaceRequest,
 } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
 import { roleKey } from "@quorate/registry";
+import { until } from "@quorate/testkit";
 import { makeConsistent, open, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const { methods } = registryService;

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { offered, open, ownPort, scratch, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as const;

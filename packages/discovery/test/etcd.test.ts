@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
-import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/client/test/etcd";
-import { Proxy } from "@quorate/client/test/proxy";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
+import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { offered, open, ownPort } from "./registry-fixture.ts";
 
 const [port, otherPort] = await Promise.all([ownPort(), ownPort()]);

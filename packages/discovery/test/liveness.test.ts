@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { freePort } from "@quorate/member/test/free-ports";
+import { freePort } from "@quorate/testkit";
 import { startMembers, urlsOf } from "./registry-fixture.ts";
 
 const program = `

@@ -9,7 +9,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { type Client, ClientError, connect } from "@quorate/client";
-import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/client/test/etcd";
 import {
   DeregisterRequest,
   DrainRequest,
@@ -21,8 +20,9 @@ import {
   ReportRequest,
   registryService,
 } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
 import { type Health, instanceKey, readEndpoint, rolesPrefix } from "@quorate/registry";
+import { until } from "@quorate/testkit";
+import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import fc from "fast-check";
 import type { Application, Backend, Incarnation as LiveIncarnation } from "../src/backends/backend.ts";
 import { openBackend } from "../src/backends/open-backend.ts";

@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { before, describe, type TestContext, test } from "node:test";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import type { ServiceInstance } from "../src/index.ts";
 import { offered, open, startMembers, type TestMember, urlsOf } from "./registry-fixture.ts";
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Proxy } from "@quorate/client/test/proxy";
-import { until } from "@quorate/member/test/until";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { until } from "@quorate/testkit";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes most of a minute: npm run test:drills";

@@ -5,11 +5,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { ClientError, type Clock } from "@quorate/client";
-import { Proxy } from "@quorate/client/test/proxy";
 import { DeregisterRequest, RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
-import { freePort } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/until";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { freePort, until } from "@quorate/testkit";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import type { Registry } from "../src/index.ts";
 import { makeConsistent, offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 

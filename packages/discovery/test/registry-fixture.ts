@@ -10,10 +10,10 @@ import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { connect } from "@quorate/client";
 import { registryService, SetNamespaceRequest } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
 import type { Server, ServerSettings } from "@quorate/server";
-import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { until } from "@quorate/testkit";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { type DiscoveryEvent, openRegistry, type Registry, type RegistryOptions } from "../src/index.ts";
 
 /** One member, which can be stopped and started again with its data. */

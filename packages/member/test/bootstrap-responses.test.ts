@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { encodeBootstrapResponse } from "../src/cluster/bootstrap.ts";
 import { decodeLookUpAnswer } from "../src/cluster/look-up.ts";
 import { FormatError } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
 
 /** Starts `a` among two others that say this whatever they are asked; whether it takes part. */
 async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> {

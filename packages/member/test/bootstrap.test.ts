@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import type { Transport } from "@quorate/transport";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
 
 const names = ["a", "b", "c"] as const;
 

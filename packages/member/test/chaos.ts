@@ -4,11 +4,11 @@
  */
 
 import assert from "node:assert/strict";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { MemberError, type Session } from "../src/index.ts";
-import { SeededRandom } from "./seeded-random.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
 
 /** What a proposal came to. */
 type Fate = "pending" | "done" | "refused" | "unknown";

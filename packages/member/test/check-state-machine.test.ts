@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import { type Command, checkStateMachine, type SnapshotWriter, type StateMachine } from "../src/index.ts";
-import { Tally, text } from "./tally.ts";
 
 const sample = Array.from({ length: 12 }, (_, count) => text(`command ${count}`));
 

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { VirtualCluster } from "./virtual-cluster.ts";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 
 test("a member whose wall clock is off is told of by the others, once, and again when it is right", async () => {
   const cluster = await VirtualCluster.started();

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ByteWriter } from "@quorate/bytes";
 import { type ConfState, type Entry, EntryType } from "@quorate/raft";
+import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import fc from "fast-check";
 import { ByteReader, FormatError } from "../src/format.ts";
 import { MemberError } from "../src/index.ts";
@@ -13,7 +14,6 @@ import { decodeEnvelope, type EnvelopeBody, encodeEnvelope, type Origin } from "
 import { Replica } from "../src/replica/replica.ts";
 import { decodeChangeContext, encodeChangeContext, Roster } from "../src/replica/roster.ts";
 import { SessionTable } from "../src/replica/session-table.ts";
-import { Tally, text } from "./tally.ts";
 
 const safe = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 const bytes = fc.uint8Array({ maxLength: 50 });

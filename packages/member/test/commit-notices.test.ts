@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
+import { VirtualClock } from "@quorate/testkit/fixtures/member/virtual-clock";
 import { CommitNotices } from "../src/loop/commit-notices.ts";
-import { VirtualClock } from "./virtual-clock.ts";
 
 const append = (index: number): Message =>
   makeMessage(MessageType.MsgApp, {

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LogStore, MemoryDisk } from "@quorate/storage";
 import { MemoryBackend } from "@quorate/store";
+import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { logDirectory, type VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { VirtualStateDisk } from "@quorate/testkit/fixtures/member/virtual-state-disk";
 import { clusterIdOf, memberIdOf, rescue, survey } from "../src/index.ts";
 import { Replica } from "../src/replica/replica.ts";
 import { loadReplica } from "../src/replica/state-loading.ts";
-import { StoreTally } from "./store-tally.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import { logDirectory, type VirtualHost } from "./virtual-host.ts";
-import { VirtualStateDisk } from "./virtual-state-disk.ts";
 
 const limits = { snapshotEntries: 50, catchUpEntries: 10, catchUpBytes: 0 };
 

@@ -7,11 +7,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EntryType, makeEntry } from "@quorate/raft";
 import { MemoryBackend } from "@quorate/store";
+import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
+import { text } from "@quorate/testkit/fixtures/member/tally";
 import fc from "fast-check";
 import { type EnvelopeBody, encodeEnvelope } from "../src/replica/envelope.ts";
 import { Replica, StateMachineError } from "../src/replica/replica.ts";
-import { StoreTally } from "./store-tally.ts";
-import { text } from "./tally.ts";
 
 const sessionsMax = 3;
 /** So few that what is applied during a commit is divided. */

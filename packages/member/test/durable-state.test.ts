@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import type { VirtualStateDisk } from "@quorate/testkit/fixtures/member/virtual-state-disk";
 import { memberIdOf } from "../src/identity.ts";
-import { StoreTally } from "./store-tally.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
-import type { VirtualStateDisk } from "./virtual-state-disk.ts";
 
 const limits = { snapshotEntries: 50, catchUpEntries: 10, catchUpBytes: 0 };
 

@@ -2,8 +2,8 @@
  * Fuzz test of the payloads of requests, responses and inquiries between members.
  */
 
-import { fuzz } from "@quorate/bytes/test/fuzz";
 import { emptyConfState, makeEntry } from "@quorate/raft";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import {
   decodeBootstrapRequest,
   decodeBootstrapResponse,

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { failureTolerance } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
 
 function tolerances(cluster: VirtualCluster): readonly number[] {
   return cluster.up().map(({ running }) => failureTolerance(running.health()));

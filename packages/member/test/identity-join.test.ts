@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { HostSettings, VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { type LookedUp, lookUp, MemberError, type NewMember, newMemberId } from "../src/index.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { HostSettings, VirtualHost } from "./virtual-host.ts";
 
 /** What `member add` knows: an address, and an ID that was drawn for it. */
 function atAddress(name: string, nonce = 1): NewMember {

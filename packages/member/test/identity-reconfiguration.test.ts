@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { MemberError, type NewMember, newMemberId } from "../src/index.ts";
 import { Roster } from "../src/replica/roster.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
 
 function infoOf(host: VirtualHost): NewMember {
   return { id: host.id, name: host.name, addresses: [`${host.name}:7000`] };

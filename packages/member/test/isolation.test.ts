@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
 
 function assertRefused(error: Error, code: string, reasons: RegExp): void {
   assert.ok(error instanceof MemberError, error.stack);

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { electionTimeoutMs, VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import type { Leadership } from "../src/index.ts";
-import { electionTimeoutMs, VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
 
 type Work = {
   readonly host: VirtualHost;

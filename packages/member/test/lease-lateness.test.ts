@@ -5,10 +5,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { HostProgram, VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { assembleMember } from "../src/assemble.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { HostProgram, VirtualHost } from "./virtual-host.ts";
 
 /** The regular looks of a member, ten times a second: for them it has a turn planned while nothing happens. */
 const pollIntervalMs = 100;

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { electionTimeoutMs, VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { logDirectory, type VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { TransportError } from "@quorate/transport";
 import { assembleMember } from "../src/assemble.ts";
 import { requestKind } from "../src/peer-requests.ts";
-import { electionTimeoutMs, VirtualCluster } from "./virtual-cluster.ts";
-import { logDirectory, type VirtualHost } from "./virtual-host.ts";
 
 /** Copies a host's log. The returned function writes the copy back, which zeroes every later batch. */
 function copyLog({ disk }: VirtualHost): () => void {

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { electionTimeoutMs, VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { electionTimeoutMs, VirtualCluster } from "./virtual-cluster.ts";
 
 test("a proposal is answered with the state machine's result, at every member", async () => {
   const cluster = await VirtualCluster.started();

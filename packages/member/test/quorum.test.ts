@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { electionTimeoutMs, VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { electionTimeoutMs, VirtualCluster } from "./virtual-cluster.ts";
 
 function assertCode(error: unknown, code: string, definite: boolean): void {
   assert.ok(error instanceof MemberError);

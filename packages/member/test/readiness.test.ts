@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { assembleMember, type Member } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
 
 /** Starts a host and calls `use` in the very step in which its member is returned. */
 function atStart<Value>(host: VirtualHost, use: (member: Member<number>) => Promise<Value>): Promise<Value> {

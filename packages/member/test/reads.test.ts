@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import type { Consistency } from "../src/index.ts";
 import { MemberError } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
 
 function count(host: VirtualHost, consistency: Consistency, timeoutMs = 5000): Promise<number> {
   return host.running.read(() => host.machine.texts.length, { consistency, timeoutMs });

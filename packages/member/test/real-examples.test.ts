@@ -9,8 +9,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePort } from "./free-ports.ts";
-import { type RealStatus, untilSeen } from "./real-process.ts";
+import { freePort } from "@quorate/testkit";
+import { type RealStatus, untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 
 const root = resolve(import.meta.dirname, "../../..");
 /** Programs that run until they are stopped. */

@@ -5,11 +5,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { TestAuthority } from "@quorate/transport/test-certificates";
+import { freePorts } from "@quorate/testkit";
+import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { Member } from "../src/index.ts";
 import { type StartSettings, startMember } from "../src/node.ts";
-import { freePorts } from "./free-ports.ts";
-import { Tally, text } from "./tally.ts";
 
 async function nodesFor(context: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-forming-"));

@@ -10,12 +10,12 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
+import { freePort } from "@quorate/testkit";
+import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
+import { Tally } from "@quorate/testkit/fixtures/member/tally";
 import { clusterIdOf, type Member, newMemberId } from "../src/index.ts";
 import { readMemberIdentity, startMember, type TlsFiles } from "../src/node.ts";
-import { freePort } from "./free-ports.ts";
 import type { JoinerOrder, JoinerReport } from "./real-joiner.ts";
-import { untilSeen } from "./real-process.ts";
-import { Tally } from "./tally.ts";
 
 const joinerMain = resolve(import.meta.dirname, "real-joiner.ts");
 const makeCertificates = resolve(import.meta.dirname, "../../../examples/tls/make-certificates.ts");

@@ -5,11 +5,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { freePorts, until } from "@quorate/testkit";
+import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import type { Member } from "../src/index.ts";
 import { startMember } from "../src/node.ts";
-import { freePorts } from "./free-ports.ts";
-import { Tally, text } from "./tally.ts";
-import { until } from "./until.ts";
 
 test("a member that has lost its snapshots, and with them its cluster's incarnation, follows the leader", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-repair-"));

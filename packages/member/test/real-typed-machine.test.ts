@@ -5,11 +5,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { freePorts, until } from "@quorate/testkit";
 import { type CallOptions, defineMachine, type Machine, type Member } from "../src/index.ts";
 import { CommandGate } from "../src/machine/command-gate.ts";
 import { makeNodeHost, startMember } from "../src/node.ts";
-import { freePorts } from "./free-ports.ts";
-import { until } from "./until.ts";
 
 const version1 = defineMachine({
   initial: { total: 0 },

@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Entry, EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
 import { DamagedLog, type LogFragment, LogStore, MemoryDisk } from "@quorate/storage";
+import { until } from "@quorate/testkit";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { text } from "@quorate/testkit/fixtures/member/tally";
 import { MemoryNetwork } from "@quorate/transport";
 import { LogChain, sourceOf } from "../src/repair/log-chain.ts";
 import { Witness } from "../src/repair/witness.ts";
-import { SeededRandom } from "./seeded-random.ts";
-import { text } from "./tally.ts";
-import { until } from "./until.ts";
 
 /** The logs of successive leaders, each of which starts from a prefix of an earlier one. */
 function branchingLogs(random: SeededRandom): readonly (readonly Entry[])[] {

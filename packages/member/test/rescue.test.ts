@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LogStore, MemoryDisk } from "@quorate/storage";
+import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { logDirectory, type VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { better, clusterIdOf, memberIdOf, rescue, type Survey, survey } from "../src/index.ts";
 import { Replica } from "../src/replica/replica.ts";
 import { restoreReplica } from "../src/replica/state-loading.ts";
-import { Tally, text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import { logDirectory, type VirtualHost } from "./virtual-host.ts";
 
 const sessionsMax = 100;
 const segmentBytes = 64 * 1024;

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { StoreTally } from "./store-tally.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
-import type { VirtualHost } from "./virtual-host.ts";
-import { VirtualStateDisk } from "./virtual-state-disk.ts";
+import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { VirtualStateDisk } from "@quorate/testkit/fixtures/member/virtual-state-disk";
 
 const index = 7;
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
 
 test("a session's commands take effect once, in order, while answers are lost", async () => {
   for (let seed = 1; seed <= 5; seed++) {

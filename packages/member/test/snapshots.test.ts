@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { text } from "./tally.ts";
-import { VirtualCluster } from "./virtual-cluster.ts";
+import { text } from "@quorate/testkit/fixtures/member/tally";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 
 const limits = { snapshotEntries: 50, catchUpEntries: 10 };
 

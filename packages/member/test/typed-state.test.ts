@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import {
   checkStateMachine,
   defineMachine,
@@ -12,7 +13,6 @@ import {
   MachineRunner,
   type MachineVersion,
 } from "../src/index.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
   const data = runner.encode({ kind: "command", name, input });

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fuzz } from "@quorate/bytes/test/fuzz";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import { OperationError } from "../src/operation-error.ts";
 import { parseLine } from "../src/transfer/export-format.ts";
 import { openFileSource } from "../src/transfer/import-source.ts";

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect } from "@quorate/client";
 import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
-import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
+import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { accessOf, type ClusterAccess } from "../src/cluster-access.ts";
 import {
   checkRecovery,

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
 import { authService, RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
 import { hostMemberOf, registrationOf } from "@quorate/registry";
 import type { Server } from "@quorate/server";
-import { clusterSettings, startTestServer } from "@quorate/server/test/server-fixture";
 import { rescueSurvivors } from "@quorate/store-member/node";
+import { until } from "@quorate/testkit";
+import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { convertSnapshot, restoreSnapshot, saveSnapshot } from "../src/index.ts";
 import { scratch } from "./fixture.ts";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { optionWarnings } from "@quorate/testkit/fixtures/warnings";
 import { warnOfUnknownOptions } from "../src/index.ts";
-import { optionWarnings } from "./warnings.ts";
 
 const names = { dataDir: true, clientTls: { certFile: true }, peerTls: true } as const;
 const warningsOf = (options: object): Promise<readonly string[]> =>

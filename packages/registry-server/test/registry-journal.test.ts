@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { makeNodeClock } from "@quorate/member/node";
-import { until } from "@quorate/member/test/until";
 import { type Instance, keyOf, type RegistryRecord, type Removal } from "@quorate/registry";
 import { type Disk, type DiskOperation, type InjectedFault, MemoryDisk, NodeDisk } from "@quorate/storage";
+import { until } from "@quorate/testkit";
 import { type JournalTiming, type OpenJournal, openJournal } from "../src/journal.ts";
 
 const directories: string[] = [];

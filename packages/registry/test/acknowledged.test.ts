@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { bare, RegistryCluster, reporting } from "@quorate/testkit/fixtures/registry-cluster";
 import { keyOf, type RegisterOptions, type Registration } from "../src/index.ts";
-import { bare, RegistryCluster, reporting } from "./registry-cluster.ts";
 
 async function settled(count = 3, seed = 1): Promise<RegistryCluster> {
   const cluster = new RegistryCluster(count, {}, seed);

@@ -4,10 +4,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fuzz } from "@quorate/bytes/test/fuzz";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import { bare, RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import { type Registration, RegistryFormatError } from "../src/index.ts";
 import { readQuestion } from "../src/peers/messages.ts";
-import { bare, RegistryCluster } from "./registry-cluster.ts";
 
 fuzz("registry-messages", { cases: 750, rejections: [RegistryFormatError] }, () => {
   const node = new RegistryCluster(1).node(1);

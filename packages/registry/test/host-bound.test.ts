@@ -2,8 +2,14 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import {
+  alive,
+  bare,
+  lookedAt,
+  RegistryCluster,
+  reporting,
+} from "@quorate/testkit/fixtures/registry-cluster";
 import { checkerOf, hostMemberAttribute, isOffered, keyOf, type Registration } from "../src/index.ts";
-import { alive, bare, lookedAt, RegistryCluster, reporting } from "./registry-cluster.ts";
 
 /** Three members; the instances are bound to the first. */
 async function withBound(...registrations: Registration[]) {

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { RegistryCluster, reporting } from "@quorate/testkit/fixtures/registry-cluster";
 import { IndexTable, indexesOf, type RecordIndexes } from "../src/index.ts";
-import { RegistryCluster, reporting } from "./registry-cluster.ts";
 
 describe("the index table", () => {
   test("lowers no index when it is full", () => {

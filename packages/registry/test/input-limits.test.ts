@@ -4,6 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { bare, lookedAt, RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import {
   encodeEndpoint,
   type Instance,
@@ -14,7 +15,6 @@ import {
   readRecord,
   readRegistration,
 } from "../src/index.ts";
-import { bare, lookedAt, RegistryCluster } from "./registry-cluster.ts";
 
 const manyTags = Array.from(
   { length: 1000 },

@@ -4,8 +4,15 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import {
+  alive,
+  bare,
+  dead,
+  lookedAt,
+  RegistryCluster,
+  reporting,
+} from "@quorate/testkit/fixtures/registry-cluster";
 import { isOffered, keyOf } from "../src/index.ts";
-import { alive, bare, dead, lookedAt, RegistryCluster, reporting } from "./registry-cluster.ts";
 
 const beat = (id: string, fence: number | null = null) => ({
   key: keyOf({ namespace: "default", id }),

@@ -5,6 +5,13 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import {
+  alive,
+  dead,
+  lookedAt,
+  RegistryCluster,
+  reporting,
+} from "@quorate/testkit/fixtures/registry-cluster";
+import {
   type Health,
   type Instance,
   isOffered,
@@ -12,7 +19,6 @@ import {
   type Registration,
   reportedHealthOf,
 } from "../src/index.ts";
-import { alive, dead, lookedAt, RegistryCluster, reporting } from "./registry-cluster.ts";
 
 const timedOut = { ...dead, output: "no response within 1000 ms" };
 

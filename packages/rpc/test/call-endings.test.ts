@@ -10,12 +10,12 @@ import {
   SnapshotResponse,
   watchService,
 } from "@quorate/etcd-api";
+import { cancelCode, frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { callHeaders, Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import type { CallContext } from "../src/calls/call.ts";
 import { RpcCode, RpcError } from "../src/calls/rpc-error.ts";
 import type { RpcServer } from "../src/listen/rpc-server.ts";
-import { cancelCode, frameOf } from "./grpc-client.ts";
-import { callHeaders, Flag, FrameType, frame } from "./raw-connection.ts";
-import { serve } from "./rpc-fixture.ts";
 
 const { range } = kvService.methods;
 const { leaseKeepAlive } = leaseService.methods;

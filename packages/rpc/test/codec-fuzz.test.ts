@@ -4,8 +4,6 @@
 
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { fuzz } from "@quorate/bytes/test/fuzz";
-import type { Mutator } from "@quorate/bytes/test/mutator";
 import {
   DecodeError,
   decode,
@@ -19,6 +17,10 @@ import {
   TxnRequest,
   toJsonText,
 } from "@quorate/etcd-api";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
+import { randomHeaderBlock } from "@quorate/testkit/fixtures/rpc/fuzz-headers";
+import { grpcFrame, mutatedProtobuf, randomJson } from "@quorate/testkit/fixtures/rpc/fuzz-messages";
 import { ByteBudget } from "../src/calls/byte-budget.ts";
 import type { CallCodec, Steps } from "../src/calls/call-codec.ts";
 import { decompressorOf } from "../src/calls/compression.ts";
@@ -28,8 +30,6 @@ import { RpcError } from "../src/calls/rpc-error.ts";
 import { tableBytesMax } from "../src/http2/header-table.ts";
 import { HpackDecoder } from "../src/http2/hpack-decoder.ts";
 import { Http2Error } from "../src/http2/http2-error.ts";
-import { randomHeaderBlock } from "./fuzz-headers.ts";
-import { grpcFrame, mutatedProtobuf, randomJson } from "./fuzz-messages.ts";
 
 const types = Object.values(services).flatMap(({ methods }) =>
   Object.values(methods).flatMap(({ request, response }) => [request, response]),

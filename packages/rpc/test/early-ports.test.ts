@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { TestAuthority } from "@quorate/transport/test-certificates";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { Router, RpcCode, RpcError, RpcServer, type TlsSettings } from "../src/index.ts";
 import { EarlyPorts } from "../src/listen/early-ports.ts";
 

@@ -14,10 +14,10 @@ import {
   WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
+import { answerOf, frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { RpcCode, RpcError } from "../src/calls/rpc-error.ts";
-import { answerOf, frameOf } from "./grpc-client.ts";
-import { serve } from "./rpc-fixture.ts";
 
 const { range, put } = kvService.methods;
 const { leaseKeepAlive } = leaseService.methods;

@@ -3,10 +3,8 @@ import { connect as connectHttp2 } from "node:http2";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { encode, KeyValue, kvService, leaseService, RangeResponse, watchService } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
-import fc from "fast-check";
-import { PingGuard } from "../src/listen/http2-connection.ts";
-import { frameOf, TestClient } from "./grpc-client.ts";
+import { until } from "@quorate/testkit";
+import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import {
   callHeaders,
   Flag,
@@ -15,9 +13,11 @@ import {
   headerBlock,
   preface,
   RawConnection,
-} from "./raw-connection.ts";
-import { closeLater, type Fixture, serve } from "./rpc-fixture.ts";
-import { toyRouter } from "./toy-router.ts";
+} from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { closeLater, type Fixture, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { toyRouter } from "@quorate/testkit/fixtures/rpc/toy-router";
+import fc from "fast-check";
+import { PingGuard } from "../src/listen/http2-connection.ts";
 
 const { range, rangeStream } = kvService.methods;
 const { watch } = watchService.methods;

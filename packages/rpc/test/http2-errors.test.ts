@@ -9,8 +9,8 @@ import {
   requestBlock,
   setting,
   settingsAck,
-} from "./http2-fixture.ts";
-import { Flag, FrameType, frame, headerBlock, preface } from "./raw-connection.ts";
+} from "@quorate/testkit/fixtures/rpc/http2-fixture";
+import { Flag, FrameType, frame, headerBlock, preface } from "@quorate/testkit/fixtures/rpc/raw-connection";
 
 const none = new Uint8Array(0);
 const protocol = 1;

@@ -3,9 +3,6 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, test } from "node:test";
-import { BufferPool } from "../src/http2/frame-writer.ts";
-import { Http2Session } from "../src/http2/http2-session.ts";
-import { nodeRpcClock } from "../src/rpc-clock.ts";
 import {
   data,
   Http2Fixture,
@@ -18,8 +15,11 @@ import {
   settingsAck,
   TestService,
   usual,
-} from "./http2-fixture.ts";
-import { Flag, FrameType, frame } from "./raw-connection.ts";
+} from "@quorate/testkit/fixtures/rpc/http2-fixture";
+import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { BufferPool } from "../src/http2/frame-writer.ts";
+import { Http2Session } from "../src/http2/http2-session.ts";
+import { nodeRpcClock } from "../src/rpc-clock.ts";
 
 const windowUpdate = (streamId: number, bytes: number): Buffer =>
   frame(FrameType.windowUpdate, 0, streamId, int32(bytes));

@@ -1,10 +1,17 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import {
+  data,
+  Http2Fixture,
+  headers,
+  hello,
+  requestBlock,
+  settingsAck,
+} from "@quorate/testkit/fixtures/rpc/http2-fixture";
+import { Flag, FrameType, frame, headerBlock, preface } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import fc from "fast-check";
 import { framePayloadBytesMax } from "../src/http2/frame.ts";
 import { FrameReader, type FrameSink } from "../src/http2/frame-reader.ts";
-import { data, Http2Fixture, headers, hello, requestBlock, settingsAck } from "./http2-fixture.ts";
-import { Flag, FrameType, frame, headerBlock, preface } from "./raw-connection.ts";
 
 const padded = 8;
 

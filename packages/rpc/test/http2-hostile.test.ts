@@ -1,8 +1,15 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import {
+  data,
+  Http2Fixture,
+  headers,
+  int32,
+  requestBlock,
+  setting,
+} from "@quorate/testkit/fixtures/rpc/http2-fixture";
+import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import fc from "fast-check";
-import { data, Http2Fixture, headers, int32, requestBlock, setting } from "./http2-fixture.ts";
-import { Flag, FrameType, frame } from "./raw-connection.ts";
 
 const none = new Uint8Array(0);
 const calm = "goaway 11";

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, test } from "node:test";
+import { limitsDefault, TestService, usual } from "@quorate/testkit/fixtures/rpc/http2-fixture";
 import fc from "fast-check";
 import { BufferPool } from "../src/http2/frame-writer.ts";
 import { HpackDecoder } from "../src/http2/hpack-decoder.ts";
@@ -11,7 +12,6 @@ import { Http2Error } from "../src/http2/http2-error.ts";
 import { Http2Session } from "../src/http2/http2-session.ts";
 import { decodeHuffman, huffmanBytesMax } from "../src/http2/huffman.ts";
 import { nodeRpcClock } from "../src/rpc-clock.ts";
-import { limitsDefault, TestService, usual } from "./http2-fixture.ts";
 
 function decodeHex(decoder: HpackDecoder, hex: string): string[] {
   const bytes = Buffer.from(hex.replaceAll(" ", ""), "hex");

@@ -4,14 +4,22 @@ import { connect } from "node:http2";
 import { PassThrough } from "node:stream";
 import { describe, test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
+import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import {
+  data,
+  Http2Fixture,
+  headers,
+  int32,
+  requestBlock,
+  setting,
+  usual,
+} from "@quorate/testkit/fixtures/rpc/http2-fixture";
+import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import fc from "fast-check";
 import { BufferPool, FrameWriter } from "../src/http2/frame-writer.ts";
 import { HpackEncoder } from "../src/http2/hpack-encoder.ts";
 import { PieceQueue } from "../src/http2/http2-stream.ts";
-import { frameOf } from "./grpc-client.ts";
-import { data, Http2Fixture, headers, int32, requestBlock, setting, usual } from "./http2-fixture.ts";
-import { Flag, FrameType, frame } from "./raw-connection.ts";
-import { closeLater, serve } from "./rpc-fixture.ts";
 
 const { range } = kvService.methods;
 

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { deflateSync, gzipSync } from "node:zlib";
+import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import fc from "fast-check";
 import { parseTimeout } from "../src/calls/accept-call.ts";
 import { ByteBudget } from "../src/calls/byte-budget.ts";
@@ -11,7 +12,6 @@ import { JsonSource } from "../src/calls/json-codec.ts";
 import { MessageFrames, protobufCodec } from "../src/calls/protobuf-codec.ts";
 import { RpcError } from "../src/calls/rpc-error.ts";
 import { protocolOf } from "../src/listen/listener.ts";
-import { frameOf } from "./grpc-client.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();

@@ -5,17 +5,17 @@ import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { type ConnectionOptions, connect as tlsConnect } from "node:tls";
 import { kvService, RangeResponse } from "@quorate/etcd-api";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import {
   type CertificateFields,
   type Issued,
   pemOf,
   TestAuthority,
-} from "@quorate/transport/test-certificates";
+} from "@quorate/testkit/fixtures/test-certificates";
 import type { RpcEvent } from "../src/listen/rpc-event.ts";
 import { opensslCiphers } from "../src/listen/tls-credentials.ts";
 import type { TlsSettings } from "../src/listen/tls-settings.ts";
-import { TestClient } from "./grpc-client.ts";
-import { closeLater, serve } from "./rpc-fixture.ts";
 
 const { range } = kvService.methods;
 const authority = new TestAuthority("clients' authority");

@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { authService, kvService, watchService } from "@quorate/etcd-api";
 import { RateLimit } from "@quorate/rpc";
+import { authKit, loginAs } from "@quorate/testkit/fixtures/server/auth-kit";
+import { bytesOf, ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { type AuditRecord, auditLine, shownKey, traceIdOf } from "../src/auth/audit.ts";
 import { authSettingsDefault } from "../src/auth/auth-settings.ts";
-import { authKit, loginAs } from "./auth-kit.ts";
-import { bytesOf, ServerKit } from "./server-kit.ts";
 import { create } from "./watch-messages.ts";
 
 const auth = authService.methods;

@@ -7,10 +7,14 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { authService, kvService, Permission, PermissionType } from "@quorate/etcd-api";
-import { answerOf, type Ending, TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { TestAuthority } from "@quorate/transport/test-certificates";
-import { singleSettings, startTestServer, temporaryDirectory } from "./server-fixture.ts";
+import { answerOf, type Ending, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import {
+  singleSettings,
+  startTestServer,
+  temporaryDirectory,
+} from "@quorate/testkit/fixtures/server/server-fixture";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 
 const auth = authService.methods;
 const key = Buffer.from("a1");

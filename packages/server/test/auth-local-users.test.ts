@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { authService, kvService } from "@quorate/etcd-api";
+import { authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import { bytesOf } from "@quorate/testkit/fixtures/server/server-kit";
 import { Callers } from "../src/services/callers.ts";
-import { authKit, loginAs, passwordOf } from "./auth-kit.ts";
-import { bytesOf } from "./server-kit.ts";
 
 const rita = `rita:${passwordOf("rita")}`;
 

@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { authService, kvService } from "@quorate/etcd-api";
+import { addUsers, authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import { bytesOf, ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
 import { type AuthSettings, authSettingsDefault } from "../src/auth/auth-settings.ts";
-import { addUsers, authKit, loginAs, passwordOf } from "./auth-kit.ts";
-import { bytesOf, ServerKit } from "./server-kit.ts";
-import type { CallOptions } from "./test-call.ts";
 
 const { authenticate, authDisable, authEnable, userAdd, userChangePassword, userDelete, userGrantRole } =
   authService.methods;

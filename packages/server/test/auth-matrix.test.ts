@@ -26,11 +26,11 @@ import {
   watchService,
 } from "@quorate/etcd-api";
 import type { RpcError } from "@quorate/rpc";
+import { authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import { bytesOf, type ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
 import { accessRow } from "../src/auth/access-table.ts";
 import { toRpcError } from "../src/protocol/error-table.ts";
-import { authKit, loginAs, passwordOf } from "./auth-kit.ts";
-import { bytesOf, type ServerKit } from "./server-kit.ts";
-import type { CallOptions } from "./test-call.ts";
 import { create } from "./watch-messages.ts";
 
 /** Who asks, in the order of the columns. */

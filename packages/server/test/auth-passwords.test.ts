@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { channel } from "node:diagnostics_channel";
 import { after, describe, it } from "node:test";
 import { authService, kvService } from "@quorate/etcd-api";
-import { TestClient } from "@quorate/rpc/test/grpc-client";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { runPasswordJob } from "../src/auth/password-job.ts";
 import { passwordJobsMax, WorkerThread } from "../src/auth/password-thread.ts";
-import { singleSettings, startTestServer } from "./server-fixture.ts";
 
 const cost = 4;
 

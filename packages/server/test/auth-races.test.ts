@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { authService, clusterService, maintenanceService } from "@quorate/etcd-api";
 import { putRequest } from "@quorate/store";
+import { authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import { bytesOf, failureOf, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
 import { Callers } from "../src/services/callers.ts";
-import { authKit, grant, loginAs, passwordOf } from "./auth-kit.ts";
-import { bytesOf, failureOf, type TestServer } from "./server-kit.ts";
 
 const { roleAdd, userChangePassword, userGrantRole } = authService.methods;
 const { defragment, hashKV, moveLeader } = maintenanceService.methods;

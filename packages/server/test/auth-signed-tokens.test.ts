@@ -6,6 +6,9 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync, randomBytes } from "node:crypto";
 import { describe, it } from "node:test";
+import { type JsonAnswer, JsonServer } from "@quorate/testkit/fixtures/server/auth-json-server";
+import { passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import { singleSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import {
   authSettingsDefault,
   type JwtKeyFiles,
@@ -13,9 +16,6 @@ import {
   type SignMethod,
 } from "../src/auth/auth-settings.ts";
 import { SignedTokens } from "../src/auth/signed-tokens.ts";
-import { type JsonAnswer, JsonServer } from "./auth-json-server.ts";
-import { passwordOf } from "./auth-kit.ts";
-import { singleSettings } from "./server-fixture.ts";
 
 const claims = { user: "rita", revision: 7, passwordMark: "mark" };
 const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });

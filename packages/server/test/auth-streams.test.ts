@@ -13,9 +13,9 @@ import {
   PermissionType,
   watchService,
 } from "@quorate/etcd-api";
-import { addUsers, authKit, grant, loginAs, passwordOf } from "./auth-kit.ts";
-import { bytesOf, failureOf, ServerKit, type TestServer } from "./server-kit.ts";
-import type { CallOptions } from "./test-call.ts";
+import { addUsers, authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import { bytesOf, failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
 import { create, eventsOf, takeEvents, type WatchCall } from "./watch-messages.ts";
 
 const { watch } = watchService.methods;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { putRequest } from "@quorate/store";
-import { clusterSettings, startTestServer } from "./server-fixture.ts";
+import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 
 test("a server that missed writes has them by the time it accepts the first request", async () => {
   const settings = await clusterSettings(["a", "b", "c"]);

@@ -6,13 +6,13 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, test } from "node:test";
 import type { ClusterHistory, ClusterView } from "@quorate/dashboard";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
+import { singleSettings } from "@quorate/testkit/fixtures/server/server-fixture";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { PeerQueries } from "../src/dashboard/peer-queries.ts";
 import { type Server, startServer } from "../src/index.ts";
 import type { ServerSettings } from "../src/settings.ts";
-import { ask } from "./http-fixture.ts";
-import { singleSettings } from "./server-fixture.ts";
-import { ServerKit } from "./server-kit.ts";
 
 const json = { "content-type": "application/json" };
 

@@ -7,9 +7,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { decodeCommand, encryptValue, MemoryBackend, rangeRequest, Store } from "@quorate/store";
+import { bytesOf } from "@quorate/testkit/fixtures/server/server-kit";
 import { parseKeys } from "../src/encryption/key-file.ts";
 import { ValueCipher } from "../src/encryption/value-cipher.ts";
-import { bytesOf } from "./server-kit.ts";
 
 /** Lines of a name and bytes in base64: the keys, a snapshot, and commands. */
 const lines = readFileSync(join(import.meta.dirname, "encryption-format-1.txt"), "utf8")

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import { EventLoopDelay } from "../src/metrics/event-loop-delay.ts";
 import { collectDefaultMetrics, Registry } from "../src/metrics/prometheus.ts";
 

@@ -10,7 +10,7 @@ import {
 } from "@quorate/etcd-api";
 import type { CallContext } from "@quorate/rpc";
 import { RpcCode, RpcError } from "@quorate/rpc";
-import { ask, serveHttp } from "./http-fixture.ts";
+import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 
 describe("the gateway", () => {
   test("maps messages both ways, under all names of a path", async () => {

@@ -15,9 +15,8 @@ import {
   type MessageType,
   type Method,
 } from "@quorate/etcd-api";
-import { frameOf, TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { httpRoutes } from "../src/http/http-route-table.ts";
+import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import {
   charsAtOne,
   type GrowthCase,
@@ -28,9 +27,15 @@ import {
   longTexts,
   superLinear,
   urlCases,
-} from "./growth-meter.ts";
-import { allMethods, type GuardedServer, handshake, startGuardedServer } from "./guarded-server.ts";
-import { ask, serveHttp } from "./http-fixture.ts";
+} from "@quorate/testkit/fixtures/server/growth-meter";
+import {
+  allMethods,
+  type GuardedServer,
+  handshake,
+  startGuardedServer,
+} from "@quorate/testkit/fixtures/server/guarded-server";
+import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
+import { httpRoutes } from "../src/http/http-route-table.ts";
 
 const timeout = isThorough ? 1_200_000 : 240_000;
 

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater, serve } from "@quorate/rpc/test/rpc-fixture";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 import { OriginGuard } from "../src/auth/origin-guard.ts";
 import type { HealthSource } from "../src/health/health-checks.ts";
 import { Profiles } from "../src/http/profiles.ts";
-import { ask, serveHttp } from "./http-fixture.ts";
 
 describe("one port", () => {
   test("serves HTTP/1.1, gRPC, and HTTP/2 that is no gRPC", async () => {

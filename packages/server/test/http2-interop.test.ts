@@ -26,10 +26,10 @@ import {
   StatusResponse,
 } from "@quorate/etcd-api";
 import { RpcCode, RpcError } from "@quorate/rpc";
-import { frameOf } from "@quorate/rpc/test/grpc-client";
-import { closeLater, serve } from "@quorate/rpc/test/rpc-fixture";
-import { toyRouter } from "@quorate/rpc/test/toy-router";
-import { serveHttp } from "./http-fixture.ts";
+import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { toyRouter } from "@quorate/testkit/fixtures/rpc/toy-router";
+import { serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 
 const run = promisify(execFile);
 const { range, put } = kvService.methods;

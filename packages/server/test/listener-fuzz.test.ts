@@ -8,8 +8,6 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { type FuzzCase, fuzz } from "@quorate/bytes/test/fuzz";
-import type { Mutator } from "@quorate/bytes/test/mutator";
 import {
   encode,
   fromJson,
@@ -23,13 +21,15 @@ import {
   WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
-import { randomHeaderBlock, randomHeaders } from "@quorate/rpc/test/fuzz-headers";
-import { grpcFrame, randomJson } from "@quorate/rpc/test/fuzz-messages";
-import { int32, setting } from "@quorate/rpc/test/http2-fixture";
-import { Flag, FrameType, frame, preface } from "@quorate/rpc/test/raw-connection";
-import type { ToyHandlers } from "@quorate/rpc/test/toy-router";
-import { serveHttp } from "./http-fixture.ts";
+import { until } from "@quorate/testkit";
+import { type FuzzCase, fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
+import { randomHeaderBlock, randomHeaders } from "@quorate/testkit/fixtures/rpc/fuzz-headers";
+import { grpcFrame, randomJson } from "@quorate/testkit/fixtures/rpc/fuzz-messages";
+import { int32, setting } from "@quorate/testkit/fixtures/rpc/http2-fixture";
+import { Flag, FrameType, frame, preface } from "@quorate/testkit/fixtures/rpc/raw-connection";
+import type { ToyHandlers } from "@quorate/testkit/fixtures/rpc/toy-router";
+import { serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 
 /** What the toy router serves, with the gateway's paths. */
 const routes = [

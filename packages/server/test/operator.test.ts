@@ -7,14 +7,18 @@ import { request } from "node:http";
 import { connect } from "node:http2";
 import { describe, test } from "node:test";
 import { watchService } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
-import { TestClient } from "@quorate/rpc/test/grpc-client";
+import { until } from "@quorate/testkit";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { JsonServer } from "@quorate/testkit/fixtures/server/auth-json-server";
+import { passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import {
+  clusterSettings,
+  singleSettings,
+  startTestServer,
+} from "@quorate/testkit/fixtures/server/server-fixture";
 import type { AuditRecord } from "../src/auth/audit.ts";
 import type { Server } from "../src/index.ts";
 import type { ServerSettings } from "../src/settings.ts";
-import { JsonServer } from "./auth-json-server.ts";
-import { passwordOf } from "./auth-kit.ts";
-import { clusterSettings, singleSettings, startTestServer } from "./server-fixture.ts";
 import { create } from "./watch-messages.ts";
 
 type Answer = { readonly status: number; readonly json: Record<string, unknown>; readonly text: string };

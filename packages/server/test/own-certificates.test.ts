@@ -7,11 +7,15 @@ import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
-import { freePort } from "@quorate/member/test/free-ports";
-import { TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { freePort } from "@quorate/testkit";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import {
+  singleSettings,
+  startTestServer,
+  temporaryDirectory,
+} from "@quorate/testkit/fixtures/server/server-fixture";
 import type { TlsSettings } from "../src/settings.ts";
-import { singleSettings, startTestServer, temporaryDirectory } from "./server-fixture.ts";
 
 const { put, range } = kvService.methods;
 const key = Buffer.from("a");

@@ -6,8 +6,12 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
+import {
+  singleSettings,
+  startTestServer,
+  temporaryDirectory,
+} from "@quorate/testkit/fixtures/server/server-fixture";
 import { Profile } from "pprof-format";
-import { singleSettings, startTestServer, temporaryDirectory } from "./server-fixture.ts";
 
 const server = await startTestServer(await singleSettings({ pprof: true }));
 const [url = ""] = server.urls;

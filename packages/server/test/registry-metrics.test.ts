@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { Registration, RegistryCheck, registryService } from "@quorate/etcd-api";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { unary } from "./grpc-js-calls.ts";
-import { singleSettings, startTestServer } from "./server-fixture.ts";
 
 const { methods } = registryService;
 

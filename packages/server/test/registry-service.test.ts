@@ -15,11 +15,15 @@ import {
   type ReportResponse,
   registryService,
 } from "@quorate/etcd-api";
-import { until } from "@quorate/member/test/until";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { until } from "@quorate/testkit";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import {
+  clusterSettings,
+  singleSettings,
+  startTestServer,
+} from "@quorate/testkit/fixtures/server/server-fixture";
 import type { Server } from "../src/index.ts";
 import { codecs, unary } from "./grpc-js-calls.ts";
-import { clusterSettings, singleSettings, startTestServer } from "./server-fixture.ts";
 
 const { methods } = registryService;
 

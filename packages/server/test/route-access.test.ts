@@ -6,14 +6,19 @@
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
 import { RpcCode } from "@quorate/rpc";
-import { frameOf, TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import {
+  allMethods,
+  type GuardedServer,
+  handshake,
+  startGuardedServer,
+} from "@quorate/testkit/fixtures/server/guarded-server";
+import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { accessRule } from "../src/auth/access-table.ts";
 import { OriginGuard } from "../src/auth/origin-guard.ts";
 import { shownCommandLine } from "../src/http/debug-variables.ts";
 import { httpRoutes } from "../src/http/http-route-table.ts";
-import { allMethods, type GuardedServer, handshake, startGuardedServer } from "./guarded-server.ts";
-import { ask } from "./http-fixture.ts";
 
 const timeout = 60_000;
 const json = { "content-type": "application/json" };

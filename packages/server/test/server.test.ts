@@ -4,11 +4,11 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { kvService, leaseService, watchService } from "@quorate/etcd-api";
-import { freePort } from "@quorate/member/test/free-ports";
-import { answerOf, TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { freePort } from "@quorate/testkit";
+import { answerOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import type { Server } from "../src/index.ts";
-import { singleSettings, startTestServer } from "./server-fixture.ts";
 
 const { put, range } = kvService.methods;
 const bytes = (text: string): Buffer => Buffer.from(text);

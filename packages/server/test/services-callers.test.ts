@@ -6,10 +6,15 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { authService } from "@quorate/etcd-api";
 import { putRequest, systemPrincipal } from "@quorate/store";
+import { addUsers, authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
+import {
+  bytesOf,
+  failureOf,
+  ServerKit as Kit,
+  type ServerKit,
+} from "@quorate/testkit/fixtures/server/server-kit";
 import { authSettingsDefault, readJwtKeys } from "../src/auth/auth-settings.ts";
 import { Callers } from "../src/services/callers.ts";
-import { addUsers, authKit, loginAs, passwordOf } from "./auth-kit.ts";
-import { bytesOf, failureOf, ServerKit as Kit, type ServerKit } from "./server-kit.ts";
 
 const peer = "10.0.0.9:1234";
 

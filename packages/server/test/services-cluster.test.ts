@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { clusterService, type Member } from "@quorate/etcd-api";
+import { ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
 import { addressesOf, peerUrlOf } from "../src/services/cluster.ts";
-import { ServerKit, type TestServer } from "./server-kit.ts";
 
 const { memberAdd, memberList, memberPromote, memberRemove, memberUpdate } = clusterService.methods;
 

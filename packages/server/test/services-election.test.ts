@@ -5,7 +5,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { electionService, leaseService } from "@quorate/etcd-api";
-import { bytesOf, failureOf, ServerKit, type TestServer, textOf } from "./server-kit.ts";
+import {
+  bytesOf,
+  failureOf,
+  ServerKit,
+  type TestServer,
+  textOf,
+} from "@quorate/testkit/fixtures/server/server-kit";
 
 const { campaign, proclaim, leader, observe, resign } = electionService.methods;
 const { leaseGrant, leaseRevoke } = leaseService.methods;

@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { fuzz } from "@quorate/bytes/test/fuzz";
 import { fromJson, JsonError, type Method } from "@quorate/etcd-api";
 import type { Route } from "@quorate/rpc";
 import { RpcError } from "@quorate/rpc";
-import { randomJson } from "@quorate/rpc/test/fuzz-messages";
-import { ServerKit, type TestServer } from "./server-kit.ts";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import { randomJson } from "@quorate/testkit/fixtures/rpc/fuzz-messages";
+import { ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
 
 /** These would end the run for all later cases. */
 const leftOut = /\/(?:AuthEnable|Member(?:Add|Remove|Update)|Alarm|Isolate|Drain\w+)$/;

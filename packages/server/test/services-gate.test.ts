@@ -13,7 +13,7 @@ import {
   maintenanceService,
   watchService,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, type TestServer } from "./server-kit.ts";
+import { bytesOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
 import { all, create } from "./watch-messages.ts";
 
 const { range, put } = kvService.methods;

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, SortOrder, SortTarget } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf, textsOf } from "./server-kit.ts";
+import { bytesOf, ServerKit, textOf, textsOf } from "@quorate/testkit/fixtures/server/server-kit";
 
 const { put, range, deleteRange, compact } = kvService.methods;
 const everything = { key: bytesOf("\0"), rangeEnd: bytesOf("\0") };

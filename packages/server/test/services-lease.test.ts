@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, leaseService } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf } from "./server-kit.ts";
+import { bytesOf, ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
 
 const { leaseGrant, leaseRevoke, leaseTimeToLive, leaseLeases, leaseKeepAlive } = leaseService.methods;
 

@@ -5,7 +5,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, leaseService, lockService } from "@quorate/etcd-api";
-import { bytesOf, failureOf, ServerKit, type TestServer, textOf } from "./server-kit.ts";
+import {
+  bytesOf,
+  failureOf,
+  ServerKit,
+  type TestServer,
+  textOf,
+} from "@quorate/testkit/fixtures/server/server-kit";
 
 const { lock, unlock } = lockService.methods;
 const { leaseGrant, leaseRevoke, leaseTimeToLive } = leaseService.methods;

@@ -8,8 +8,8 @@ import { describe, it } from "node:test";
 import { AlarmAction, AlarmType, DowngradeAction, kvService, maintenanceService } from "@quorate/etcd-api";
 import { MemoryBackend, Store } from "@quorate/store";
 import { snapshotBlobs } from "@quorate/store-member/node";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { serverVersion, storageVersion } from "../src/services/version.ts";
-import { ServerKit } from "./server-kit.ts";
 
 const { alarm, status, defragment, hash, hashKV, moveLeader, downgrade, snapshot } =
   maintenanceService.methods;

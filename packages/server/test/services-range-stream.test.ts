@@ -12,7 +12,7 @@ import {
   SortOrder,
   SortTarget,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, type TestServer, textOf } from "./server-kit.ts";
+import { bytesOf, ServerKit, type TestServer, textOf } from "@quorate/testkit/fixtures/server/server-kit";
 
 const { range, rangeStream, compact } = kvService.methods;
 const wide = { key: bytesOf("k"), rangeEnd: bytesOf("l") };

@@ -8,8 +8,8 @@ import { authService, healthService, ServingStatus, services } from "@quorate/et
 import { MemberError, type MemberErrorCode } from "@quorate/member";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import { StoreError } from "@quorate/store";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { etcdError, goStatusText, rejectionError, toRpcError } from "../src/protocol/error-table.ts";
-import { ServerKit } from "./server-kit.ts";
 
 describe("health", () => {
   const { check, watch } = healthService.methods;

@@ -15,7 +15,13 @@ import {
   type RequestOp,
   TxnRequest,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, type TestServer, textOf, textsOf } from "./server-kit.ts";
+import {
+  bytesOf,
+  ServerKit,
+  type TestServer,
+  textOf,
+  textsOf,
+} from "@quorate/testkit/fixtures/server/server-kit";
 
 const { txn } = kvService.methods;
 

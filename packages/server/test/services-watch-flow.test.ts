@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, type RequestOp, type WatchResponse, watchService } from "@quorate/etcd-api";
+import { bytesOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
 import { watchesMax } from "../src/services/watch.ts";
-import { bytesOf, ServerKit, type TestServer } from "./server-kit.ts";
 import { all, askProgress, cancel, create, eventsOf, takeEvents } from "./watch-messages.ts";
 
 const { watch } = watchService.methods;

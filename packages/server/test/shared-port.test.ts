@@ -10,13 +10,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
-import { freePort } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/until";
-import { TestClient } from "@quorate/rpc/test/grpc-client";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
-import { TestAuthority } from "@quorate/transport/test-certificates";
+import { freePort, until } from "@quorate/testkit";
+import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { TlsSettings } from "../src/settings.ts";
-import { ask, serveHttp } from "./http-fixture.ts";
 
 const { range } = kvService.methods;
 const authority = new TestAuthority("shared");

@@ -8,8 +8,8 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from "@quorate/etcd-api";
-import { bytesOf, type ServerKit, textOf } from "./server-kit.ts";
-import type { StreamCall } from "./test-call.ts";
+import { bytesOf, type ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
+import type { StreamCall } from "@quorate/testkit/fixtures/server/test-call";
 
 /** A watch stream. */
 export type WatchCall = StreamCall<WatchRequest, WatchResponse>;

@@ -8,9 +8,9 @@ import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { RangeResponse } from "@quorate/etcd-api";
 import { RpcCode, RpcError } from "@quorate/rpc";
-import { closeLater } from "@quorate/rpc/test/rpc-fixture";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 import { OriginGuard } from "../src/auth/origin-guard.ts";
-import { ask, serveHttp } from "./http-fixture.ts";
 
 const key = "AAAAAAAAAAAAAAAAAAAAAA==";
 const mask = Buffer.from([1, 2, 3, 4]);

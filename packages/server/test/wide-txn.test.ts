@@ -12,7 +12,7 @@ import {
   RangeRequest,
   type RequestOp,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf } from "./server-kit.ts";
+import { bytesOf, ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
 
 const { range, txn } = kvService.methods;
 

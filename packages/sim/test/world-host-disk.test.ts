@@ -2,9 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { freePort } from "@quorate/member/test/free-ports";
 import { MemoryDisk } from "@quorate/storage";
-import { commit, testBackendContract } from "@quorate/store/test/backend-contract";
 import {
   makeNodeStoreHost,
   rescueStoreMemberOn,
@@ -12,6 +10,8 @@ import {
   startStoreMemberOn,
   surveyStoreMemberOn,
 } from "@quorate/store-member/node";
+import { freePort } from "@quorate/testkit";
+import { commit, testBackendContract } from "@quorate/testkit/fixtures/store/backend-contract";
 import { RandomStreams } from "../src/random-streams.ts";
 import { attachHostDisk } from "../src/world/host-disk.ts";
 import { JournalBackend } from "../src/world/journal-backend.ts";

@@ -12,8 +12,13 @@ import {
   rangeRequest,
   txnRequest,
 } from "@quorate/store";
+import {
+  bytesOf,
+  responseOf,
+  StoreCluster,
+  type StoreClusterOptions,
+} from "@quorate/testkit/fixtures/member/virtual-store";
 import type { AuthListener, StoreMember } from "../src/index.ts";
-import { bytesOf, responseOf, StoreCluster, type StoreClusterOptions } from "./virtual-store.ts";
 
 const root: Principal = { kind: "user", name: "root", authRevision: Number.MAX_SAFE_INTEGER };
 const plainUser: Principal = { ...root, name: "u" };

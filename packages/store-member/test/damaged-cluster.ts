@@ -7,12 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import type { MemberEvent } from "@quorate/member";
-import { freePorts } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/until";
 import { putRequest, rangeRequest } from "@quorate/store";
+import { freePorts, until } from "@quorate/testkit";
+import { bytesOf, responseOf, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
 import { type StartStoreSettings, startStoreMember } from "../src/node.ts";
-import { bytesOf, responseOf, textOf } from "./virtual-store.ts";
 
 /** Long enough for a record of its own. */
 export const valueOf = (number: number): string => `value-${number}-`.padEnd(3000, "x");

@@ -5,12 +5,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
 import { type Command, CompareTarget, compare, putRequest, txnRequest } from "@quorate/store";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { EncryptionSettings, StoreMember } from "../src/index.ts";
 import { ToyKeys } from "./toy-keys.ts";
-import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const names = ["a", "b", "c"] as const;
 const marker = "in the clear";

@@ -17,12 +17,12 @@ import {
   rangeRequest,
   Store,
 } from "@quorate/store";
-import { command, range } from "@quorate/store/test/arbitrary";
-import { property } from "@quorate/store/test/property-options";
+import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { command, range } from "@quorate/testkit/fixtures/store/arbitrary";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { encryptPut, encryptTxn, finishTxn } from "../src/encryption/encrypted-commands.ts";
 import { ToyKeys, toyName } from "./toy-keys.ts";
-import { bytesOf } from "./virtual-store.ts";
 
 class Pair {
   readonly keys = new ToyKeys("k1", "k2", "k3");

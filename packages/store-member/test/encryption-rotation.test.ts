@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
 import { type Command, encodeCommand, encryptValue, putRequest, txnRequest } from "@quorate/store";
-import { storedVersions } from "@quorate/store/test/stored-state";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
 import type { EncryptionSettings, EncryptionStatus } from "../src/index.ts";
 import { decodeEncryptionAnswer, encodeEncryptionAnswer } from "../src/peer-requests.ts";
 import { ToyKeys, toyName } from "./toy-keys.ts";
-import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const options = { timeout: 60_000 };
 const prefixes: readonly Uint8Array[] = [bytesOf("s/")];

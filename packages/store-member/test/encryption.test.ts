@@ -13,9 +13,9 @@ import {
   SortTarget,
   txnRequest,
 } from "@quorate/store";
+import { bytesOf, responseOf, StoreCluster, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { EncryptionSettings, StoreMember } from "../src/index.ts";
 import { ToyKeys } from "./toy-keys.ts";
-import { bytesOf, responseOf, StoreCluster, textOf } from "./virtual-store.ts";
 
 const secret = "the secret of the house";
 const prefixes = [bytesOf("secrets/")];

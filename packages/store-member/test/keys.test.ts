@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { MemberClock } from "@quorate/member";
 import { AlarmType, putRequest, type RangeResponse, rangeRequest, txnRequest } from "@quorate/store";
+import { bytesOf, responseOf, StoreCluster, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
 import { LongReads } from "../src/long-reads.ts";
 import { RangePages } from "../src/range-pages.ts";
-import { bytesOf, responseOf, StoreCluster, textOf } from "./virtual-store.ts";
 
 test("what is written at any member is read at all of them", async () => {
   const all = await StoreCluster.started();

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberError } from "@quorate/member";
-import { electionTimeoutMs } from "@quorate/member/test/virtual-cluster";
 import { type Command, deleteRangeRequest, putRequest, rangeRequest, txnRequest } from "@quorate/store";
+import { electionTimeoutMs } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import { bytesOf, responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
-import { bytesOf, responseOf, StoreCluster } from "./virtual-store.ts";
 
 const keys = process.env["QUORATE_LONG_TESTS"] === undefined ? 25_000 : 40_000;
 const inOneTxn = 100;

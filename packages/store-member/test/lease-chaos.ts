@@ -4,10 +4,10 @@
  */
 
 import assert from "node:assert/strict";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
-import { StoreCluster } from "./virtual-store.ts";
 
 /** What one run came to. */
 export type LeaseChaosReport = {

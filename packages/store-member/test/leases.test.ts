@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberError } from "@quorate/member";
-import { electionTimeoutMs } from "@quorate/member/test/virtual-cluster";
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
+import { electionTimeoutMs } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
-import { responseOf, StoreCluster } from "./virtual-store.ts";
 
 /** How late a revocation may come at most while all is well: one look, and the log. */
 const slackMs = 700;

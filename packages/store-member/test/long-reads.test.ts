@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberError } from "@quorate/member";
 import { putRequest, rangeRequest, SortOrder, SortTarget, systemPrincipal, txnRequest } from "@quorate/store";
+import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
 import { longReadLimits, slotWaitMs, snapshotStallMs } from "../src/long-reads.ts";
-import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const options = { timeout: 60_000 };
 const everything = { key: bytesOf("k"), rangeEnd: bytesOf("l") };

@@ -12,8 +12,8 @@ import {
   SortOrder,
   txnRequest,
 } from "@quorate/store";
+import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { ToyKeys } from "./toy-keys.ts";
-import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const options = { timeout: 60_000 };
 const everything = { key: bytesOf("k"), rangeEnd: bytesOf("l") };

@@ -12,10 +12,10 @@ import {
   Store,
   txnRequest,
 } from "@quorate/store";
-import { replaceText } from "@quorate/store/test/stored-state";
+import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { blame } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
-import { bytesOf, StoreCluster } from "./virtual-store.ts";
 
 const minuteMs = 60_000;
 

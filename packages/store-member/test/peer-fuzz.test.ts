@@ -4,10 +4,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fuzz } from "@quorate/bytes/test/fuzz";
-import { varint } from "@quorate/bytes/test/mutator";
 import { FormatError } from "@quorate/member";
 import { decodeCommand, encodeCommand, putRequest, rangeRequest, StoreError } from "@quorate/store";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import { varint } from "@quorate/testkit/fixtures/fuzz/mutator";
 import * as peer from "../src/peer-requests.ts";
 
 const key = Uint8Array.of(1, 2, 3);

@@ -10,9 +10,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freePort } from "@quorate/member/test/free-ports";
-import { SeededRandom } from "@quorate/member/test/seeded-random";
-import { until } from "@quorate/member/test/until";
+import { freePort, until } from "@quorate/testkit";
+import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import type { StoreAnswer, StoreQuestion } from "./real-member.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);

@@ -6,11 +6,11 @@ import { existsSync, mkdtempSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freePort } from "@quorate/member/test/free-ports";
 import { putRequest, rangeRequest } from "@quorate/store";
+import { freePort } from "@quorate/testkit";
+import { bytesOf, responseOf, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { StoreMember } from "../src/index.ts";
 import { startStoreMember } from "../src/node.ts";
-import { bytesOf, responseOf, textOf } from "./virtual-store.ts";
 
 test("a store member comes back with its keys, leases and revision", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));

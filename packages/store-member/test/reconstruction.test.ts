@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { until } from "@quorate/member/test/until";
 import { rangeRequest } from "@quorate/store";
+import { until } from "@quorate/testkit";
+import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { DamagedCluster } from "./damaged-cluster.ts";
-import { bytesOf } from "./virtual-store.ts";
 
 /** Lets each member find its damaged key, and stops it. */
 async function findDamage(cluster: DamagedCluster, keys: Readonly<Record<string, number>>): Promise<void> {

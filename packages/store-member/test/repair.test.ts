@@ -12,8 +12,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { test } from "node:test";
-import { until } from "@quorate/member/test/until";
-import { replaceStoredText } from "@quorate/store/test/stored-state";
+import { until } from "@quorate/testkit";
+import { replaceStoredText } from "@quorate/testkit/fixtures/store/stored-state";
 import { DamagedCluster } from "./damaged-cluster.ts";
 
 function lastSegment(cluster: DamagedCluster, name: string): string {

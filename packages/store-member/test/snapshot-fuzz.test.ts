@@ -5,8 +5,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32c } from "@quorate/bytes";
-import { fuzz } from "@quorate/bytes/test/fuzz";
-import { type Mutator, varint } from "@quorate/bytes/test/mutator";
 import { MemoryDisk, nodeSha256, StorageError } from "@quorate/storage";
 import {
   HistoryExport,
@@ -17,12 +15,14 @@ import {
   Store,
   StoreError,
 } from "@quorate/store";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import { type Mutator, varint } from "@quorate/testkit/fixtures/fuzz/mutator";
+import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { elementBytes, fnv, headerBytes } from "../src/snapshots/bolt-file.ts";
 import { BoltWriter } from "../src/snapshots/bolt-writer.ts";
 import { exportEtcd } from "../src/snapshots/etcd-export.ts";
 import { importEtcd } from "../src/snapshots/etcd-import.ts";
 import { SnapshotFile, snapshotBlobs } from "../src/snapshots/snapshot-file.ts";
-import { bytesOf } from "./virtual-store.ts";
 
 type Entry = { readonly key: Uint8Array; readonly value: Uint8Array };
 

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { WatchRequest } from "@quorate/store";
+import { bytesOf, StoreCluster, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import type { OpenWatch, StoreMember } from "../src/index.ts";
-import { bytesOf, StoreCluster, textOf } from "./virtual-store.ts";
 
 const everything: WatchRequest = {
   key: bytesOf("\0"),

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import {
   AlarmAction,
   AlarmType,
@@ -15,7 +16,6 @@ import {
   txnRequest,
 } from "../src/commands/request.ts";
 import { AuthDriver, user } from "./auth-driver.ts";
-import { b } from "./bytes-of.ts";
 
 const root = user("root");
 const denied = { code: "permission-denied" };

@@ -1,5 +1,7 @@
 /** Random changes of users, roles and permissions, and who asks for them. */
 
+import { command as keyCommand, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import fc from "fast-check";
 import {
   type AuthCommand,
@@ -8,8 +10,6 @@ import {
   type Principal,
   systemPrincipal,
 } from "../src/commands/request.ts";
-import { command as keyCommand, rangeEnd } from "./arbitrary.ts";
-import { b } from "./bytes-of.ts";
 
 const kindOf = <K extends string>(kind: K): fc.Arbitrary<K> => fc.constant(kind);
 

@@ -1,12 +1,12 @@
 /** A store with users that is driven by hand in tests. */
 
 import assert from "node:assert/strict";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import type { Backend } from "../src/backend/backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { decodeAttributed, encodeCommand } from "../src/commands/command-codec.ts";
 import type { AuthCommand, Command, Principal } from "../src/commands/request.ts";
 import { Store, type StoreOptions } from "../src/store.ts";
-import { b } from "./bytes-of.ts";
 import { plain } from "./plain.ts";
 
 /** A user whose word was taken just now, or as of a revision. */

@@ -2,6 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
+import { earlierFormat } from "@quorate/testkit/fixtures/store/stored-state";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { decodeAttributed, decodeCommand, encodeCommand } from "../src/commands/command-codec.ts";
@@ -13,10 +16,7 @@ import type { StoreEvent } from "../src/store-event.ts";
 import { StoreMachine } from "../src/store-machine.ts";
 import { anyCommand, asker, principalOf } from "./auth-arbitrary.ts";
 import { AuthDriver, user } from "./auth-driver.ts";
-import { b } from "./bytes-of.ts";
 import { feed, snapshotBytes } from "./harness.ts";
-import { property } from "./property-options.ts";
-import { earlierFormat } from "./stored-state.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 const root = user("root");

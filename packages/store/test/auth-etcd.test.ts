@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import type { AuthRejectionCode, RejectionCode } from "../src/commands/outcome.ts";
 import {
@@ -18,9 +20,7 @@ import {
 import { isEmptyRange, keyRange } from "../src/keys/key-range.ts";
 import { authCommand } from "./auth-arbitrary.ts";
 import { AuthDriver } from "./auth-driver.ts";
-import { b, text } from "./bytes-of.ts";
 import { EtcdGateway, etcdIsAbsent, type GatewayAnswer } from "./etcd-gateway.ts";
-import { property } from "./property-options.ts";
 
 type Request =
   | Exclude<AuthCommand, { kind: "auth-authenticate" }>

@@ -1,6 +1,7 @@
 /** Runs a store and the naive models of keys and users side by side, through flushes, crashes and snapshots. */
 
 import assert from "node:assert/strict";
+import { key, range, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
 import fc from "fast-check";
 import type { Access } from "../src/auth/authorizer.ts";
 import type { Backend } from "../src/backend/backend.ts";
@@ -9,7 +10,6 @@ import { decodeAttributed, encodeCommand } from "../src/commands/command-codec.t
 import { type Command, isAuthCommand, type Principal, type RangeRequest } from "../src/commands/request.ts";
 import { checkCommand } from "../src/commands/request-check.ts";
 import { Store, type StoreEntry } from "../src/store.ts";
-import { key, range, rangeEnd } from "./arbitrary.ts";
 import { type Asker, anyCommand, asker, principalOf, roleNames, userNames } from "./auth-arbitrary.ts";
 import { AuthModel, plainPermission, rangeOf } from "./auth-model.ts";
 import { feed, snapshotBytes } from "./harness.ts";

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { AuthHarness, type AuthStep, authStep } from "./auth-harness.ts";
-import { b } from "./bytes-of.ts";
-import { property } from "./property-options.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 /** Most cases begin with users, a role that grants something, and authentication on. */

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { type AuthCommand, type Principal, systemPrincipal } from "../src/commands/request.ts";
 import type { StoreEvent } from "../src/store-event.ts";
 import { AuthDriver, user } from "./auth-driver.ts";
-import { b, text } from "./bytes-of.ts";
 
 const root = user("root");
 

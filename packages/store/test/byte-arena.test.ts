@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/bytes";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { ByteArena } from "../src/backend/byte-arena.ts";
-import { property } from "./property-options.ts";
 
 /** Around the lengths at which strings leave the heap, and chunks end. */
 const length = fc.oneof(

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/bytes";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { ByteTree } from "../src/backend/byte-tree.ts";
-import { property } from "./property-options.ts";
 
 type Model = Map<string, [Uint8Array, number]>;
 

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { crc32c } from "@quorate/bytes";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import fc from "fast-check";
 import { sha256 } from "../src/state/sha256.ts";
-import { b } from "./bytes-of.ts";
 
 test("CRC-32C of the check string and of RFC 3720's examples", () => {
   assert.equal(crc32c(b("123456789")), 0xe3069283);

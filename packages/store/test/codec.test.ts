@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { putBefore } from "@quorate/bytes";
+import { command } from "@quorate/testkit/fixtures/store/arbitrary";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { decodeCommand, encodeCommand, encodeInSteps } from "../src/commands/command-codec.ts";
 import { putRequest, type TxnRequest } from "../src/commands/request.ts";
 import { decodePortableMeta } from "../src/state/meta.ts";
 import { StoreError } from "../src/store-error.ts";
 import { StoreMachine } from "../src/store-machine.ts";
-import { command } from "./arbitrary.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
-import { property } from "./property-options.ts";
 
 test("a command comes back as it was", () => {
   fc.assert(

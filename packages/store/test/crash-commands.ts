@@ -1,5 +1,5 @@
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { type Command, deleteRangeRequest, putRequest } from "../src/commands/request.ts";
-import { b } from "./bytes-of.ts";
 
 /** The command at an index of a log that every process can write down by itself. */
 export function crashCommand(index: number): Command {

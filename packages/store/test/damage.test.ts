@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { equalBytes } from "@quorate/bytes";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { type BackendView, changesOf } from "../src/backend/backend.ts";
 import { MemoryBackend, rangeRequest, Store, StoreError } from "../src/index.ts";
 import { AuthDriver } from "./auth-driver.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
 import { snapshotBytes } from "./harness.ts";
 import { plain } from "./plain.ts";
-import { allRecords } from "./stored-state.ts";
 
 const tuning = { blockBytes: 120, pageRows: 3, inlineValueBytes: 10, blockDeltaEntries: 4 };
 const keys = Array.from({ length: 24 }, (_, at) => `account/${at}`);

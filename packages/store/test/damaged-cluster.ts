@@ -1,6 +1,7 @@
 /** Members that have applied different parts of one random history, and rebuilding their states from damaged copies. */
 
 import assert from "node:assert/strict";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import {
   type Backend,
   type Command,
@@ -19,7 +20,6 @@ import {
   type ValueKeys,
 } from "../src/index.ts";
 import { finish } from "../src/steps.ts";
-import { b } from "./bytes-of.ts";
 import { feed, snapshotBytes } from "./harness.ts";
 
 export type Below = (bound: number) => number;

@@ -1,12 +1,12 @@
 /** A store that is driven by hand in tests: indexes count themselves, answers are plain. */
 
 import assert from "node:assert/strict";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import type { Command, Operation, RangeRequest } from "../src/commands/request.ts";
 import { deleteRangeRequest, putRequest, rangeRequest } from "../src/commands/request.ts";
 import { Store, type StoreOptions } from "../src/store.ts";
 import type { Watcher, WatchRequest } from "../src/watch/watcher.ts";
-import { b, text } from "./bytes-of.ts";
 import { plain } from "./plain.ts";
 
 type Answer = Record<string, unknown>;

@@ -7,15 +7,15 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { indexedKeys, storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { putRequest } from "../src/commands/request.ts";
 import type { KeyValue } from "../src/keys/key-value.ts";
 import { Store } from "../src/store.ts";
-import { b } from "./bytes-of.ts";
 import { crashCommand } from "./crash-commands.ts";
 import { Driver } from "./driver.ts";
-import { indexedKeys, storedVersions } from "./stored-state.ts";
 
 test("the durable index is that of the last commit that was reported, not of what was applied since", () => {
   const backend = new MemoryBackend({ settling: "manual" });

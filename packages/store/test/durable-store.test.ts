@@ -2,15 +2,15 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import type { Outcome } from "../src/commands/outcome.ts";
 import { decodeOutcome, encodeOutcome } from "../src/commands/outcome-codec.ts";
 import { Store } from "../src/store.ts";
 import { StoreMachine } from "../src/store-machine.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
-import { property } from "./property-options.ts";
 
 test("an entrusted store commits nothing by itself, and asks its flusher right before each commit", () => {
   const backend = new MemoryBackend({ isPersistent: true });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { encodeCommand } from "../src/commands/command-codec.ts";
 import {
   type Command,
@@ -17,7 +18,6 @@ import {
 import { encryptValue, type ValueKeys } from "../src/encryption/encrypted-value.ts";
 import { type KnownKey, missingKey } from "../src/encryption/encryption-state.ts";
 import { metaKey } from "../src/state/meta.ts";
-import { b, text } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
 
 /** Turns values round. */

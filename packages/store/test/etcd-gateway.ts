@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePort } from "@quorate/member/test/free-ports";
+import { freePort } from "@quorate/testkit";
 
 /** What a test that needs it says without it; false if it is there. */
 export const etcdIsAbsent: string | false = isInstalled() ? false : "etcd 3.4 is not installed";

@@ -6,12 +6,12 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { MemoryBackend, Store } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
-import { allRecords } from "./stored-state.ts";
 
 function recorded(): Store {
   const driver = new Driver({

@@ -1,6 +1,7 @@
 /** Runs a store and the naive model side by side, and compares everything that can be seen. */
 
 import assert from "node:assert/strict";
+import { command, key, range, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
 import fc from "fast-check";
 import type { Backend } from "../src/backend/backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
@@ -9,7 +10,6 @@ import type { Outcome } from "../src/commands/outcome.ts";
 import type { Command, RangeRequest } from "../src/commands/request.ts";
 import type { StorageTuning } from "../src/keys/storage-tuning.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../src/store.ts";
-import { command, key, range, rangeEnd } from "./arbitrary.ts";
 import { Model } from "./model.ts";
 import { plain } from "./plain.ts";
 import { WatchChecker } from "./watch-checker.ts";

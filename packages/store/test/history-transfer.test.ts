@@ -2,17 +2,17 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { command } from "@quorate/testkit/fixtures/store/arbitrary";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { type Command, putRequest } from "../src/commands/request.ts";
 import { HistoryExport } from "../src/state/history-export.ts";
 import { HistoryImport } from "../src/state/history-import.ts";
 import { Store } from "../src/store.ts";
-import { command } from "./arbitrary.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
-import { property } from "./property-options.ts";
 
 const landed = (write: (done: (error: Error | null) => void) => void): Promise<void> =>
   new Promise((resolve, reject) => write((error) => (error === null ? resolve() : reject(error))));

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { type KeyRange, rangeHolds } from "../src/keys/key-range.ts";
 import { IntervalIndex } from "../src/watch/interval-index.ts";
-import { property } from "./property-options.ts";
 
 const key = fc.array(fc.nat(3), { minLength: 1, maxLength: 2 }).map((bytes) => Uint8Array.from(bytes));
 const range = fc.record({ low: key, high: fc.option(key, { nil: null }) });

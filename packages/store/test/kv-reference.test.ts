@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import {
   CompareTarget,
@@ -12,7 +13,6 @@ import {
   SortTarget,
   type TxnRequest,
 } from "../src/commands/request.ts";
-import { b } from "./bytes-of.ts";
 import { Driver, del, get, put } from "./driver.ts";
 
 test("§2 a new store has revision 1; the first write is 2", () => {

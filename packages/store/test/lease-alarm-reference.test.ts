@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { commandCostBytes } from "../src/commands/quota.ts";
 import { AlarmAction, AlarmType, putRequest, rangeRequest, txnRequest } from "../src/commands/request.ts";
 import { clampLeaseTtl } from "../src/keys/lessor.ts";
 import type { StoreEvent } from "../src/store-event.ts";
-import { b, text } from "./bytes-of.ts";
 import { Driver, del, get, put } from "./driver.ts";
 
 test("§4 the TTL is raised to ceil(1.5 × election timeout) before the proposal", () => {

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { commit, testBackendContract, walk } from "@quorate/testkit/fixtures/store/backend-contract";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
-import { commit, testBackendContract, walk } from "./backend-contract.ts";
 import { largePageBytes, openLmdb } from "./temp-folder.ts";
 
 testBackendContract("lmdb", openLmdb);

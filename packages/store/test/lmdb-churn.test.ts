@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { churn, churnAndKill } from "./lmdb-churn.ts";
+import { churn, churnAndKill } from "@quorate/testkit/fixtures/store/lmdb-churn";
 
 function fileOf(t: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-churn-"));

@@ -5,10 +5,12 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { pageDamage } from "@quorate/testkit/fixtures/store/lmdb-check";
+import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { changesOf } from "../src/backend/backend.ts";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { type Command, MemoryBackend, Store, StoreError } from "../src/index.ts";
-import { b } from "./bytes-of.ts";
 import {
   applyHistory,
   type Below,
@@ -19,8 +21,6 @@ import {
   rebuild,
   seeded,
 } from "./damaged-cluster.ts";
-import { pageDamage } from "./lmdb-check.ts";
-import { allRecords } from "./stored-state.ts";
 
 const scale = process.env["QUORATE_LONG_TESTS"] === undefined ? 1 : 20;
 const folder = mkdtempSync(join(tmpdir(), "quorate-damage-"));

@@ -6,13 +6,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { noBytes } from "@quorate/bytes";
+import { commit } from "@quorate/testkit/fixtures/store/backend-contract";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { diskOf } from "@quorate/testkit/fixtures/store/file-disk";
 import { LmdbBackend, type LmdbDisk } from "../src/backend/lmdb-backend.ts";
 import { rangeRequest } from "../src/commands/request.ts";
 import { Store } from "../src/store.ts";
-import { commit } from "./backend-contract.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
-import { diskOf } from "./file-disk.ts";
 
 function folderOf(t: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-defragment-"));

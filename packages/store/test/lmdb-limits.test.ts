@@ -5,6 +5,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { diskOf } from "@quorate/testkit/fixtures/store/file-disk";
 import { changesOf } from "../src/backend/backend.ts";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { chooseMap, fallbackMap } from "../src/backend/lmdb-map.ts";
@@ -18,8 +20,6 @@ import {
   SortTarget,
 } from "../src/commands/request.ts";
 import { Store } from "../src/store.ts";
-import { b } from "./bytes-of.ts";
-import { diskOf } from "./file-disk.ts";
 
 const options = { timeout: 60_000 };
 const mebibyte = 1024 * 1024;

@@ -6,13 +6,13 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { pageDamage } from "@quorate/testkit/fixtures/store/lmdb-check";
+import { churn, churnAndKill } from "@quorate/testkit/fixtures/store/lmdb-churn";
 import { changesOf } from "../src/backend/backend.ts";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { MemoryBackend, Store } from "../src/index.ts";
-import { b } from "./bytes-of.ts";
 import { applyHistory, fingerprint, randomHistory, seeded } from "./damaged-cluster.ts";
-import { pageDamage } from "./lmdb-check.ts";
-import { churn, churnAndKill } from "./lmdb-churn.ts";
 import { createLmdbFile, largePageBytes } from "./temp-folder.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-pages-"));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { changes, testBackendContract } from "@quorate/testkit/fixtures/store/backend-contract";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
-import { changes, testBackendContract } from "./backend-contract.ts";
 
 testBackendContract("memory", () => ({ backend: new MemoryBackend(), close: async () => {} }));
 

@@ -1,16 +1,16 @@
-/** States of the formats 1 to 3 are migrated when they are opened. `cli/test/released.test.ts` opens real ones. */
+/** States of the formats 1 to 3 are migrated when they are opened. `tests/compatibility/released.test.ts` opens real ones. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { allRecords, earlierFormat } from "@quorate/testkit/fixtures/store/stored-state";
 import { changesOf } from "../src/backend/backend.ts";
 import { type MemoryBackend, migrateState, putRequest, Store, type StoreEvent } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
 import { storageTuning } from "../src/keys/storage-tuning.ts";
 import { Migration } from "../src/state/migration.ts";
-import { b } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
 import { snapshotBytes } from "./harness.ts";
-import { allRecords, earlierFormat } from "./stored-state.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 const tuning = { blockBytes: 200, pageRows: 4, blockDeltaEntries: 4, deltaEntries: 20 };

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { PermissionSet } from "../src/auth/permission-set.ts";
 import { keyRange, rangeHolds } from "../src/keys/key-range.ts";
-import { b, text } from "./bytes-of.ts";
-import { property } from "./property-options.ts";
 
 /**
  * A few letters stand for all keys: ends are letters, so nothing can differ between a letter and the next. `~` and beyond

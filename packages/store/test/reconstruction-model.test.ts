@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { changesOf } from "../src/backend/backend.ts";
 import { MemoryBackend, type StorageTuning, Store } from "../src/index.ts";
 import {
@@ -14,7 +15,6 @@ import {
   rebuild,
   seeded,
 } from "./damaged-cluster.ts";
-import { allRecords } from "./stored-state.ts";
 
 const seeds = process.env["QUORATE_LONG_TESTS"] === undefined ? 6 : 200;
 const firstSeed = Number(process.env["STORE_SEED"] ?? "1");

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
 import { changesOf } from "../src/backend/backend.ts";
 import { MemoryBackend, Rebuilder, Store } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
-import { b } from "./bytes-of.ts";
 import { exchange, fingerprint, openCopy, rebuild } from "./damaged-cluster.ts";
 import { Driver } from "./driver.ts";
-import { allRecords } from "./stored-state.ts";
 
 /** A member's state, without the records of a table that `isLost` selects by their position. */
 function member(write: (driver: Driver) => void, table: Table, isLost: (at: number) => boolean) {

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import type { Hasher } from "../src/state/sha256.ts";
 import { Store } from "../src/store.ts";
 import { Driver } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
-import { property } from "./property-options.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 /** Gives a store a snapshot as a member does that has other work meanwhile. */

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { rangeRequest, type Store } from "../src/index.ts";
-import { b, text } from "./bytes-of.ts";
 import { Driver } from "./driver.ts";
 import { openLmdb } from "./temp-folder.ts";
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compareBytes } from "@quorate/bytes";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { SplitTree } from "../src/backend/split-tree.ts";
-import { property } from "./property-options.ts";
 
 type Entries = Map<string, Uint8Array>;
 type Range = { readonly low: Uint8Array; readonly high: Uint8Array | null; readonly reverse: boolean };

@@ -1,9 +1,9 @@
 import { test } from "node:test";
+import { tuning } from "@quorate/testkit/fixtures/store/arbitrary";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
-import { tuning } from "./arbitrary.ts";
 import { Harness, step } from "./harness.ts";
-import { property } from "./property-options.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 test("the store is the naive model, through flushes, crashes, compaction and snapshots (memory)", () => {

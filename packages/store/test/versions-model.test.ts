@@ -2,6 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { tuning } from "@quorate/testkit/fixtures/store/arbitrary";
+import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
+import { allRecords, indexedKeys, storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
 import fc from "fast-check";
 import {
   type Command,
@@ -15,11 +19,7 @@ import {
   Store,
 } from "../src/index.ts";
 import { Table } from "../src/keys/key-layout.ts";
-import { tuning } from "./arbitrary.ts";
-import { b, text } from "./bytes-of.ts";
 import { feed, snapshotBytes } from "./harness.ts";
-import { property } from "./property-options.ts";
-import { allRecords, indexedKeys, storedVersions } from "./stored-state.ts";
 
 const keyCount = 900;
 const keyOf = (number: number): string => `key/${String(number).padStart(3, "0")}`;

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { b } from "./bytes-of.ts";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { Driver, del, put } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { walk, walkModel } from "@quorate/testkit/fixtures/store/backend-contract";
+import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { WriteBuffer } from "../src/backend/write-buffer.ts";
-import { walk, walkModel } from "./backend-contract.ts";
-import { property } from "./property-options.ts";
 import { openLmdb } from "./temp-folder.ts";
 
 const key = fc

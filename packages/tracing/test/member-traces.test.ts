@@ -7,9 +7,9 @@ import {
   SimpleSpanProcessor,
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
-import { VirtualCluster } from "@quorate/member/test/virtual-cluster";
-import type { VirtualHost } from "@quorate/member/test/virtual-host";
 import type { CallContext, Tracing } from "@quorate/server";
+import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
+import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { tracingWith } from "../src/index.ts";
 
 const exporter = new InMemorySpanExporter();

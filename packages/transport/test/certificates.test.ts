@@ -8,11 +8,11 @@ import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { isForHost } from "../src/certificates/certificate-fields.ts";
 import { CredentialFiles, type Credentials } from "../src/certificates/credential-files.ts";
 import { pemOf } from "../src/certificates/der.ts";
 import { readRevocationLists, revokedSerial } from "../src/certificates/revocation-list.ts";
-import { TestAuthority } from "./test-certificates.ts";
 
 const authority = new TestAuthority("Root");
 const derOf = (pem: string): Buffer => new X509Certificate(pem).raw;

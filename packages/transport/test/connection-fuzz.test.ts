@@ -4,8 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { fuzz } from "@quorate/bytes/test/fuzz";
-import type { Mutator } from "@quorate/bytes/test/mutator";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
+import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
 import { FrameType, makeFrame, type Unit } from "../src/wire/frame.ts";
 import { Lane } from "../src/wire/lane.ts";
 import * as payloads from "../src/wire/payload.ts";

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ByteWriter, crc32 } from "@quorate/bytes";
-import { fuzz } from "@quorate/bytes/test/fuzz";
 import type { Message } from "@quorate/raft";
+import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import { WireError } from "../src/transport-error.ts";
 import {
   continuedFlag,

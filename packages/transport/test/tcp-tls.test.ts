@@ -7,6 +7,7 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { type CertificateFields, TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { TlsOptions } from "../src/certificates/tls-identity.ts";
 import { Inquirer, type InquiryResponse } from "../src/tcp/inquiry.ts";
 import type { ContractNetwork } from "./contract-network.ts";
@@ -15,7 +16,6 @@ import { ManualClock } from "./manual-clock.ts";
 import { append, heartbeat } from "./messages.ts";
 import { RawDialer } from "./raw-peer.ts";
 import { clusterId, type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
-import { type CertificateFields, TestAuthority } from "./test-certificates.ts";
 import { describeTransportContract } from "./transport-contract.ts";
 
 const authority = new TestAuthority("Test CA");

@@ -10,10 +10,9 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { ConsulServer } from "@quorate/consul";
-import { freePorts } from "@quorate/member/test/free-ports";
-import { until } from "@quorate/member/test/until";
 import { startServer } from "@quorate/server";
-import { singleSettings, temporaryDirectory } from "@quorate/server/test/server-fixture";
+import { freePorts, until } from "@quorate/testkit";
+import { singleSettings, temporaryDirectory } from "@quorate/testkit/fixtures/server/server-fixture";
 import { type DecodedPacket, decode, type RecordType, streamEncode } from "dns-packet";
 import { consulEnv, consulProgram } from "../real-consul.ts";
 

@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { until } from "@quorate/member/test/until";
+import { until } from "@quorate/testkit";
 import type { RecordType } from "dns-packet";
 import type { Response, Side } from "./agents.ts";
 import { intendedDifferences, type Mismatch } from "./differences.ts";

@@ -2,7 +2,7 @@
  * Random requests for the differential test. They draw on a few names, so that they often meet what earlier ones left.
  */
 
-import type { SeededRandom } from "@quorate/member/test/seeded-random";
+import type { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import type { RecordType } from "dns-packet";
 import { ownNode } from "./agents.ts";
 

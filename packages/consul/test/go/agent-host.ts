@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { ConsulServer, jsonResponse, type Route } from "@quorate/consul";
 import { type Server, startServer } from "@quorate/server";
-import { singleSettings } from "@quorate/server/test/server-fixture";
+import { singleSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import { hostVariable } from "./consul-program.ts";
 
 /** What is read of an agent's configuration. */

@@ -1,0 +1,109 @@
+/**
+ * Measures clusters in alternating rounds, and prints the rows of a Markdown table.
+ */
+
+import { readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Client, connect } from "@quorate/client";
+import { findLeader } from "../../tests/support/leader.ts";
+import type { ProcessCluster } from "../../tests/support/process-cluster.ts";
+import type { LoadResult } from "./load.ts";
+import { options, rounds } from "./options.ts";
+
+export type Side = { readonly cluster: ProcessCluster; token?: string };
+
+function ofMembers({ members }: ProcessCluster, file: string, read: (text: string) => number): number {
+  return members.reduce(
+    (sum, { child }) => sum + read(readFileSync(`/proc/${child?.pid}/${file}`, "utf8")),
+    0,
+  );
+}
+
+/** The CPU time of all members, in all their threads and in the kernel. */
+export function cpuUs(cluster: ProcessCluster): number {
+  return ofMembers(cluster, "stat", (text) => {
+    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
+    return (Number(fields[11]) + Number(fields[12])) * 10_000;
+  });
+}
+
+/** Of one member, without the pages of mapped files. */
+export function memoryMiB({ cluster }: Side): number {
+  return ofMembers(cluster, "status", (text) => Number(/RssAnon:\s*(\d+)/.exec(text)?.[1])) / 3 / 1024;
+}
+
+export const median = (values: readonly number[]): number =>
+  values.toSorted((one, other) => one - other)[values.length >> 1] ?? Number.NaN;
+
+const figure = (value: number): string => value.toFixed(value < 10 ? 2 : 0);
+
+/** A Markdown row: each server's result, and the ratio of the first one's to each other's. */
+function row(name: string, cells: readonly string[], figures: readonly number[]): void {
+  const ratios = figures.slice(1).map((other) => `${((figures[0] ?? 0) / other).toFixed(2)} ×`);
+  process.stdout.write(`| ${[name, ...cells, ratios.join(", ")].join(" | ")} |\n`);
+}
+
+/** Waits until the members use little CPU time, for half a minute at most. */
+async function settle(cluster: ProcessCluster): Promise<void> {
+  for (let left = 60, before = -Infinity; left > 0 && cpuUs(cluster) - before > 80_000; left--) {
+    before = cpuUs(cluster);
+    await sleep(500);
+  }
+}
+
+/** The first round is a warm-up. The ratio is that of the CPU time. */
+export async function inRounds(
+  sides: readonly Side[],
+  name: string,
+  run: (side: Side) => Promise<LoadResult & { readonly calls?: number }>,
+): Promise<void> {
+  if (!name.includes(options.only)) return;
+  const results = sides.map((): (LoadResult & { readonly us: number })[] => []);
+  for (let round = 0; round <= rounds; round++) {
+    for (const [place, side] of sides.entries()) {
+      const [beforeUs, beganMs] = [cpuUs(side.cluster), performance.now()];
+      const result = await run(side);
+      const calls = result.calls ?? (result.perSecond * (performance.now() - beganMs)) / 1000;
+      // What is still to be applied and committed is part of its cost, and not of the next one's.
+      await settle(side.cluster);
+      if (round > 0) results[place]?.push({ ...result, us: (cpuUs(side.cluster) - beforeUs) / calls });
+    }
+  }
+  const cells = results.map((all) => {
+    const of = (field: keyof LoadResult | "us"): string => figure(median(all.map((one) => one[field])));
+    const failed = all.reduce((sum, one) => sum + one.failed, 0);
+    return `${of("perSecond")}/s, ${of("p50Ms")} / ${of("p99Ms")} ms, ${of("us")} µs${failed > 0 ? `, ${failed} failed` : ""}`;
+  });
+  row(
+    name,
+    cells,
+    results.map((all) => median(all.map(({ us }) => us))),
+  );
+}
+
+/** What is measured once; less is better. */
+export async function amount(
+  sides: readonly Side[],
+  name: string,
+  measure: (side: Side) => Promise<number> | number,
+): Promise<void> {
+  const figures: number[] = [];
+  for (const side of sides) figures.push(await measure(side));
+  row(name, figures.map(figure), figures);
+}
+
+export function duration(
+  sides: readonly Side[],
+  name: string,
+  work: (client: Client, cluster: ProcessCluster) => Promise<unknown>,
+): Promise<void> {
+  return amount(sides, `${name}, s`, async ({ cluster }) => {
+    await using client = await connect({
+      endpoints: [(await findLeader(cluster)).leader],
+      requestTimeoutMs: 600_000,
+    });
+    const beganMs = performance.now();
+    await work(client, cluster);
+    return (performance.now() - beganMs) / 1000;
+  });
+}

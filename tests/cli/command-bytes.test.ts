@@ -1,0 +1,184 @@
+/**
+ * Keys and values are bytes: what is typed is what is stored, whether or not it is UTF-8, and where a text is wanted anything
+ * else is refused before something is done.
+ */
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { restoreArguments } from "../../packages/cli/src/raw-arguments.ts";
+import { program } from "../support/program.ts";
+import { type CommandResult, runCommand, startCommand } from "../support/run-client-command.ts";
+import { onlyMember, QuorateProcess } from "../support/serve-process.ts";
+
+/** Arguments with any bytes, one per character, as the program has them. */
+function typed(...args: readonly string[]): string[] {
+  const bytes = args.map((arg) => Buffer.from(arg, "latin1"));
+  const seenByNode = bytes.map((arg) => arg.toString("utf8"));
+  const commandLine = Buffer.concat(bytes.flatMap((arg) => [arg, Buffer.of(0)]));
+  return restoreArguments(seenByNode, Buffer.concat([Buffer.from("node\0quorate.js\0"), commandLine]));
+}
+
+describe("arguments of any bytes", () => {
+  let member: QuorateProcess;
+  let client = "";
+  let dir = "";
+  before(async () => {
+    dir = mkdtempSync(join(tmpdir(), "quorate-bytes-"));
+    const only = await onlyMember(dir);
+    client = only.client;
+    member = new QuorateProcess(["serve", ...only.flags]);
+    await member.line(/ready to serve client requests/);
+  });
+  after(async () => {
+    member.child.kill("SIGKILL");
+    await member.ended;
+    rmSync(dir, { recursive: true, force: true });
+  });
+
+  const call = async (...args: readonly string[]): Promise<string> => {
+    const { stdout, stderr, code } = await runCommand([...typed(...args), "--endpoints", client]);
+    assert.equal(code, 0, `${args.join(" ")}: ${stderr}`);
+    return stdout;
+  };
+  const refused = (...args: readonly string[]): Promise<CommandResult> =>
+    runCommand([...typed(...args), "--endpoints", client]);
+
+  test("a shell's arguments stay what they are", { skip: !existsSync("/proc/self/cmdline") }, () => {
+    const script = `
+      q() { "$NODE" "$BIN" "$@" --endpoints "$CLIENT"; }
+      q put "$(printf 'sh\\377')" one && q put "$(printf 'sh\\376')" "$(printf 'two\\200')" &&
+      q put "$(printf 'sh\\357\\277\\275')" three &&
+      q get sh --prefix --hex && q del "$(printf 'sh\\376')" && q get "$(printf 'sh\\377')" --print-value-only`;
+    const env = { PATH: process.env["PATH"], NODE: process.execPath, BIN: program, CLIENT: client };
+    const { stdout, stderr } = spawnSync("sh", ["-c", script], { env, encoding: "latin1" });
+    const hex = (text: string): string =>
+      Buffer.from(text, "latin1").toString("hex").replaceAll(/../g, "\\x$&");
+    const listed = ["sh\xef\xbf\xbd", "three", "sh\xfe", "two\x80", "sh\xff", "one"].map(hex);
+    assert.deepEqual(stdout.trimEnd().split("\n"), ["OK", "OK", "OK", ...listed, "1", "one"], stderr);
+  });
+
+  test("a program on Node that starts the command passes them on, or they are refused", {
+    skip: !existsSync("/proc/self/cmdline"),
+  }, async () => {
+    // As an older Node does it, which has read the arguments already.
+    const launcher = `
+      const { spawnSync } = require("node:child_process");
+      process.exitCode = spawnSync(process.execPath, [process.env.BIN, ...process.argv.slice(1)], { stdio: "inherit" }).status;`;
+    const script = `"$NODE" -e "$LAUNCHER" -- put "$(printf 'through\\377')" one --endpoints "$CLIENT"`;
+    const env = { NODE: process.execPath, BIN: program, CLIENT: client, LAUNCHER: launcher };
+    const run = (more: Readonly<Record<string, string>>) =>
+      spawnSync("sh", ["-c", script], {
+        env: { PATH: process.env["PATH"], ...env, ...more },
+        encoding: "latin1",
+      });
+    const { stdout, stderr } = run({});
+    assert.equal(stdout, "OK\n", stderr);
+    assert.equal(await call("get", "through", "--prefix"), "through\xff\none\n");
+    const byNpm = run({ npm_command: "exec" });
+    assert.equal(byNpm.status, 128);
+    assert.match(byNpm.stderr, /not valid UTF-8, and this system cannot pass such bytes/);
+  });
+
+  test("every command takes keys, values, ranges and prefixes as bytes", async () => {
+    await call("put", "b\xff1", "v\xfe");
+    await call("put", "b\xfe1", "other");
+    assert.equal(await call("get", "b\xff1"), "b\xff1\nv\xfe\n");
+    assert.equal(await call("get", "b\xff", "--prefix", "--keys-only"), "b\xff1\n\n");
+    assert.equal(await call("get", "b\xfe", "b\xff", "--print-value-only"), "other\n");
+    assert.equal(await call("get", "b\xff", "--from-key", "--keys-only", "--limit=1"), "b\xff1\n\n");
+
+    // The command's failure ends the watch.
+    const watched = await runCommand([
+      ...[...typed("watch", "b\xff", "--prefix"), "--rev", "2", "--endpoints", client],
+      ...["--", "sh", "-c", "printf %s $ETCD_WATCH_KEY; false"],
+    ]);
+    assert.equal(watched.stdout, 'PUT\nb\xff1\nv\xfe\n"b\\xff1"');
+
+    await call("role", "add", "r");
+    await call("role", "grant-permission", "r", "read", "b\xff", "--prefix");
+    assert.match(await call("role", "get", "r"), /\[b\xff, c\) \(prefix b\xff\)/);
+    assert.match(
+      await call("role", "revoke-permission", "r", "b\xff", "--prefix"),
+      /^Permission of range \[b\xff, c\) is revoked from role r\n$/,
+    );
+
+    const lock = startCommand([...typed("lock", "lock\xff"), "--endpoints", client]);
+    await lock.printed((stdout) => stdout.startsWith("lock\xff/"));
+    const elect = startCommand([...typed("elect", "elect\xff", "me\xfe"), "--endpoints", client]);
+    await elect.printed((stdout) => /^elect\xff\/\w+\nme\xfe\n$/.test(stdout));
+    lock.interrupt();
+    elect.interrupt();
+    await Promise.all([lock.result, elect.result]);
+
+    const lease = /lease (\w+) granted/.exec(await call("lease", "grant", "100"))?.[1] ?? "";
+    await call("put", "leased\xff", "", `--lease=${lease}`);
+    assert.match(await call("lease", "timetolive", lease, "--keys"), /attached keys\(\[leased\xff\]\)/);
+    assert.equal(await call("del", "b\xfe1"), "1\n");
+    assert.equal(await call("get", "b", "--prefix", "--keys-only"), "b\xff1\n\n");
+  });
+
+  test("an export and an import keep a prefix and its keys", async () => {
+    await call("put", "x\xff1", "in");
+    await call("put", "x\xfe1", "out");
+    const file = join(dir, "export");
+    await call("export", "--prefix", "x\xff", file);
+    const lines = readFileSync(file, "utf8")
+      .split("\n")
+      .filter((line) => line.includes('"key"'));
+    assert.deepEqual(
+      lines.map((line) =>
+        Buffer.from((JSON.parse(line) as { key: string }).key, "base64").toString("latin1"),
+      ),
+      ["x\xff1"],
+    );
+    await call("del", "x", "--prefix");
+    assert.match(await call("import", "--file", file, "--prefix", "x\xff"), /^written: 1$/m);
+    assert.equal(await call("get", "x", "--prefix"), "x\xff1\nin\n");
+  });
+
+  test("where a text is wanted, bytes that are none are refused, and nothing is done", async () => {
+    const cases: readonly (readonly string[])[] = [
+      ["role", "add", "r\xff"],
+      ["role", "grant-permission", "r\xff", "read", "k"],
+      ["user", "add", "u\xff:p", "--interactive=false"],
+      ["user", "add", "u:p\xff"],
+      ["get", "k", "--user", "u\xff:p"],
+      ["lock", "l\xff", "--", "true"],
+      ["lock", "l", "--", "echo", "\xff"],
+      ["export", join(dir, "file\xff")],
+    ];
+    for (const args of cases) {
+      const { code, stderr } = await refused(...args);
+      assert.equal(code, 128, args.join(" "));
+      assert.match(stderr, /not valid UTF-8/, args.join(" "));
+    }
+    assert.equal(await call("role", "list"), "r\n");
+    assert.equal(await call("user", "list"), "");
+    const typedIn = await runCommand(["user", "add", "u", "--interactive=false", "--endpoints", client], {
+      stdin: Buffer.from("p\xff\n", "latin1"),
+    });
+    assert.match(typedIn.stderr, /the password is not valid UTF-8/);
+    const fromEnvironment = await runCommand(["watch", "--endpoints", client], {
+      env: { ETCDCTL_WATCH_KEY: Buffer.of(0x6b, 0xff).toString("utf8") },
+    });
+    assert.match(fromEnvironment.stderr, /ETCDCTL_WATCH_KEY is not valid UTF-8/);
+    const password = { ETCDCTL_USER: "u", ETCDCTL_PASSWORD: Buffer.of(0x70, 0xff).toString("utf8") };
+    const signedIn = await runCommand(["get", "k", "--endpoints", client], { env: password });
+    assert.match(signedIn.stderr, /ETCDCTL_PASSWORD is not valid UTF-8/);
+  });
+
+  test("where the system does not tell the bytes, they are refused with another way, which works", async () => {
+    const args = restoreArguments(["put", "k\ufffd", "v"], null);
+    const { code, stderr } = await runCommand([...args, "--endpoints", client]);
+    assert.equal(code, 128);
+    const way = /write it in a script for 'quorate (txn)', as in (put "k\\xff" "v")/.exec(stderr);
+    assert.ok(way !== null, stderr);
+    const script = `\n${way[2]}\n\n\n`;
+    assert.equal((await runCommand([way[1] ?? "", "--endpoints", client], { stdin: script })).code, 0);
+    assert.equal(await call("get", "k", "--prefix"), "k\xff\nv\n");
+  });
+});

@@ -1,0 +1,167 @@
+/**
+ * What was written against a released commit, and what that stored, goes on working: its flags, and a cluster's
+ * data. Its exported names are compiled together with the documents' snippets.
+ */
+
+import assert from "node:assert/strict";
+import { execFile, execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { promisify } from "node:util";
+import { zstdDecompressSync } from "node:zlib";
+import { findFlag } from "@quorate/daemon/config";
+import { freePorts } from "@quorate/testkit";
+import type { Command } from "commander";
+import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
+import { runCommand } from "../support/run-client-command.ts";
+import { serveHere } from "../support/serve-here.ts";
+import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
+import { releasedFlags, releases, skip } from "./released.ts";
+
+test("every flag of every command is still taken", () => {
+  const program = makeWholeProgram();
+  const isTaken = (path: string, flag: string): boolean => {
+    // The last one stands for any flag in the help.
+    if (["--help", "--version", "--flag"].includes(flag)) return true;
+    if (path === "serve") return findFlag(flag.replace(/^-+/, "")) !== undefined;
+    let command: Command | undefined = program;
+    for (const name of path.split(" ")) command = command?.commands.find((each) => each.name() === name);
+    return command?.options.some(({ long, short }) => long === flag || short === flag) ?? false;
+  };
+  const missing = releasedFlags().filter(([path = "", flag = ""]) => !isTaken(path, flag));
+  assert.deepEqual(missing, []);
+});
+
+for (const released of releases)
+  test(`a cluster's data of ${basename(released)} open whole, and go on`, { skip }, (context) =>
+    openCluster(context, released),
+  );
+
+const latest = join(import.meta.dirname, "releases/557648e");
+
+test("a cluster of 557648e that was killed starts with all its data", (context) =>
+  openCluster(context, latest));
+
+test("a cluster's snapshot of 557648e is restored with its history and leases", async (context) => {
+  const dir = scratch(context);
+  const { flags, client, peer } = await onlyMember(dir);
+  writeFileSync(join(dir, "snapshot.db"), unpack(latest, "snapshot.db"));
+  const { code, stderr } = await runCommand([
+    ...["snapshot", "restore", join(dir, "snapshot.db"), "--name", "a", "--data-dir", join(dir, "a")],
+    ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
+  ]);
+  assert.equal(code, 0, stderr);
+  await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
+  await assertState(latest, ["--endpoints", client]);
+});
+
+test("a cluster's export of 557648e is imported with every key", async (context) => {
+  const dir = scratch(context);
+  const { flags, client } = await onlyMember(dir);
+  const endpoint = ["--endpoints", client];
+  writeFileSync(join(dir, "export.jsonl"), unpack(latest, "export.jsonl"));
+  await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
+  const { code, stderr } = await runCommand(["import", "--file", join(dir, "export.jsonl"), ...endpoint]);
+  assert.equal(code, 0, stderr);
+  const pairs = ({ kvs }: State): string[][] => kvs.map(({ key, value }) => [key, value]);
+  assert.deepEqual(pairs(await readState(endpoint)), pairs(recordedState(latest, "state.json")));
+});
+
+test("an application written against 557648e runs unchanged on the data that it left", async (context) => {
+  const dir = scratch(context);
+  extract(latest, "embedded.tar", dir);
+  // The application imports MAIN/dist/index.js.
+  mkdirSync(join(dir, "dist"));
+  writeFileSync(
+    join(dir, "dist/index.js"),
+    `export * from ${JSON.stringify(import.meta.resolve("../../packages/cli/src/index.ts"))};`,
+  );
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    [join(latest, "embedded.mjs"), "check", dir],
+    {
+      env: { ...process.env, MAIN: dir },
+      signal: context.signal,
+    },
+  );
+  assert.match(stdout, /^ok: /m);
+});
+
+type State = {
+  readonly header: { readonly revision: number };
+  readonly kvs: readonly { readonly key: string; readonly value: string; readonly mod_revision: number }[];
+};
+
+function unpack(released: string, name: string): Buffer {
+  return zstdDecompressSync(readFileSync(join(released, `${name}.zst`)));
+}
+
+function extract(released: string, name: string, dir: string): void {
+  execFileSync("tar", ["-x", "-C", dir], { input: unpack(released, name) });
+}
+
+/** Writes the encryption key of the fixtures, and returns its file. */
+function writeKeys(dir: string): string {
+  const file = join(dir, "keys");
+  const key = Buffer.from(Array.from({ length: 32 }, (_, at) => at + 1));
+  writeFileSync(file, `fixture ${key.toString("base64")}\n`, { mode: 0o600 });
+  return file;
+}
+
+function recordedState(released: string, name: string): State {
+  return JSON.parse(unpack(released, name).toString()) as State;
+}
+
+async function readState(flags: readonly string[]): Promise<State> {
+  const { code, stdout, stderr } = await runCommand(["get", "", "--from-key", "-w", "json", ...flags]);
+  assert.equal(code, 0, stderr);
+  return JSON.parse(stdout) as State;
+}
+
+/** Checks the keys, the revision, the leases and, if it was recorded, an earlier revision. */
+async function assertState(released: string, endpoint: readonly string[]): Promise<void> {
+  const [found, expected] = [await readState(endpoint), recordedState(released, "state.json")];
+  assert.deepEqual(found.kvs, expected.kvs);
+  assert.equal(found.header.revision, expected.header.revision);
+  const leases = await runCommand(["lease", "list", ...endpoint]);
+  assert.equal(leases.stdout.trim(), readFileSync(join(released, "leases.txt"), "utf8").trim());
+  if (!existsSync(join(released, "past.json.zst"))) return;
+  const { kvs } = recordedState(released, "past.json");
+  const revision = Math.max(...kvs.map((one) => one.mod_revision));
+  assert.deepEqual((await readState([...endpoint, "--rev", `${revision}`])).kvs, kvs);
+}
+
+async function openCluster(context: TestContext, released: string): Promise<void> {
+  const dir = scratch(context);
+  // From the second release on there are a registry and encrypted values.
+  const hasRegistry = existsSync(join(released, "instances.txt"));
+  const keys = writeKeys(dir);
+  extract(released, "cluster.tar", dir);
+  // Members know each other by the ports that they had.
+  const peers = { n1: 26_011, n2: 26_021, n3: 26_031 };
+  const ports = await freePorts(3);
+  const members = Object.entries(peers).map(([name, peerPort], at) => {
+    const client = `http://127.0.0.1:${ports[at]}`;
+    const peer = `http://127.0.0.1:${peerPort}`;
+    return quorate(context, [
+      ...["serve", "--name", name, "--data-dir", join(dir, name)],
+      ...["--listen-client-urls", client, "--advertise-client-urls", client],
+      ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
+      ...(hasRegistry ? ["--encryption-keys-file", keys] : []),
+    ]);
+  });
+  await Promise.all(members.map((member) => member.line(/ready to serve client requests/)));
+  for (const port of ports) {
+    const endpoint = ["--endpoints", `127.0.0.1:${port}`];
+    await assertState(released, endpoint);
+    if (!hasRegistry) continue;
+    assert.match(
+      (await runCommand(["registry", "list", "web", ...endpoint])).stdout,
+      /^web-1 +127\.0\.0\.1:26090 /m,
+    );
+    assert.match((await runCommand(["registry", "namespace", ...endpoint])).stdout, /^core +cp /m);
+  }
+  const put = await runCommand(["put", "after", "all", "--endpoints", `127.0.0.1:${ports[0]}`]);
+  assert.equal(put.stdout, "OK\n");
+}

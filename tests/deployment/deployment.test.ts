@@ -1,0 +1,376 @@
+/**
+ * The files of deploy/ do what they say: members are started by the very command lines and variables that stand in them, with
+ * addresses of this machine in the place of pods' and hosts'.
+ */
+
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { describe, type TestContext, test } from "node:test";
+import { connect } from "@quorate/client";
+import { freePorts, until } from "@quorate/testkit";
+import { parse, parseAllDocuments } from "yaml";
+import { keepWriting } from "../support/keep-writing.ts";
+import { program } from "../support/program.ts";
+import { type QuorateProcess, quorate, scratch } from "../support/serve-process.ts";
+
+const deploy = resolve(import.meta.dirname, "../../deploy");
+const read = (file: string): string => readFileSync(join(deploy, file), "utf8");
+const ready = /ready to serve client requests/;
+
+/** What of a manifest is looked at. */
+type Manifest = {
+  readonly kind: string;
+  readonly metadata: { readonly name: string };
+  readonly spec: {
+    readonly clusterIP?: string;
+    readonly publishNotReadyAddresses?: boolean;
+    readonly maxUnavailable?: number;
+    readonly replicas?: number;
+    readonly serviceName?: string;
+    readonly podManagementPolicy?: string;
+    readonly template?: { readonly spec: { readonly containers: readonly Container[] } };
+  };
+};
+type Probe = { readonly httpGet: { readonly path: string; readonly port: string } };
+type Container = {
+  readonly args: readonly string[];
+  readonly env: readonly {
+    readonly name: string;
+    readonly valueFrom: { readonly fieldRef: { readonly fieldPath: string } };
+  }[];
+  readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
+  readonly livenessProbe: Probe;
+  readonly readinessProbe: Probe;
+  readonly lifecycle: { readonly preStop: { readonly exec: { readonly command: readonly string[] } } };
+};
+
+/** Ports of one member on this machine, by those that it has in its files. */
+type Ports = ReadonlyMap<number, number>;
+
+async function portsFor(count: number): Promise<readonly Ports[]> {
+  const ports = await freePorts(count * 3);
+  return Array.from({ length: count }, (_, at) => {
+    const own = ports.slice(at * 3, at * 3 + 3) as [number, number, number];
+    return new Map([2379, 2380, 2381].map((port, position) => [port, own[position] as number]));
+  });
+}
+
+/** `host:port` of another machine, as it is on this one. */
+function here(text: string, hosts: ReadonlyMap<string, Ports>): string {
+  return text.replaceAll(/([\w.-]+):(23\d\d)\b/g, (found, host: string, port: string) => {
+    const own = hosts.get(host)?.get(Number(port));
+    return own === undefined ? found : `127.0.0.1:${own}`;
+  });
+}
+
+async function assertRejectsForeignPages(member: QuorateProcess | undefined): Promise<void> {
+  const [, url] = /listening for clients at (http:[\d/.:]+)/.exec(member?.stderr.join("\n") ?? "") ?? [];
+  const headers = { origin: "http://other.example" };
+  const response = await fetch(`${url}/v3/kv/range`, { method: "POST", headers, body: '{"key":"YQ=="}' });
+  assert.match(await response.text(), /are not allowed; list that origin in --cors/);
+}
+
+describe("kubernetes", () => {
+  const manifests = parseAllDocuments(read("kubernetes/quorate.yaml")).map((document) => {
+    assert.deepEqual(document.errors, []);
+    return document.toJS() as Manifest;
+  });
+  const named = (kind: string, name = "quorate"): Manifest["spec"] => {
+    const found = manifests.find((each) => each.kind === kind && each.metadata.name === name);
+    assert.ok(found, `${kind} ${name}`);
+    return found.spec;
+  };
+  const set = named("StatefulSet");
+  const [container] = (set.template?.spec.containers ?? []) as [Container];
+  const replicas = set.replicas ?? 0;
+
+  test("members find each other before they are ready, start together, and go one at a time", () => {
+    const members = named("Service", set.serviceName);
+    assert.deepEqual([members.clusterIP, members.publishNotReadyAddresses], ["None", true]);
+    assert.equal(set.podManagementPolicy, "Parallel");
+    assert.equal(named("PodDisruptionBudget").maxUnavailable, 1);
+  });
+
+  const noKubectl =
+    spawnSync("kubectl", ["version", "--client"]).error === undefined ? false : "kubectl is not installed";
+  test("its own types know every field of the set", { skip: noKubectl }, (context) => {
+    const dir = scratch(context);
+    const file = join(dir, "set.yaml");
+    const written = parseAllDocuments(read("kubernetes/quorate.yaml")).find(
+      (document) => (document.toJS() as Manifest).kind === "StatefulSet",
+    );
+    writeFileSync(file, String(written));
+    // A change that is made here, and asks no cluster.
+    const args = ["set", "image", "--local", "-f", file, "quorate=other", "-o", "json"];
+    const env = { PATH: process.env["PATH"], HOME: dir, KUBECONFIG: "/dev/null" };
+    const { stdout, stderr } = spawnSync("kubectl", args, { env, encoding: "utf8" });
+    assert.equal(stderr, "");
+    const taken = JSON.parse(stdout.replace('"image": "other"', '"image": "quorate:0.1.0"')) as unknown;
+    assert.partialDeepStrictEqual(taken, written?.toJS() as object);
+  });
+
+  /** Starts pods as Kubernetes does. */
+  async function pods(context: TestContext): Promise<{
+    readonly start: (ordinal: number) => QuorateProcess;
+    readonly isOk: (ordinal: number, probe: Probe) => Promise<boolean>;
+    /** Runs the hook before a stop; resolves with its exit code. */
+    readonly beforeStop: (ordinal: number) => Promise<number>;
+    readonly endpoints: readonly string[];
+  }> {
+    const dir = scratch(context);
+    // As the image has it.
+    const command = join(dir, "quorate");
+    writeFileSync(command, `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, { mode: 0o755 });
+    writeFileSync(join(dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n", { mode: 0o755 });
+    writeFileSync(join(dir, "secret"), "the secret of the pods");
+    const ports = await portsFor(replicas);
+    const nameOf = (ordinal: number): string => `quorate-${ordinal}`;
+    const hosts = new Map(ports.map((own, at) => [`${nameOf(at)}.${set.serviceName}.default.svc`, own]));
+    const fields: Readonly<Record<string, (ordinal: number) => string>> = {
+      "metadata.name": nameOf,
+      "metadata.namespace": () => "default",
+    };
+    return {
+      endpoints: ports.map((own) => `http://127.0.0.1:${own.get(2379)}`),
+      start(ordinal) {
+        const own = ports[ordinal] as Ports;
+        const variables = new Map(
+          container.env.map(({ name, valueFrom }) => [
+            name,
+            fields[valueFrom.fieldRef.fieldPath]?.(ordinal) ?? "",
+          ]),
+        );
+        const args = container.args.map((arg) =>
+          here(
+            arg
+              .replaceAll(/\$\((\w+)\)/g, (found, name: string) => variables.get(name) ?? found)
+              // The headless service stands for all pods.
+              .replace(
+                `=${set.serviceName}.default.svc:2380`,
+                `=${[...hosts.keys()].map((host) => `${host}:2380`).join()}`,
+              )
+              .replace("/etc/quorate", dir),
+            new Map([...hosts, ["0.0.0.0", own]]),
+          ).replace("/var/lib/quorate", join(dir, nameOf(ordinal))),
+        );
+        // What a cluster with service links would set for a service of this name.
+        const links = {
+          QUORATE_SERVICE_HOST: "10.96.0.7",
+          QUORATE_SERVICE_PORT: "2379",
+          QUORATE_SERVICE_PORT_CLIENTS: "2379",
+          QUORATE_PORT: "tcp://10.96.0.7:2379",
+          QUORATE_PORT_2379_TCP: "tcp://10.96.0.7:2379",
+          QUORATE_PORT_2379_TCP_ADDR: "10.96.0.7",
+          KUBERNETES_SERVICE_HOST: "10.96.0.1",
+        };
+        return quorate(context, args, { ...Object.fromEntries(variables), ...links });
+      },
+      // Whom the hook gives time to is not here.
+      async beforeStop(ordinal) {
+        const [shell = "", ...args] = container.lifecycle.preStop.exec.command;
+        const env = {
+          PATH: `${dir}:${process.env["PATH"]}`,
+          POD_NAME: nameOf(ordinal),
+          // In a pod the member is where clients look for one by default.
+          QUORATE_ENDPOINTS: `http://127.0.0.1:${ports[ordinal]?.get(2379)}`,
+        };
+        const child = spawn(shell, args, { env, stdio: "ignore" });
+        context.after(() => child.kill());
+        return (await once(child, "exit"))[0] as number;
+      },
+      async isOk(ordinal, { httpGet }) {
+        const port = container.ports.find(({ name }) => name === httpGet.port)?.containerPort ?? 0;
+        const url = `http://127.0.0.1:${ports[ordinal]?.get(port)}${httpGet.path}`;
+        return (await fetch(url).catch(() => null))?.ok === true;
+      },
+    };
+  }
+
+  test("a first pod is left alive while it waits, and a rolling restart fails no request", async (context) => {
+    const { livenessProbe, readinessProbe } = container;
+    const { start, isOk, beforeStop, endpoints } = await pods(context);
+    const running = [start(0)];
+    await until(() => isOk(0, livenessProbe));
+    assert.equal(await isOk(0, readinessProbe), false);
+    for (let ordinal = 1; ordinal < replicas; ordinal++) running.push(start(ordinal));
+    for (const ordinal of running.keys()) await until(() => isOk(ordinal, readinessProbe));
+    const unknown = running.flatMap(({ stderr }) => stderr.filter((line) => /has no effect/.test(line)));
+    assert.deepEqual(unknown, []);
+    await assertRejectsForeignPages(running[0]);
+
+    // Somebody killed the first; Kubernetes begins with the last all the same, which waits for it.
+    running[0]?.child.kill("SIGKILL");
+    await running[0]?.ended;
+    await using client = await connect({ endpoints });
+    const stopWriting = keepWriting(client, 4);
+    for (const ordinal of [...running.keys()].toReversed()) {
+      const pod = running[ordinal] as QuorateProcess;
+      const stopping = beforeStop(ordinal);
+      if (ordinal === replicas - 1) {
+        const first = await Promise.race([
+          stopping,
+          new Promise((resolve_) => setTimeout(resolve_, 3000, "waits")),
+        ]);
+        assert.equal(first, "waits");
+        running[0] = start(0);
+      }
+      assert.equal(await stopping, 0);
+      pod.child.kill("SIGTERM");
+      assert.deepEqual(await pod.ended, { code: 0, signal: null });
+      running[ordinal] = start(ordinal);
+      await until(() => isOk(ordinal, readinessProbe));
+    }
+    assert.deepEqual(await stopWriting(), []);
+  });
+});
+
+test("the containers of the Compose file form a cluster, which keeps its data over down and up", async (context) => {
+  type Service = {
+    readonly hostname: string;
+    readonly command: readonly string[];
+    readonly secrets: readonly string[];
+    readonly volumes: readonly [string];
+    readonly networks: { readonly default: { readonly aliases: readonly [string] } };
+  };
+  type ComposeFile = { readonly services: Record<string, Service>; readonly volumes: object };
+  const file = parse(read("container/compose.yaml"), { merge: true }) as ComposeFile;
+  const services = Object.values(file.services);
+  const dir = scratch(context);
+  const ports = await portsFor(services.length);
+  const peers = ports.map((own) => `127.0.0.1:${own.get(2380)}`);
+  const endpoints = ports.map((own) => `http://127.0.0.1:${own.get(2379)}`);
+  /** Containers get their addresses in the order in which they start. Only named volumes are kept. */
+  const up = async (order: readonly Service[]): Promise<QuorateProcess[]> => {
+    const containers = order.map(({ hostname, command, secrets, volumes, networks }, at) => {
+      for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
+      const [volume = "", target = ""] = volumes[0].split(":");
+      assert.ok(volume in file.volumes, `${hostname} has no named volume`);
+      assert.ok(command.some((arg) => arg.startsWith(`--data-dir=${target}/`)));
+      assert.ok(command.includes(`--join=${networks.default.aliases[0]}`));
+      const args = command.map((arg) =>
+        here(arg, new Map([["0.0.0.0", ports[at] as Ports]]))
+          .replace(/^--join=.*/, `--join=${peers.join()}`)
+          .replace("/run/secrets", dir)
+          .replace(target, join(dir, volume)),
+      );
+      return quorate(context, args, {
+        QUORATE_NAME: hostname,
+        QUORATE_LISTEN_PEER_URLS: `http://${peers[at]}`,
+      });
+    });
+    for (const container of containers) await container.line(ready);
+    return containers;
+  };
+
+  const containers = await up(services);
+  await assertRejectsForeignPages(containers[0]);
+  await using before = await connect({ endpoints });
+  await before.put("written", "before down");
+  for (const container of containers) container.child.kill("SIGTERM");
+  for (const container of containers) await container.ended;
+  await up([...services.slice(1), ...services.slice(0, 1)]);
+  await using after = await connect({ endpoints });
+  assert.equal((await after.get("written"))?.text(), "before down");
+});
+
+describe("systemd", () => {
+  const unit = read("systemd/quorate.service");
+  const setting = (name: string): string => new RegExp(`^${name}=(.*)$`, "m").exec(unit)?.[1] ?? "";
+
+  const noSystemd =
+    spawnSync("systemd-analyze", ["--version"]).error === undefined
+      ? false
+      : "systemd-analyze is not installed";
+  test("finds nothing wrong with the unit", { skip: noSystemd }, (context) => {
+    // The command and its user are not on this machine.
+    const file = join(scratch(context), "quorate.service");
+    const known = unit
+      .replace("/usr/local/bin/quorate", process.execPath)
+      .replaceAll(/^(User|Group)=.*$/gm, "");
+    writeFileSync(file, known);
+    const { stderr, status } = spawnSync("systemd-analyze", ["verify", "--man=no", file], {
+      encoding: "utf8",
+    });
+    assert.deepEqual([stderr.split("\n").filter((line) => line.includes("quorate")), status], [[], 0]);
+  });
+
+  test("three members serve by the unit's command and its variables", async (context) => {
+    const dir = scratch(context);
+    const names = ["a", "b", "c"];
+    const ports = await portsFor(names.length);
+    const hosts = new Map(ports.map((own, at) => [`10.0.0.${at + 1}`, own]));
+    const [command = "", ...args] = setting("ExecStart").split(" ");
+    assert.equal(command, "/usr/local/bin/quorate");
+    const members = names.map((name, at) => {
+      // As an operator adapts them: name and own address.
+      const lines = read("systemd/quorate.env")
+        .split("\n")
+        .filter((line) => /^\w+=/.test(line))
+        .map((line) =>
+          /INITIAL_CLUSTER=/.test(line) ? line : line.replaceAll("10.0.0.1", `10.0.0.${at + 1}`),
+        )
+        .map((line) => here(line.replace(",http://127.0.0.1:2379", ""), hosts))
+        .map((line) =>
+          line
+            .replace("/var/lib/quorate", join(dir, name))
+            .replace(/^QUORATE_NAME=a$/, `QUORATE_NAME=${name}`),
+        );
+      const environment = Object.fromEntries(
+        lines.map((line): [string, string] => [
+          line.slice(0, line.indexOf("=")),
+          line.slice(line.indexOf("=") + 1),
+        ]),
+      );
+      return quorate(context, args, environment);
+    });
+    for (const member of members) await member.line(ready);
+    await assertRejectsForeignPages(members[0]);
+    const wrong = quorate(context, [...args, "--no-such-flag"]);
+    assert.equal(
+      String((await wrong.ended).code),
+      setting("RestartPreventExitStatus"),
+      "again would be the same",
+    );
+  });
+});
+
+test("a container serves by its command, its health check says so, and it stops in order", async (context) => {
+  const lines = read("container/Dockerfile").replaceAll("\\\n", " ").split("\n");
+  const listOf = (pattern: RegExp): readonly string[] => {
+    const found = lines.map((line) => pattern.exec(line)?.[1]).find((list) => list !== undefined);
+    return JSON.parse(found ?? "[]") as string[];
+  };
+  const dir = scratch(context);
+  const [own] = (await portsFor(1)) as [Ports];
+  const hosts = new Map(["0.0.0.0", "127.0.0.1", "localhost"].map((host) => [host, own]));
+  assert.deepEqual(listOf(/^ENTRYPOINT (.*)$/), ["quorate"]);
+  const args = listOf(/^CMD (.*)$/).map((arg) => here(arg.replace("/var/lib/quorate", dir), hosts));
+  const peer = `http://127.0.0.1:${own.get(2380)}`;
+  // Alone in its network a container may have the ports of all.
+  const member = quorate(context, [
+    ...args,
+    "--listen-peer-urls",
+    peer,
+    "--initial-advertise-peer-urls",
+    peer,
+  ]);
+  await member.line(ready);
+  await assertRejectsForeignPages(member);
+  const [node = "", ...check] = listOf(/^HEALTHCHECK .*? CMD (.*)$/);
+  assert.equal(node, "node");
+  const healthy = async (): Promise<number> => {
+    const child = spawn(
+      process.execPath,
+      check.map((part) => here(part, hosts)),
+      { stdio: "ignore" },
+    );
+    return (await once(child, "exit"))[0] as number;
+  };
+  assert.equal(await healthy(), 0);
+  member.child.kill("SIGTERM");
+  assert.deepEqual(await member.ended, { code: 0, signal: null });
+  assert.equal(await healthy(), 1);
+});

@@ -1,0 +1,124 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
+import { type TestContext, test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { program } from "../support/program.ts";
+import { onlyMember, scratch } from "../support/serve-process.ts";
+
+const root = resolve(import.meta.dirname, "../..");
+const replacer = join(root, "packages/cli/bin/replace-process.js");
+
+/** Lines of a program and of everything below it; they end when the last of these processes has ended. */
+type Started = { readonly child: ChildProcess; readonly lines: AsyncIterator<string> };
+
+function start(context: TestContext, command: string, args: readonly string[]): Started {
+  const child = spawn(command, args, {
+    cwd: root,
+    env: { PATH: process.env["PATH"], HOME: process.env["HOME"] },
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+  context.after(() => child.kill("SIGKILL"));
+  return { child, lines: createInterface({ input: child.stdout })[Symbol.asyncIterator]() };
+}
+
+async function rest(lines: AsyncIterator<string>): Promise<readonly string[]> {
+  const read: string[] = [];
+  for (let next = await lines.next(); next.done !== true; next = await lines.next()) read.push(next.value);
+  return read;
+}
+
+/** Lines up to the one that says so. */
+async function untilReady(lines: AsyncIterator<string>): Promise<readonly string[]> {
+  const read: string[] = [];
+  for (let next = await lines.next(); next.done !== true; next = await lines.next()) {
+    read.push(next.value);
+    if (next.value.includes("ready to serve client requests")) return read;
+  }
+  throw new Error(`it ended before it was ready:\n${read.join("\n")}`);
+}
+
+/** A script that runs before `replaceProcess(path, args)` of the module. */
+function replacing(module: string, before: string, path: string, args: readonly string[]): string[] {
+  const call = `replaceProcess(${JSON.stringify(path)}, ${JSON.stringify(args)})`;
+  return [
+    "-e",
+    `${before}; import(${JSON.stringify(pathToFileURL(module))}).then(({ replaceProcess }) => ${call})`,
+  ];
+}
+
+test("npx and npm take the member along, however they end", async (context) => {
+  const dir = scratch(context);
+  for (const [signal, command, ...args] of [
+    ["SIGTERM", "npx", "quorate"],
+    ["SIGKILL", "npm", "run", "--silent", "quorate", "--"],
+  ] as const) {
+    const { flags } = await onlyMember(dir);
+    const { child, lines } = start(context, command, [...args, "serve", ...flags, "--log-outputs", "stdout"]);
+    await untilReady(lines);
+    child.kill(signal);
+    assert.match((await rest(lines)).at(-1) ?? "", /"msg":"stopped"/, signal);
+  }
+});
+
+test("another program takes a process over, with its ID, arguments and environment", {
+  skip: process.platform === "win32" ? "Windows cannot replace a process" : false,
+}, async (context) => {
+  const told = "console.log(process.pid, process.argv[1], process.env.GIVEN)";
+  for (const before of ["", "process.execve = undefined"]) {
+    const args = replacing(replacer, `process.env.GIVEN = "ü 1"; ${before}`, process.execPath, [
+      "-e",
+      told,
+      "a b",
+    ]);
+    const { child, lines } = start(context, process.execPath, args);
+    assert.deepEqual(await rest(lines), [`${child.pid} a b ü 1`], before);
+  }
+});
+
+test("where a process cannot be replaced, a child gets its signals and ends with it", async (context) => {
+  const dir = scratch(context);
+  // Here it finds no library that could do it.
+  const module = join(dir, "replace-process.mjs");
+  copyFileSync(replacer, module);
+  for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+    const { flags } = await onlyMember(dir);
+    const member = [program, "serve", ...flags, "--log-outputs", "stdout"];
+    const args = replacing(module, "process.execve = undefined", process.execPath, member);
+    const { child, lines } = start(context, process.execPath, args);
+    await untilReady(lines);
+    const ended = once(child, "exit");
+    child.kill(signal);
+    assert.match((await rest(lines)).at(-1) ?? "", /"msg":"stopped"/, signal);
+    assert.deepEqual(await ended, signal === "SIGTERM" ? [0, null] : [null, signal]);
+  }
+});
+
+const isolated = ["--user", "--map-root-user", "--pid", "--fork", "--mount-proc"];
+const cannotIsolate =
+  spawnSync("unshare", [...isolated, "true"]).status === 0
+    ? false
+    : "it takes unshare and the right to use it to be the first process of anything";
+
+test("as the first process of a container a member stops in order; below a shell there it says why it cannot", {
+  skip: cannotIsolate,
+}, async (context) => {
+  const dir = scratch(context);
+  const { flags } = await onlyMember(dir);
+  const command = [process.execPath, program, "serve", ...flags, "--log-outputs", "stdout"].join(" ");
+  const shell = start(context, "unshare", [...isolated, "--kill-child", "sh", "-c", `${command}; true`]);
+  const before = await untilReady(shell.lines);
+  assert.match(before.join("\n"), /a shell is the first process of this container/);
+  shell.child.kill("SIGKILL");
+  await rest(shell.lines);
+  // The signal comes from inside, for its ID out here is unknown; a first process hears only what it listens for.
+  const stopper = `(while ! test -e ${dir}/stop; do sleep 0.05; done; kill -TERM 1) &`;
+  const first = start(context, "unshare", [...isolated, "sh", "-c", `${stopper} exec ${command}`]);
+  const told = await untilReady(first.lines);
+  assert.doesNotMatch(told.join("\n"), /a shell is the first process/);
+  writeFileSync(join(dir, "stop"), "");
+  assert.match((await rest(first.lines)).at(-1) ?? "", /"msg":"stopped"/);
+});

@@ -1,0 +1,216 @@
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
+import { gzipSync } from "node:zlib";
+import { LogReader } from "@quorate/doctor";
+import type { SourcedEvent } from "@quorate/member";
+import { MessageType, Role } from "@quorate/raft";
+import type { Plan } from "@quorate/sim";
+import { freePorts } from "@quorate/testkit";
+import { logFiles, logMembers } from "../../packages/cli/src/sim/member-logs.ts";
+import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
+import { onlyInDrills } from "../support/drill.ts";
+import { runCommand } from "../support/run-client-command.ts";
+import { scratch } from "../support/serve-process.ts";
+
+/** What a member may tell, and what the doctor must take it for. */
+const told: readonly (readonly [SourcedEvent, string])[] = [
+  [
+    {
+      source: "raft",
+      event: {
+        id: 1,
+        term: 2,
+        kind: "started",
+        members: [1, 2, 3],
+        commit: 5,
+        applied: 5,
+        lastIndex: 7,
+        lastTerm: 1,
+      },
+    },
+    "opened 7",
+  ],
+  [{ source: "raft", event: { id: 1, term: 2, kind: "campaign-started", transfer: false } }, "campaigns"],
+  [
+    { source: "raft", event: { id: 1, term: 3, kind: "role-changed", role: Role.candidate, lead: 0 } },
+    "candidate",
+  ],
+  [{ source: "raft", event: { id: 1, term: 3, kind: "role-changed", role: Role.leader, lead: 1 } }, "leader"],
+  [{ source: "member", event: { kind: "leader-changed", lead: 1, term: 3, role: Role.leader } }, "follows a"],
+  [
+    { source: "raft", event: { id: 1, term: 3, kind: "stepped-down", cause: "quorum-inactive" } },
+    "steps-down",
+  ],
+  [
+    { source: "raft", event: { id: 1, term: 3, kind: "role-changed", role: Role.follower, lead: 0 } },
+    "follower",
+  ],
+  [{ source: "member", event: { kind: "peer-failed", peer: 2, silentMs: 900 } }, "unheard b"],
+  [{ source: "member", event: { kind: "peer-alive", peer: 2, silentMs: 10 } }, "heard b"],
+  [{ source: "member", event: { kind: "quorum-lost", sinceMs: 3000 } }, "no-quorum"],
+  [{ source: "member", event: { kind: "quorum-regained", lostMs: 4000 } }, "quorum"],
+  [{ source: "member", event: { kind: "paused", pausedMs: 2000 } }, "held-up"],
+  [{ source: "member", event: { kind: "disk-write", entries: 1, durationMs: 900 } }, "slow-disk"],
+  [{ source: "member", event: { kind: "disk-stalled", forMs: 900 } }, "slow-disk"],
+  [{ source: "member", event: { kind: "clock-offset", peer: 2, offsetMs: 90 } }, "clock b"],
+  [{ source: "raft", event: { id: 1, term: 3, kind: "transfer-started", transferee: 2 } }, "hands-over b"],
+  [{ source: "member", event: { kind: "recovered", message: "a torn tail was cut" } }, "damaged"],
+  [{ source: "member", event: { kind: "failed", message: "the disk is gone" } }, "failed"],
+  [vote("vote-granted"), "votes b"],
+  [vote("vote-refused"), "refuses-vote b"],
+  [vote("vote-ignored"), "ignores-vote b"],
+];
+
+function vote(kind: "vote-granted" | "vote-refused" | "vote-ignored"): SourcedEvent {
+  return {
+    source: "raft",
+    event: {
+      ...{ id: 1, term: 4, kind, type: MessageType.MsgVote, candidate: 2, candidateTerm: 4 },
+      ...{ candidateLastIndex: 7, candidateLastTerm: 1, vote: 2, refusal: 0, leaseTicks: 0 },
+      ...{ lastIndex: 7, lastTerm: 1 },
+    },
+  };
+}
+
+test("the doctor understands the lines that members write", () => {
+  const reader = new LogReader();
+  const take = reader.file("all.log");
+  const listen = logMembers((_member, line) => take(line.trimEnd()));
+  const clocks = { nowMs: () => 0, wallNowMs: () => 0 };
+  listen({ name: "b", id: 2, peers: {}, joins: false, ...clocks });
+  const { event: tell } = listen({ name: "a", id: 1, peers: {}, joins: false, ...clocks });
+  for (const [event] of told) tell(event);
+  const events = reader.finish().events.filter(({ member, kind }) => member === "a" && kind !== "started");
+  assert.deepEqual(
+    events.map(({ kind, peer, index }) =>
+      [kind, peer, kind === "opened" ? index : ""].filter(Boolean).join(" "),
+    ),
+    told.map(([, meaning]) => meaning),
+  );
+});
+
+const line = (node: string, ts: string, term: number, msg: string): string =>
+  `${JSON.stringify({ level: "info", ts: `2026-12-20T10:00:${ts}Z`, service: "quorate", node, term, index: 9, msg })}\n`;
+
+test("logs in a folder, packed or not, make a report, JSON, and an exit code by severity", async (context) => {
+  const dir = scratch(context);
+  mkdirSync(join(dir, "logs"), { recursive: true });
+  writeFileSync(join(dir, "logs", "a.log.1.gz"), gzipSync(line("a", "01.000", 2, "is leader now")));
+  writeFileSync(join(dir, "logs", "b.log"), `\ufeff${line("b", "01.000", 2, "is leader now")}`, "utf16le");
+  const report = await runCommand(["doctor", "--logs", join(dir, "logs")]);
+  assert.equal(report.code, 2);
+  assert.match(report.stdout, /^CRITICAL {2}a and b both became leader in term 2/);
+  assert.match(report.stdout, /a\.log\.1\.gz:1/);
+  const json = await runCommand(["doctor", join(dir, "logs", "b.log"), "-w", "json"]);
+  assert.equal(json.code, 3);
+  assert.match((JSON.parse(json.stdout) as { verdict: string }).verdict, /^cannot tell: the log of b alone/);
+  const calm = ["a", "b", "c"].map((name) => line(name, "01.000", 2, "the leader is a")).join("");
+  const healthy = await runCommand(["doctor", "--logs", "-", "-w", "json"], { stdin: calm });
+  assert.equal(healthy.code, 0);
+  assert.equal((JSON.parse(healthy.stdout) as { verdict: string }).verdict, "nothing is wrong");
+  const piped = await runCommand(["doctor", "--logs", "-"], {
+    stdin: line("a", "01.000", 2, "alarm NOSPACE for a"),
+  });
+  assert.equal(piped.code, 2);
+  const empty = await runCommand(["doctor", "--logs", "-"], { stdin: "hello\n" });
+  assert.deepEqual([empty.code, empty.stdout], [3, ""]);
+  writeFileSync(join(dir, "c.log.xz"), Buffer.from("fd377a585a00", "hex"));
+  assert.match((await runCommand(["doctor", "--logs", join(dir, "c.log.xz")])).stderr, /xz -dc FILE/);
+  const absent = await runCommand(["doctor", "--logs", join(dir, "absent.log")]);
+  assert.match(absent.stderr, /there is no file .*absent\.log/);
+});
+
+test("simulated members write their logs into files, of several runs into a folder each", (context) => {
+  const dir = scratch(context);
+  const clocks = { nowMs: () => 0, wallNowMs: () => Date.UTC(2026, 11, 20) };
+  for (const isOneOfSeveral of [false, true]) {
+    const listen = logFiles(dir, isOneOfSeveral)({ name: "seed 7, cuts" } as Plan);
+    listen({ name: "a", id: 1, peers: { a: "a:7000" }, joins: false, ...clocks }).ended("no disk");
+    const lines = readFileSync(join(dir, isOneOfSeveral ? "seed-7-cuts" : "", "a.log"), "utf8")
+      .trimEnd()
+      .split("\n");
+    assert.equal(lines.length, 2);
+    assert.match(
+      lines[0] ?? "",
+      /^\{"level":"info","ts":"2026-12-20T00:00:00\.000Z","service":"quorate","node":"a"/,
+    );
+    assert.match(lines[1] ?? "", /"event":"member-failed","reason":"other","error":"no disk"/);
+  }
+});
+
+/** Three etcds, which write their logs into files. */
+type Etcds = {
+  readonly names: readonly string[];
+  readonly dir: string;
+  readonly processes: readonly ChildProcess[];
+  readonly endpoints: readonly string[];
+};
+
+async function startEtcds(context: TestContext, logger: "capnslog" | "zap"): Promise<Etcds> {
+  const dir = scratch(context);
+  const ports = await freePorts(6);
+  const names = ["n1", "n2", "n3"];
+  const peerUrl = (at: number): string => `http://127.0.0.1:${ports[at]}`;
+  const clientUrl = (at: number): string => `http://127.0.0.1:${ports[at + 3]}`;
+  const initial = names.map((name, at) => `${name}=${peerUrl(at)}`).join(",");
+  const processes = names.map((name, at) => {
+    const log = openSync(join(dir, `${name}.log`), "w");
+    const args = [
+      ...["--name", name, "--data-dir", join(dir, name), "--logger", logger, "--initial-cluster", initial],
+      ...["--listen-peer-urls", peerUrl(at), "--initial-advertise-peer-urls", peerUrl(at)],
+      ...["--listen-client-urls", clientUrl(at), "--advertise-client-urls", clientUrl(at)],
+    ];
+    return spawn("etcd", args, { stdio: ["ignore", log, log] });
+  });
+  context.after(() => Promise.all(processes.map(end)));
+  return { names, dir, processes, endpoints: names.map((_, at) => clientUrl(at).slice("http://".length)) };
+}
+
+async function end(child: ChildProcess): Promise<void> {
+  if (child.exitCode !== null || child.signalCode !== null) return;
+  child.kill("SIGKILL");
+  await once(child, "exit");
+}
+
+/** Place of whoever leads now, by those that are asked; asks until somebody does who is not left out. */
+async function leaderOf({ endpoints }: Etcds, leftOut: readonly number[] = []): Promise<number> {
+  const asked = endpoints.filter((_, at) => !leftOut.includes(at)).join(",");
+  for (;;) {
+    const { stdout } = await runEtcdctl(asked, ["endpoint", "status"]);
+    const leader = stdout.split("\n").find((line) => line.split(", ")[4] === "true");
+    const at = endpoints.findIndex((endpoint) => leader?.startsWith(endpoint));
+    if (at >= 0) return at;
+  }
+}
+
+for (const logger of ["capnslog", "zap"] as const) {
+  test(`a leader of etcd that stood still, and one that was killed (${logger})`, {
+    skip: etcdIsAbsent || (logger === "zap" && onlyInDrills("written logs of both formats are read")),
+  }, async (context) => {
+    const etcds = await startEtcds(context, logger);
+    const { names, processes, dir } = etcds;
+    const paused = await leaderOf(etcds);
+    processes[paused]?.kill("SIGSTOP");
+    const killed = await leaderOf(etcds, [paused]);
+    // The others give a connection up when nothing came over it for five seconds.
+    while (!readFileSync(join(dir, `${names[killed]}.log`), "utf8").includes("became inactive"))
+      await delay(50);
+    processes[paused]?.kill("SIGCONT");
+    // It follows again when it answers a read.
+    await runEtcdctl(etcds.endpoints[paused] ?? "", ["get", "a"]);
+    await end(processes[killed] as ChildProcess);
+    await leaderOf(etcds, [killed]);
+    const files = names.map((name) => join(dir, `${name}.log`));
+    const { stdout } = await runCommand(["doctor", "--logs", ...files, "-w", "json"]);
+    const { findings } = JSON.parse(stdout) as { findings: { rule: string; members: string[] }[] };
+    const accused = (rule: string): readonly string[] =>
+      findings.filter((finding) => finding.rule === rule).flatMap(({ members }) => members);
+    assert.deepEqual(accused("held-up"), [names[paused]]);
+    assert.deepEqual(accused("killed"), [names[killed]]);
+  });
+}

@@ -1,0 +1,81 @@
+/**
+ * The commands that a newcomer is told to type do what they should, and what was written against exported names of a released
+ * commit compiles. The documents' TypeScript snippets run against the packed package, in `scripts/test/package.test.ts`.
+ */
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { test } from "node:test";
+import { rows, skip } from "../compatibility/released.ts";
+import { runCommand } from "../support/run-client-command.ts";
+import { serveHere } from "../support/serve-here.ts";
+import { onlyMember, scratch } from "../support/serve-process.ts";
+
+const root = resolve(import.meta.dirname, "../..");
+
+test("every exported name is still there, as a value or as a type", { skip, timeout: 120_000 }, (context) => {
+  const names = rows("exports.tsv");
+  assert.ok(names.length > 700);
+  const uses = names.map(
+    ([module, name, kind], at) =>
+      `export ${kind === "type" ? "type " : ""}{ ${name} as n${at} } from "${module}";`,
+  );
+  const folder = scratch(context);
+  symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
+  writeFileSync(join(folder, "package.json"), '{ "type": "module" }\n');
+  writeFileSync(join(folder, "released-names.ts"), `${uses.join("\n")}\n`);
+  const settings = { extends: join(root, "tsconfig.json"), include: ["*.ts"] };
+  writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(settings));
+  const compiler = join(root, "node_modules/typescript/bin/tsc");
+  const { status, stdout, stderr } = spawnSync(process.execPath, [compiler, "-p", folder], {
+    encoding: "utf8",
+  });
+  assert.deepEqual([status, `${stdout}${stderr}`], [0, ""]);
+});
+
+/** The commands for `quorate` in a document's blocks. */
+function commandsOf(document: string): string[] {
+  const text = readFileSync(join(root, document), "utf8");
+  // Blocks of every language are matched, so that a closing fence is never taken for an opening one.
+  const blocks = [...text.matchAll(/^```(\w*)\n(.*?)\n```$/gms)]
+    .filter(([, language]) => language === "" || language === "sh")
+    .flatMap(([, , block = ""]) => block.split("\n"));
+  return blocks.flatMap((line) => /^(?:npx )?quorate (.*?)(?: {2,}#.*)?$/.exec(line)?.[1]?.trim() ?? []);
+}
+
+/** The words of a command as a shell has them. */
+function words(command: string): string[] {
+  return [...command.matchAll(/"([^"]*)"|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain ?? "");
+}
+
+test("what the first page lets one type works", async (context) => {
+  const { flags, client } = await onlyMember(scratch(context));
+  await serveHere(context, flags);
+  const commands = commandsOf("README.md");
+  assert.ok(commands.length >= 3);
+  const printed: string[] = [];
+  for (const command of commands) {
+    const { code, stdout, stderr } = await runCommand(words(command), { env: { QUORATE_ENDPOINTS: client } });
+    assert.equal(code, 0, `${command}: ${stderr}`);
+    printed.push(stdout);
+  }
+  assert.deepEqual(printed, ["OK\n", "greeting\nhello\n", "OK\n"]);
+});
+
+test("users are set up by the commands of the page on security", async (context) => {
+  const { flags, client } = await onlyMember(scratch(context));
+  await serveHere(context, flags);
+  const commands = commandsOf("docs/security.md");
+  assert.ok(commands.some((command) => command === "auth enable"));
+  for (const command of commands) {
+    // There is no terminal to type a password at.
+    const args = [...words(command), ...(command.startsWith("user add") ? ["--interactive=false"] : [])];
+    const options = { env: { QUORATE_ENDPOINTS: client }, stdin: "secret\n" };
+    const { code, stderr } = await runCommand(args, options);
+    assert.equal(code, 0, `${command}: ${stderr}`);
+  }
+  const stranger = await runCommand(["get", "app/x"], { env: { QUORATE_ENDPOINTS: client } });
+  assert.equal(stranger.code, 1);
+});

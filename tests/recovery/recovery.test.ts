@@ -1,0 +1,126 @@
+/**
+ * `verify` and `recover-check`: what is asked after a recovery.
+ */
+
+import assert from "node:assert/strict";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { readBaseline } from "../../packages/cli/src/client-commands/recovery/baseline-file.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { runCommand } from "../support/run-client-command.ts";
+
+type Member = { readonly sha256: string };
+type Found = {
+  readonly members: readonly Member[];
+  readonly findings: readonly string[];
+  readonly corePaths: readonly object[];
+  readonly figures: { writesPerSecond: number; memoryMiB: number; cpuMsPerThousand: number };
+};
+const parse = (text: string): Found => JSON.parse(text) as Found;
+const shape = ["--seconds", "1", "--workers", "4"];
+
+describe("three members", () => {
+  let cluster: ProcessCluster;
+  let baseline: string;
+  before(async () => {
+    cluster = await ProcessCluster.start("quorate");
+    baseline = join(cluster.scratch, "baseline.json");
+  });
+  after(() => cluster.stop());
+  const run = (...args: readonly string[]) => runCommand([...args, "--endpoints", cluster.endpoints]);
+
+  test("verify asks all members, also those that were not named", async () => {
+    await run("put", "greeting", "hello");
+    const [first = ""] = cluster.endpoints.split(",");
+    const { code, stdout, stderr } = await runCommand(["verify", "--endpoints", first]);
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.match(stdout, /^Keys at revision \d+:\n/);
+    for (const { name } of cluster.members)
+      assert.match(stdout, new RegExp(`^${name} +[0-9a-f]{16}\\S* +same$`, "m"));
+    const { members } = parse((await run("verify", "-w", "json")).stdout);
+    assert.equal(new Set(members.map(({ sha256 }) => sha256)).size, 1);
+  });
+
+  test("a first check keeps its figures, a later one compares with them, and no key is left", async () => {
+    const report = join(cluster.scratch, "report.html");
+    const data = join(cluster.scratch, "report.json");
+    const first = await run(
+      "recover-check",
+      ...shape,
+      "--baseline",
+      baseline,
+      "--report",
+      `${report},${data}`,
+    );
+    assert.deepEqual(
+      [first.code, first.stderr],
+      [0, `The metrics were saved as the baseline: ${baseline}\n`],
+    );
+    assert.match(first.stdout, /^ {2}works {2}a watch sees every change, in order$/m);
+    assert.match(readFileSync(report, "utf8"), /<td class="text">a lock has one holder at a time<\/td>/);
+    const { findings, corePaths, figures } = parse(readFileSync(data, "utf8"));
+    assert.deepEqual([findings, corePaths.length], [[], 7]);
+    assert.ok(figures.writesPerSecond > 0 && figures.memoryMiB > 0 && figures.cpuMsPerThousand > 0);
+    // A cluster that was a thousand times as fast: this one is worse, and the baseline stays as it is.
+    const better = parse(readFileSync(baseline, "utf8"));
+    better.figures.writesPerSecond *= 1000;
+    writeFileSync(baseline, JSON.stringify(better));
+    const second = await run("recover-check", ...shape, "--baseline", baseline);
+    assert.equal(second.code, 8);
+    assert.match(second.stdout, /^Worse than the baseline: writes per second, [\d.]+ instead of \d+$/m);
+    assert.deepEqual(parse(readFileSync(baseline, "utf8")), better);
+    assert.equal((await run("get", "/quorate-recover-check/", "--prefix", "--count-only")).stdout, "0\n");
+  });
+
+  test("files that are no baseline, or of another load, are refused before anything is done", async () => {
+    const path = join(cluster.scratch, "other.json");
+    writeFileSync(path, "{}");
+    const none = await run("recover-check", "--baseline", path);
+    assert.deepEqual([none.code, /is not a baseline file/.test(none.stderr)], [3, true]);
+    const other = await run("recover-check", "--seconds", "2", "--workers", "4", "--baseline", baseline);
+    assert.match(other.stderr, /was recorded with --seconds 1 --workers 4 --value-bytes 256: use the same/);
+    const ending = await run("recover-check", "--report", "report.pdf");
+    assert.match(ending.stderr, /--report report\.pdf: the file name must end in \.html or \.json/);
+    assert.equal(existsSync("report.pdf"), false);
+  });
+
+  test("a report that cannot be written, or would replace the baseline, is refused before the load", async () => {
+    const missing = await run("recover-check", "--report", join(cluster.scratch, "none", "AFTER.HTML"));
+    assert.equal(missing.code, 6);
+    assert.match(missing.stderr, /--report \S+AFTER\.HTML cannot be written: ENOENT/);
+    const same = await run("recover-check", ...shape, "--baseline", baseline, "--report", baseline);
+    assert.match(same.stderr, /--report would overwrite --baseline/);
+  });
+
+  test("a baseline is read as PowerShell saves it", () => {
+    const load = { seconds: 1, workers: 4, valueBytes: 256 };
+    const saved = join(cluster.scratch, "BASELINE.JSON");
+    writeFileSync(saved, `\ufeff${readFileSync(baseline, "utf8")}\r\n\r\n`, "utf16le");
+    assert.deepEqual(readBaseline(saved, load), readBaseline(baseline, load));
+    writeFileSync(saved, JSON.stringify({ ...readBaseline(baseline, load), load: null }));
+    assert.throws(() => readBaseline(saved, load), /is not a baseline file/);
+  });
+
+  test("a member that is down is named", async () => {
+    const [, , lost] = cluster.members;
+    assert.ok(lost);
+    await cluster.signal(lost, "SIGKILL");
+    const { code, stdout } = await run("verify");
+    assert.equal(code, 7);
+    assert.match(stdout, /^m3 +- .*\S/m);
+    assert.match(stdout, /^The members that responded hold the same data; m3 returned no checksum\.$/m);
+  });
+
+  test("a cluster that is not fit does not become the baseline", async () => {
+    const unfit = join(cluster.scratch, "unfit.json");
+    const { code, stdout, stderr } = await runCommand([
+      ...["recover-check", ...shape, "--baseline", unfit],
+      ...["--endpoints", cluster.endpoints.split(",")[0] ?? ""],
+    ]);
+    assert.equal(code, 8);
+    assert.match(stdout, /m3 returned no checksum/);
+    assert.match(stderr, /No baseline was written/);
+    assert.equal(existsSync(unfit), false);
+  });
+});

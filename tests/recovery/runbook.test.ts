@@ -1,0 +1,261 @@
+/** The page on operations: its commands, as they stand there, get real processes out of real trouble. */
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { type TestContext, test } from "node:test";
+import { freePorts } from "@quorate/testkit";
+import { onlyInDrills } from "../support/drill.ts";
+import { program } from "../support/program.ts";
+import { runCommand } from "../support/run-client-command.ts";
+import { type QuorateProcess, quorate, scratch } from "../support/serve-process.ts";
+
+const page = readFileSync(resolve(import.meta.dirname, "../../docs/operations.md"), "utf8");
+const names = ["n1", "n2", "n3", "n4"] as const;
+type Name = (typeof names)[number];
+const ready = /ready to serve client requests/;
+
+/** The commands of a section, one after the other. */
+function commandsOf(title: string): string[] {
+  const [, section = ""] = page.split(`\n## ${title}\n`);
+  const [text = ""] = section.split("\n## ");
+  const commands = [...text.matchAll(/^```sh\n(.*?)\n```$/gms)].map(([, command = ""]) => command);
+  assert.ok(commands.length > 0, `the page has no commands for "${title}"`);
+  return commands;
+}
+
+type Ran = { readonly code: number | null; readonly stdout: string; readonly stderr: string };
+
+/** The machines of the page: their names, ports and directories stand for those of this one. */
+class Site {
+  readonly members = new Map<Name, QuorateProcess>();
+  readonly dir: string;
+  private readonly context: TestContext;
+  private readonly ports: readonly number[];
+
+  private constructor(context: TestContext, ports: readonly number[]) {
+    this.context = context;
+    this.ports = ports;
+    this.dir = scratch(context);
+    const wrapper = join(this.dir, "bin", "quorate");
+    for (const folder of ["bin", "lib", "backups"]) mkdirSync(join(this.dir, folder));
+    writeFileSync(wrapper, `#!/bin/sh\nexec '${process.execPath}' '${program}' "$@"\n`);
+    chmodSync(wrapper, 0o755);
+  }
+
+  /** With three members that serve. */
+  static async start(context: TestContext): Promise<Site> {
+    const site = new Site(context, await freePorts(names.length * 2));
+    await Promise.all(names.slice(0, 3).map((name) => site.serve(name)));
+    return site;
+  }
+
+  /** Starts a member; resolves when it serves. */
+  async serve(
+    name: Name,
+    flags = `--data-dir /var/lib/quorate/${name} --initial-cluster ${this.initial}`,
+  ): Promise<void> {
+    const own = `--name ${name} --listen-client-urls http://${name}:2379 --advertise-client-urls http://${name}:2379
+      --listen-peer-urls http://${name}:2380 --initial-advertise-peer-urls http://${name}:2380`;
+    const member = quorate(this.context, ["serve", ...this.local(`${own} ${flags}`).trim().split(/\s+/)]);
+    this.members.set(name, member);
+    await member.line(ready);
+  }
+
+  async end(signal: NodeJS.Signals, ...ended: readonly Name[]): Promise<void> {
+    await Promise.all(
+      ended.map(async (name) => {
+        const member = this.members.get(name);
+        member?.child.kill(signal);
+        await member?.ended;
+      }),
+    );
+  }
+
+  get initial(): string {
+    return "n1=http://n1:2380,n2=http://n2:2380,n3=http://n3:2380";
+  }
+
+  /** What stands for a text of the page on this machine. */
+  local(text: string): string {
+    return text
+      .replaceAll("/var/lib/quorate", join(this.dir, "lib"))
+      .replaceAll("/var/backups/quorate", join(this.dir, "backups"))
+      .replaceAll(/\b(n[1-4]):(2379|2380)\b/g, (_found, name: Name, port: string) => {
+        return `127.0.0.1:${this.ports[names.indexOf(name) * 2 + (port === "2379" ? 0 : 1)]}`;
+      });
+  }
+
+  /** Types a command of the page. `onError` hears of standard error as it comes. */
+  type(command: string, onError: (text: string) => void = () => {}): Promise<Ran> {
+    const child = spawn("sh", ["-euc", this.local(command)], {
+      stdio: ["ignore", "pipe", "pipe"],
+      env: {
+        ...process.env,
+        PATH: `${join(this.dir, "bin")}:${process.env["PATH"]}`,
+        QUORATE_ENDPOINTS: this.local("n1:2379,n2:2379,n3:2379"),
+        NO_COLOR: "1",
+      },
+    });
+    let [stdout, stderr] = ["", ""];
+    child.stdout.on("data", (piece: Buffer) => {
+      stdout += piece.toString();
+    });
+    child.stderr.on("data", (piece: Buffer) => {
+      stderr += piece.toString();
+      onError(stderr);
+    });
+    return new Promise((done) => child.once("close", (code) => done({ code, stdout, stderr })));
+  }
+
+  /** The same, and it must work. */
+  async works(command: string | undefined): Promise<string> {
+    assert.ok(command !== undefined);
+    const { code, stdout, stderr } = await this.type(command);
+    assert.equal(code, 0, `${command}\n${stdout}${stderr}`);
+    return stdout;
+  }
+
+  /** Until a command works, as a person would try again. */
+  async finallyWorks(command: string): Promise<string> {
+    for (;;) {
+      const { code, stdout } = await this.type(command);
+      if (code === 0) return stdout;
+    }
+  }
+}
+
+const skip = onlyInDrills("the commands have tests of their own");
+
+test("every section of the page has its place in its table", () => {
+  const sections = [...page.matchAll(/^## (.*)$/gm)].map(([, title = ""]) => title);
+  const linked = [...page.matchAll(/^\| .* \| \[(.*?)\]\(#(.*?)\) \|$/gm)];
+  assert.deepEqual(new Set(linked.map(([, title]) => title)), new Set(sections));
+  for (const [, title = "", anchor] of linked) assert.equal(title.toLowerCase().replaceAll(" ", "-"), anchor);
+});
+
+test("a running cluster: looked at, a member isolated, leadership handed over, space given back", async (context) => {
+  const site = await Site.start(context);
+  await site.works("quorate put greeting hello");
+  const [doctor = ""] = commandsOf("Diagnose a problem");
+  const found = await site.type(doctor);
+  // A machine that is busy with tests may be warned of.
+  assert.ok(found.code === 0 || found.code === 1, found.stdout);
+  assert.match(found.stdout, /^ +n3 +n[123] /m);
+  for (const command of commandsOf("Slow writes")) await site.works(command);
+
+  const [plan, isolate, reinstate] = commandsOf("Isolate a member");
+  await site.works(plan);
+  await site.works(isolate);
+  const asked = await site.type("quorate get greeting --endpoints n3:2379 --command-timeout 1s");
+  assert.match(asked.stderr, /no leader/);
+  await site.works("quorate put greeting again --endpoints n1:2379,n2:2379");
+  await site.works(reinstate);
+  assert.match(await site.finallyWorks("quorate get greeting --endpoints n3:2379"), /again/);
+
+  const leader = async (): Promise<string> => {
+    const response = await fetch(site.local("http://n1:2379/nodes"));
+    const { nodes } = (await response.json()) as {
+      readonly nodes: readonly { readonly name: string; readonly role: string }[];
+    };
+    return nodes.find(({ role }) => role === "leader")?.name ?? "";
+  };
+  const [look, stepDown, health] = commandsOf("Planned maintenance");
+  await site.finallyWorks(look ?? "");
+  const before = await leader();
+  await site.works(stepDown);
+  assert.notEqual(await leader(), before);
+  await site.finallyWorks(health ?? "");
+
+  for (const command of commandsOf("Out of space")) await site.works(command);
+  assert.match(await site.works("quorate get greeting"), /again/);
+});
+
+test("a lost member is replaced, and the cluster is fit afterwards", { skip }, async (context) => {
+  const site = await Site.start(context);
+  await site.works("quorate put greeting hello");
+  await site.end("SIGKILL", "n3");
+  const [replace = ""] = commandsOf("Replace a member");
+  const started = Promise.withResolvers<void>();
+  const replaced = site.type(replace, (stderr) => {
+    // The command for the new machine, as it was printed.
+    const [, flags] = /^ *quorate serve (.*--initial-cluster .*)$/m.exec(stderr) ?? [];
+    if (flags === undefined || site.members.has("n4")) return;
+    const others = flags.replace(/--name \S+/, "");
+    started.resolve(site.serve("n4", `${others} --data-dir /var/lib/quorate/n4`));
+  });
+  const { code, stdout, stderr } = await replaced;
+  assert.equal(code, 0, stdout + stderr);
+  await started.promise;
+  const members = await site.works("quorate member list --endpoints n1:2379");
+  assert.match(members, /, started, n4, .*, false$/m);
+  assert.doesNotMatch(members, /, n3, /);
+  const [verify = "", check] = commandsOf("After a recovery");
+  assert.match(await site.works(`${verify} --endpoints n1:2379`), /All members hold the same/);
+  await site.works(`${check} --seconds 1 --endpoints n1:2379,n2:2379,n4:2379`);
+  assert.ok(existsSync(join(site.dir, "lib/after.html")) && existsSync(join(site.dir, "lib/baseline.json")));
+});
+
+test("two of three disks are lost: the cluster is back with all keys, and the lost members are refused", async (context) => {
+  const site = await Site.start(context);
+  const written = Array.from({ length: 20 }, (_unused, at) => `key${at}`);
+  const endpoints = ["--endpoints", site.local("n1:2379,n2:2379,n3:2379")];
+  for (const key of written) assert.equal((await runCommand(["put", key, "value", ...endpoints])).code, 0);
+  // Whoever survives has them all.
+  await site.works("quorate get key19 --endpoints n1:2379");
+  await site.end("SIGKILL", "n2", "n3");
+  await site.end("SIGTERM", "n1");
+  const [look, rescue, add] = commandsOf("Lost majority");
+  assert.match(await site.works(look), /n1/);
+  await site.works(rescue);
+  await site.serve(
+    "n1",
+    `--data-dir /var/lib/quorate/new --initial-cluster-token second --initial-cluster ${site.initial}`,
+  );
+  const keys = await site.works("quorate get key --prefix --keys-only --endpoints n1:2379");
+  assert.deepEqual(
+    keys
+      .split(/\s+/)
+      .filter((key) => key !== "")
+      .toSorted(),
+    written.toSorted(),
+  );
+
+  // One of the lost comes back with its old data, where it was.
+  const old = site.serve("n2");
+  await assert.rejects(old, /another cluster|does not belong|refuse|reject/);
+
+  for (const name of ["n2", "n3"] as const) {
+    const added = await site.finallyWorks((add ?? "").replaceAll("n2", name));
+    const [, initial = ""] = /ETCD_INITIAL_CLUSTER="(.*)"/.exec(added) ?? [];
+    const joining = `--initial-cluster ${initial} --initial-cluster-state existing --initial-cluster-token second`;
+    await site.serve(name, `--data-dir /var/lib/quorate/${name}-again ${joining}`);
+  }
+  await site.finallyWorks("quorate verify");
+});
+
+test("a backup becomes a new cluster", { skip }, async (context) => {
+  const site = await Site.start(context);
+  await site.works("quorate put greeting hello");
+  const [save, restore = ""] = commandsOf("Restore a backup");
+  await site.works(save);
+  await site.end("SIGKILL", "n1", "n2", "n3");
+  const machines = names.slice(0, 3);
+  for (const name of machines) {
+    const own = restore
+      .replace("--name n1", `--name ${name}`)
+      .replace("peer-urls http://n1", `peer-urls http://${name}`);
+    await site.works(own.replace("quorate/restored", `quorate/restored-${name}`));
+  }
+  await Promise.all(
+    machines.map((name) =>
+      site.serve(
+        name,
+        `--data-dir /var/lib/quorate/restored-${name} --initial-cluster-token restored --initial-cluster ${site.initial}`,
+      ),
+    ),
+  );
+  assert.match(await site.works("quorate get greeting"), /hello/);
+  assert.match(await site.works("quorate get greeting -w fields"), /"Revision" : 100000000\d/);
+});

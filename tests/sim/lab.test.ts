@@ -1,0 +1,153 @@
+/** `quorate lab` on real processes, and the commands of its guides. Thresholds are times, and so no verdict here. */
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { after, test } from "node:test";
+import { connect } from "@quorate/client";
+import type { RunRecord } from "@quorate/sim";
+import { isDrill, onlyInDrills } from "../support/drill.ts";
+import { isInstalled, ProcessCluster } from "../support/process-cluster.ts";
+import { program } from "../support/program.ts";
+import { runRejected } from "../support/rejected-command.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "quorate-lab-test-"));
+after(() => rmSync(folder, { recursive: true, force: true }));
+const onlyDrills = onlyInDrills("the guide's commands run the lab");
+const needs = (tool: string) =>
+  !(process.getuid?.() === 0 && isInstalled(tool)) && `it takes root and ${tool}`;
+const document = (name: string) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), "utf8");
+const commandsOf = (name: string) =>
+  [...document(name).matchAll(/^quorate (.*)$/gm)].map(([, line = ""]) => line);
+writeFileSync(
+  join(folder, "mine.yaml"),
+  /```yaml\n(.*?)```/s.exec(document("guide-failure-handling"))?.[1] ?? "",
+);
+
+async function quorate(line: string) {
+  const child = spawn(process.execPath, [program, ...line.split(" ")], { cwd: folder });
+  const [out, errors] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);
+  return { code: child.exitCode, said: out + errors };
+}
+
+/** Runs the lab, whose checks must hold; gives the records. */
+async function passing(line: string): Promise<readonly RunRecord[]> {
+  const { code, said } = await quorate(`${line} --report report --out runs`);
+  assert.ok(code === 0 || code === 6, said);
+  assert.match(said, / [0-9a-f]{8}$/m);
+  const { runs } = JSON.parse(readFileSync(join(folder, "report/report.json"), "utf8")) as {
+    runs: RunRecord[];
+  };
+  for (const { verdict, figures } of runs) {
+    assert.deepEqual(verdict, { kind: "pass" });
+    assert.ok(figures.answered > 0 && figures.faults > 0, said);
+  }
+  return runs;
+}
+
+for (const line of commandsOf("guide-failure-handling")) {
+  const skip = line.includes("--target etcd") && !isInstalled("etcd") && "etcd is not installed";
+  test(`the guide: quorate ${line}`, { skip }, async (t) => {
+    if (line.startsWith("sim")) return assert.equal((await quorate(line)).code, 0);
+    if (!line.includes("--endpoints")) {
+      const [run] = await passing(line);
+      const ends = run?.measurement?.timeline?.lanes.flatMap((lane) => lane.ends);
+      assert.equal(ends?.length, line.includes("leader-lost") ? 1 : 0, "only faults show as kills");
+      return assert.notDeepEqual(run?.measurement?.outages ?? [], [], "a leader was lost");
+    }
+    const cluster = await ProcessCluster.start("quorate");
+    t.after(() => cluster.stop());
+    await using client = await connect({ endpoints: cluster.endpoints.split(",") });
+    await client.put("quorate-lab/somebody else's", "stays");
+    await passing(line.replace(/--endpoints \S+/, `--endpoints ${cluster.endpoints}`));
+    assert.deepEqual(
+      (await client.getAll()).map((row) => row.text()),
+      ["stays"],
+    );
+  });
+}
+
+test("the commands of what happens when name scenarios that pass", async () => {
+  const lines = commandsOf("what-happens-when");
+  assert.equal(lines.length, 7);
+  const { said: book } = await quorate("sim --list");
+  for (const line of lines) assert.match(book, new RegExp(`^${line.replace("sim --scenario ", "")} `, "m"));
+  for (const line of isDrill ? lines : lines.slice(0, 1)) assert.equal((await quorate(line)).code, 0, line);
+});
+
+test("a member that acknowledges before its disk has it is caught, and its data are kept", {
+  skip: needs("strace"),
+}, async () => {
+  writeFileSync(
+    join(folder, "hasty.cjs"),
+    `const fs = require("node:fs"), { write } = fs;
+    fs.write = (handle, bytes, from, length, position, done) => {
+      if (!/log-\\d/.test(fs.readlinkSync("/proc/self/fd/" + handle)) || length > 65536 || position === 0) return write(handle, bytes, from, length, position, done);
+      write(handle, Buffer.from(bytes), from, length, position, () => {});
+      setImmediate(done, null, length);
+    };
+    require("node:module").syncBuiltinESMExports();`,
+  );
+  writeFileSync(
+    join(folder, "hasty"),
+    `#!/bin/sh\nexec "${process.execPath}" -r ./hasty.cjs "${program}" "$@"\n`,
+    { mode: 0o755 },
+  );
+  const { code, said } = await quorate(
+    "lab --scenario killed-while-writing --members 1 --program ./hasty --out caught",
+  );
+  assert.match(said, /violation of S12 .* acknowledged writes were lost/);
+  assert.equal(code, 4);
+  assert.ok(readdirSync(join(folder, /kept: (.*)/.exec(said)?.[1] ?? "")).includes("a.log"));
+});
+
+test("soak checks a round with TLS, and leaves nothing behind", {
+  timeout: 120_000,
+}, async () => {
+  const { code, said } = await quorate(
+    `lab soak --duration 100ms --round 1s --seed 1 --workload keys --members ${isDrill ? 3 : 1} --out soak`,
+  );
+  assert.equal(code, 0, said);
+  assert.match(said, /^passed: 1 round in \S+, [1-9]\d* calls .*, [1-9]\d* faults/m);
+  assert.deepEqual(readdirSync(join(folder, "soak")), []);
+});
+
+test("soak reports a violation, and keeps the trace and the logs", { timeout: 60_000 }, async () => {
+  writeFileSync(join(folder, "broken"), "#!/bin/sh\necho out of order\nexit 1\n", { mode: 0o755 });
+  const { code, said } = await quorate("lab soak --members 1 --program ./broken --out failed");
+  assert.equal(code, 4, said);
+  assert.match(said, /^X4: .*\nviolation of X4 .*: a exited: exit code 1: out of order$/m);
+  const kept = readdirSync(/^kept: (\S+)/m.exec(said)?.[1] ?? "");
+  assert.ok(kept.includes("trace.log") && kept.includes("a.log"));
+});
+
+test("all eight, and hanging disks, and a busy machine", {
+  skip: onlyDrills || needs("strace"),
+}, async () => {
+  assert.equal((await passing("lab")).length, 8);
+  await passing("lab --scenario killed-while-writing --scenario busy-machine");
+});
+
+test("the kernel cuts links between network namespaces", { skip: onlyDrills || needs("nft") }, async () => {
+  const [run] = await passing("lab --scenario one-way-links --network namespaces");
+  assert.ok((run?.measurement?.elections.leaderChanges ?? 0) >= 2);
+});
+
+test("what the lab cannot do is refused with the remedy", async () => {
+  for (const [line, remedy] of [
+    ["--scenario fast-clock", /x-clock-drift.* can only be simulated/],
+    ["--scenario leader-lost --endpoints 127.0.0.1:1", /needs access to the members' machines/],
+    ["--scenario delay-and-partition --network namespaces", /is injected by the proxy/],
+    ["--scenario leader-lots", /did you mean leader-lost/],
+    ["--endpoints 127.0.0.1:1 --user root:secret", /^(?!.*secret).*QUORATE_PASSWORD/],
+    [
+      "--scenario leader-lost --target etcd --program /no/such/etcd",
+      /is unavailable before any fault.*\/no\/such\/etcd ENOENT/,
+    ],
+  ] as const)
+    assert.match((await runRejected("lab", ...line.split(" "))).stderr, remedy);
+});

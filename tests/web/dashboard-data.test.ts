@@ -1,0 +1,281 @@
+/**
+ * The dashboard's key editor and coordination section, in Chromium, against real members and the real primitives.
+ */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { describe, type TestContext, test } from "node:test";
+import { type Client, connect, op } from "@quorate/client";
+import { freePorts } from "@quorate/testkit";
+import { Browser, noChromium } from "../support/browser.ts";
+import { cheapPasswords } from "../support/program.ts";
+import { serveHere } from "../support/serve-here.ts";
+import { scratch } from "../support/serve-process.ts";
+
+/** Starts a cluster in this process, and returns its members and the client URL of the first. */
+async function serve(context: TestContext, count: number, flags: readonly string[] = []) {
+  const urls = (await freePorts(2 * count)).map((port) => `http://127.0.0.1:${port}`);
+  const peerUrls = urls.slice(count);
+  const cluster = peerUrls.map((url, at) => `m${at}=${url}`).join();
+  const servers = await Promise.all(
+    peerUrls.map(async (peerUrl, at) => {
+      const url = urls[at] ?? "";
+      return serveHere(context, [
+        ...["--name", `m${at}`, "--data-dir", scratch(context), "--initial-cluster", cluster],
+        ...["--listen-client-urls", url, "--advertise-client-urls", url],
+        ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl],
+        ...flags,
+      ]);
+    }),
+  );
+  return { url: urls[0] ?? "", servers };
+}
+
+async function clientOf(context: TestContext, url: string, replica = "test"): Promise<Client> {
+  const client = await connect({
+    endpoints: [url],
+    coordination: { replica, ttlSeconds: 120 },
+    onEvent: () => undefined,
+  });
+  context.after(() => client.close());
+  return client;
+}
+
+describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
+  let browser: Browser;
+  /** Call it first: the browser must stop before the members, which would wait for its connections. */
+  const startBrowser = async (context: TestContext): Promise<void> => {
+    const started = await Browser.start();
+    context.after(() => started.stop());
+    browser = started;
+  };
+
+  const begin = async (key: string, action: "Edit" | "Delete"): Promise<void> => {
+    await browser.press(new RegExp(`^${key}$`), ".entries");
+    await browser.sees(new RegExp(`${key}$`), ".value .key");
+    await browser.press(new RegExp(`^${action}…$`));
+  };
+  const submit = (verb: string): Promise<void> => browser.press(new RegExp(`^${verb}$`), "dialog");
+  const submitAndClose = async (verb: string): Promise<void> => {
+    await submit(verb);
+    await browser.sees(/^$/, "dialog");
+  };
+  const typeValue = (text: string): Promise<void> => browser.type("dialog textarea", text);
+  const typeNewKey = async (key: string, value: string): Promise<void> => {
+    await browser.press(/^New key…$/);
+    await browser.type("dialog [name=key]", key);
+    await typeValue(value);
+  };
+  const sees = (kind: string, pattern: RegExp): Promise<string> =>
+    browser.sees(pattern, `[data-kind="${kind}"]`);
+
+  test("the key editor", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1);
+    const client = await clientOf(context, url);
+    const textOf = async (key: string): Promise<string | undefined> => (await client.get(key))?.text();
+    const binaries = {
+      invalid: Uint8Array.of(0xff, 0, 0x80),
+      crlf: Buffer.from("a\r\nb"),
+      bom: Buffer.from("\ufeffa"),
+      nul: Buffer.from("a\0b"),
+      backslash: Buffer.from(" \\x00 é\n\n"),
+    };
+    for (const [key, value] of Object.entries(binaries)) await client.put(key, value);
+    const lease = await client.lease({ ttlSeconds: 300 });
+    await client.put("leased", "old", { lease });
+    await client.put("large", "x".repeat(300_000));
+    await browser.open(`${url}/dashboard#keys`);
+
+    await context.test("creates a key, but never over an existing one", async () => {
+      await typeNewKey("colour", "<b>grün</b>\n");
+      await submitAndClose("Create");
+      assert.equal(await textOf("colour"), "<b>grün</b>\n");
+      await browser.sees(/<b>grün<\/b>/, ".value pre");
+      await typeNewKey("colour", "other");
+      await submit("Create");
+      await browser.sees(/already exists/, "dialog");
+      await submitAndClose("Cancel");
+      assert.equal(await textOf("colour"), "<b>grün</b>\n");
+    });
+
+    await context.test("shows a concurrent change, and overwrites it only on request", async () => {
+      await begin("colour", "Edit");
+      await typeValue("mine");
+      await client.put("colour", "<i>theirs</i>");
+      await submit("Save");
+      await browser.sees(/Nothing was changed[^]*<i>theirs<\/i>/, "dialog");
+      assert.equal(await textOf("colour"), "<i>theirs</i>");
+      await submitAndClose("Overwrite");
+      assert.equal(await textOf("colour"), "mine");
+      await browser.sees(/^mine$/, ".value pre");
+    });
+
+    await context.test("deletes only the version that was confirmed", async () => {
+      await begin("colour", "Delete");
+      await client.put("colour", "newer");
+      await submit("Delete");
+      await browser.sees(/Nothing was changed[^]*newer/, "dialog");
+      assert.equal(await textOf("colour"), "newer");
+      await submitAndClose("Delete anyway");
+      assert.equal(await textOf("colour"), undefined);
+    });
+
+    await context.test("keeps every byte of a value", async () => {
+      for (const [key, value] of Object.entries(binaries)) {
+        await begin(key, "Edit");
+        await submit("Text");
+        await submitAndClose("Save");
+        const saved = await client.get(key);
+        assert.deepEqual([saved?.version, [...(saved?.value ?? [])]], [2, [...value]], key);
+      }
+      await begin("invalid", "Edit");
+      await typeValue("0g");
+      await submit("Save");
+      await browser.sees(/must consist of pairs/, "dialog");
+      await typeValue("FE 01");
+      await submitAndClose("Save");
+      assert.deepEqual([...((await client.get("invalid"))?.value ?? [])], [0xfe, 1]);
+      await browser.press(/^large$/, ".entries");
+      await browser.sees(/Use quorate put/, ".value");
+    });
+
+    await context.test("keeps a lease, and does not revive a key that has expired", async () => {
+      await begin("leased", "Edit");
+      await typeValue("new");
+      await submitAndClose("Save");
+      assert.equal(await textOf("leased"), "new");
+      await browser.sees(/^new$/, ".value pre");
+      await begin("leased", "Edit");
+      await lease.revoke();
+      await submit("Save");
+      await browser.sees(/was deleted after you opened it/, "dialog");
+      assert.ok(await browser.evaluate("document.querySelector('dialog [type=submit]').disabled"));
+      assert.equal(await textOf("leased"), undefined);
+    });
+  });
+
+  test("a user changes only permitted keys, and sees nothing of the previous login", async (context) => {
+    await startBrowser(context);
+    const { url } = await serve(context, 1, [...cheapPasswords, "--cors", "https://admin.example"]);
+    const client = await clientOf(context, url);
+    await client.put("secret", "for root");
+    await client.auth.addUser("root", "root");
+    await client.auth.addRole("root");
+    await client.auth.grantRole("root", "root");
+    await client.auth.addUser("app", "app");
+    await client.auth.addRole("app");
+    await client.auth.grantPermission("app", "readwrite", { prefix: "app/" });
+    await client.auth.grantRole("app", "app");
+    await client.auth.enable();
+    const logIn = async (name: string): Promise<void> => {
+      await browser.sees(/Authentication is enabled/);
+      await browser.type("[name=name]", name);
+      await browser.type("[name=password]", name);
+      await browser.press(/^Log in$/);
+    };
+    await browser.open(`${url}/dashboard#keys`);
+    await logIn("root");
+    await browser.press(/^secret$/, ".entries");
+    await browser.sees(/for root/);
+    await browser.press(/^Log out/);
+    await logIn("app");
+    assert.doesNotMatch(await browser.sees(/permission denied/, ".keys"), /for root/);
+    await typeNewKey("other", "no");
+    await submit("Create");
+    await browser.sees(/Nothing was changed: .*permission denied/, "dialog");
+    await browser.type("dialog [name=key]", "app/own");
+    await submitAndClose("Create");
+    await using root = await connect({
+      endpoints: [url],
+      credentials: { username: "root", password: "root" },
+    });
+    assert.equal(await root.get("other"), null);
+    assert.equal((await root.get("app/own"))?.text(), "no");
+    await browser.press(/^Coordination$/);
+    await browser.sees(/permission denied/, "[aria-labelledby=coordination-title]");
+  });
+
+  test("the coordination section", async (context) => {
+    await startBrowser(context);
+    const { url, servers } = await serve(context, 3, ["--election-timeout=1000"]);
+    const [one, two] = [await clientOf(context, url, "web-1"), await clientOf(context, url, "<b>web-2</b>")];
+    await browser.open(`${url}/dashboard#coordination`);
+
+    await context.test("follows the holders of a singleton and a semaphore", async () => {
+      const token = Promise.withResolvers<number>();
+      const first = one.singleton("queue/50%", ({ fencingToken }) => token.resolve(fencingToken));
+      const fencingToken = await token.promise;
+      two.singleton("queue/50%", () => undefined);
+      const permit = await one.semaphore("exports", { limit: 3 }).acquire({ weight: 2 });
+      const waiting = two.semaphore("exports", { limit: 3 }).acquire({ weight: 2 });
+      await sees("Singletons", new RegExp(`queue/50%\\s+web-1\\s+${fencingToken}\\s+<b>web-2</b>`));
+      await sees("Semaphores", /exports\s+2 of 3\s+web-1 2 permits\s+<b>web-2<\/b> 2 permits/);
+      await first.stop();
+      await permit.release();
+      await waiting;
+      await sees("Singletons", /queue\/50%\s+<b>web-2<\/b>\s+\d+\s+none/);
+      await sees("Semaphores", /exports\s+2 of 3\s+<b>web-2<\/b> 2 permits\s+none/);
+    });
+
+    await context.test("shows the next, active and last runs of schedules", async () => {
+      let runs = 0;
+      one.schedule("yearly", "0 2 1 7 *", () => undefined, {
+        timezone: "Europe/Paris",
+      });
+      one.schedule(
+        "report",
+        "* * * * * *",
+        async ({ signal }) => {
+          if (++runs === 1) throw new Error("disk <full>");
+          await once(signal, "abort");
+        },
+        { overlap: "wait", missed: "all", stopTimeoutMs: 0 },
+      );
+      await sees("Schedules", /report[^]* running\s+web-1[^]* failed\s+web-1 · .* · .*disk <full>/);
+      await sees("Schedules", /yearly\s+[^\n]*:00 in [^\n]*\s+0 2 1 7 \* Europe\/Paris\s+none\s+none/);
+    });
+
+    await context.test("summarizes maps, counters and rate limits, and links to a map's keys", async () => {
+      await (await one.map("flags")).set("beta", true);
+      await one.counter("visits").add(42);
+      for (const client of [one, two])
+        await client.rateLimit("api", { limit: 100, windowMs: 86_400_000, batchSize: 1 }).consume("a/b", 3);
+      await browser.press(/^Refresh$/);
+      await sees("Counters", /visits\s+42/);
+      await sees("Rate limits", /api\s+24 h from .*\s+6 permits requested for 1 key/);
+      await browser.press(/^1 entry$/);
+      await browser.sees(/beta/, ".entries");
+    });
+
+    await context.test("finds the holder in a long queue, and shows foreign values as text", async () => {
+      await one.put("x/singleton/long/z", '{"replica":"oldest"}');
+      for (let batch = 0; batch < 6; batch++) {
+        const puts = Array.from({ length: 100 }, (_, at) => op.put(`x/singleton/long/${batch}-${at}`, "?"));
+        await one
+          .txn()
+          .do(...puts)
+          .commit();
+      }
+      const element = { tag: "iframe", attributes: {}, children: [] };
+      const run = { slot: 1e300, replica: element, status: element, detail: element };
+      const state = { version: 1, cron: element, next: 0, active: [null, run], history: [run] };
+      await one.put("x/singleton/next/1", JSON.stringify({ replica: element }));
+      await one.put("x/schedule/odd/state", JSON.stringify(state));
+      await one.put("x/schedule/later/state", '{"version":2}');
+      await browser.press(/^Coordination$/);
+      await browser.sees(/coordination\.prefix/);
+      await browser.type("[name=prefix]", "x/");
+      await browser.press(/^Show$/);
+      await sees("Singletons", /long\s+oldest[^]*and 592 more\s+next\s+\(unknown\)/);
+      await sees("Schedules", /later\s+The record is damaged[^]*odd[^]*overdue[^]*lost/);
+      assert.equal(await browser.evaluate("document.querySelector('iframe')"), null);
+    });
+
+    await context.test("warns when its member has no quorum", async () => {
+      await Promise.all([one.close(), two.close()]);
+      await Promise.all(servers.slice(1).map((server) => server.stop()));
+      await browser.sees(/cannot reach a quorum[^]*oldest/);
+    });
+  });
+});

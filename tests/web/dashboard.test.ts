@@ -1,0 +1,273 @@
+/**
+ * The dashboard as somebody on call has it: a page in Chromium, and members in processes of their own.
+ */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect, createServer, type Socket } from "node:net";
+import { join } from "node:path";
+import { after, before, describe, type TestContext, test } from "node:test";
+import { freePorts } from "@quorate/testkit";
+import { Browser, noChromium } from "../support/browser.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { cheapPasswords } from "../support/program.ts";
+import { serveHere } from "../support/serve-here.ts";
+import { quorate, scratch } from "../support/serve-process.ts";
+
+const timeout = 400_000;
+
+/** Sends JSON to a member. */
+async function post(url: string, path: string, body: object, token = ""): Promise<unknown> {
+  const headers = { "content-type": "application/json", ...(token === "" ? {} : { authorization: token }) };
+  const response = await fetch(`${url}${path}`, { method: "POST", headers, body: JSON.stringify(body) });
+  const text = await response.text();
+  assert.ok(response.ok, `${path}: ${text}`);
+  return JSON.parse(text);
+}
+
+function base64(text: string): string {
+  return Buffer.from(text).toString("base64");
+}
+
+/** The address that other members know: connections to it are handed on, until the way is closed. */
+async function openWay(context: TestContext, port: number, target: number): Promise<() => void> {
+  const open = new Set<Socket>();
+  let isClosed = false;
+  const server = createServer((near) => {
+    if (isClosed) {
+      near.destroy();
+      return;
+    }
+    const far = connect(target, "127.0.0.1");
+    for (const [socket, other] of [
+      [near, far],
+      [far, near],
+    ] as const) {
+      open.add(socket);
+      socket.on("error", () => other.destroy());
+      socket.on("close", () => {
+        open.delete(socket);
+        other.destroy();
+      });
+      socket.pipe(other);
+    }
+  }).listen(port, "127.0.0.1");
+  await once(server, "listening");
+  const close = (): void => {
+    isClosed = true;
+    for (const socket of open) socket.destroy();
+  };
+  context.after(() => {
+    close();
+    server.close();
+  });
+  return close;
+}
+
+describe("the dashboard", { skip: noChromium, timeout }, () => {
+  let browser: Browser;
+  before(async () => {
+    browser = await Browser.start();
+  });
+  after(() => browser.stop());
+
+  describe("of three members", () => {
+    let cluster: ProcessCluster;
+    before(async () => {
+      // Leadership is to move when a test says so, not when the machine is busy.
+      cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
+    });
+    after(() => cluster.stop());
+
+    test("shows a value with HTML in it as text", async () => {
+      const [member] = cluster.members;
+      const value = `<img src=x onerror="document.title='run'"><b>bold</b>`;
+      const key = "<img src=x onerror=document.title='run'>";
+      await post(member?.clientUrl ?? "", "/v3/kv/put", { key: base64(key), value: base64(value) });
+      await browser.open(`${member?.clientUrl}/dashboard#keys`);
+      await browser.press(/onerror/, ".entries");
+      await browser.sees(/<img src=x/, ".value pre");
+      assert.equal(await browser.text(".value pre"), value);
+      assert.equal(await browser.text(".value .key"), key);
+      assert.equal(
+        await browser.evaluate("document.querySelectorAll('main img, main script, main pre b').length"),
+        0,
+      );
+      assert.equal(await browser.evaluate("document.title"), "m1 · Quorate");
+    });
+
+    test("has a playground beside it, which runs under the member's policy", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard/playground`);
+      await browser.sees(/becomes the leader in term/, ".story");
+    });
+
+    test("shows that the leader was killed, who leads instead, and why", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      const [, first = ""] =
+        /(m\d) is the leader/.exec(
+          await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
+        ) ?? [];
+      const leader = cluster.members.find(({ name }) => name === first);
+      const witness = cluster.members.find(({ name }) => name !== first);
+      assert.ok(leader !== undefined && witness !== undefined);
+      await browser.open(`${witness.clientUrl}/dashboard`);
+      await browser.sees(/tolerates the failure of one/, ".verdict");
+      await cluster.signal(leader, "SIGKILL");
+      const verdict = await browser.sees(
+        new RegExp(`^${first} does not respond[^]*m\\d is the leader[^]*was lost`, "m"),
+        ".verdict",
+      );
+      assert.match(verdict, /One more failure and writes stop\./);
+      assert.match(verdict, new RegExp(`${first} sent no heartbeat within the election timeout`));
+      assert.match(await browser.text(".members"), /no response for/);
+      await cluster.startMember(leader);
+      await browser.sees(/tolerates the failure of one/, ".verdict");
+    });
+
+    test("hands leadership over, unless a follower does not answer", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      const [, first = ""] =
+        /(m\d) is the leader/.exec(
+          await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
+        ) ?? [];
+      const silent = cluster.members.find(({ name }) => name !== first);
+      const witness = cluster.members.find((member) => member.name !== first && member !== silent);
+      assert.ok(silent !== undefined && witness !== undefined);
+      await cluster.signal(silent, "SIGKILL");
+      await browser.open(`${witness.clientUrl}/dashboard`);
+      await browser.sees(new RegExp(`${silent.name} does not respond`), ".verdict");
+      const ask = async (): Promise<void> => {
+        await browser.press(new RegExp(`^Actions for ${first}$`));
+        await browser.press(/^Transfer leadership…$/, "dialog");
+      };
+      await ask();
+      const refusal = await browser.sees(/Rejected[^]*heartbeats/, "dialog");
+      assert.match(refusal, new RegExp(silent.name));
+      assert.ok(await browser.evaluate("document.querySelector('dialog [type=submit]').disabled"));
+      await browser.press(/^Cancel$/, "dialog");
+      await cluster.startMember(silent);
+      await browser.sees(/tolerates the failure of one/, ".verdict");
+      await ask();
+      await browser.press(/^Transfer$/, "dialog");
+      const news = await browser.sees(/transferred its leadership to m\d/, ".news");
+      const [, next = ""] = /to (m\d)/.exec(news) ?? [];
+      assert.notEqual(next, first);
+      await browser.sees(
+        new RegExp(`${next} is the leader[^]*${first} transferred its leadership`),
+        ".verdict",
+      );
+    });
+
+    test("isolates a member and takes it back", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      const [, leader = ""] =
+        /(m\d) is the leader/.exec(
+          await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
+        ) ?? [];
+      const name = ["m2", "m3"].find((one) => one !== leader) ?? "";
+      await browser.press(new RegExp(`^Actions for ${name}$`));
+      await browser.press(/^Isolate…$/, "dialog");
+      await browser.sees(/One more failure and writes stop/, "dialog .effect");
+      await browser.press(new RegExp(`^Isolate ${name}$`), "dialog");
+      await browser.sees(new RegExp(`${name} is isolated by an operator[^]*One more failure`), ".verdict");
+      await browser.press(new RegExp(`^Actions for ${name}$`));
+      await browser.press(/^Reinstate…$/, "dialog");
+      await browser.press(new RegExp(`^Reinstate ${name}$`), "dialog");
+      await browser.sees(/tolerates the failure of one/, ".verdict");
+    });
+
+    test("shows no verdict in the title of a background tab, which does not poll", async () => {
+      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      await browser.sees(/^m1 · Quorate$/, "title");
+      await browser.evaluate('void Object.defineProperty(document, "hidden", { value: true })');
+      await browser.sees(/^\? m1 · Quorate$/, "title");
+      await browser.open("about:blank");
+    });
+
+    test("says that its own member is gone, and where the others are", async () => {
+      const [first, second] = cluster.members;
+      assert.ok(first !== undefined && second !== undefined);
+      await browser.open(`${first.clientUrl}/dashboard`);
+      await browser.sees(/tolerates the failure of one/, ".verdict");
+      await cluster.signal(first, "SIGKILL");
+      await browser.sees(/m1 does not answer\s+No response for/, ".lost");
+      assert.doesNotMatch(await browser.text("main"), /All is well|tolerates|finds nothing/);
+      await browser.press(/^m2$/, ".lost");
+      await browser.sees(/as m2 sees it/, "header");
+      await browser.sees(/m1 does not respond/, ".verdict");
+      await cluster.startMember(first);
+    });
+  });
+
+  test("shows a link that works in one direction", async (context) => {
+    const dir = scratch(context);
+    const names = ["a", "b", "c"];
+    const ports = await freePorts(9);
+    const [clients, real, known] = [ports.slice(0, 3), ports.slice(3, 6), ports.slice(6)];
+    const urlOf = (port: number | undefined): string => `http://127.0.0.1:${port}`;
+    const ways = await Promise.all(known.map((port, at) => openWay(context, port, real[at] ?? 0)));
+    const cluster = names.map((name, at) => `${name}=${urlOf(known[at])}`).join(",");
+    const members = names.map((name, at) =>
+      quorate(context, [
+        ...["serve", "--name", name, "--data-dir", join(dir, name), "--initial-cluster", cluster],
+        ...["--listen-client-urls", urlOf(clients[at]), "--advertise-client-urls", urlOf(clients[at])],
+        ...["--listen-peer-urls", urlOf(real[at]), "--initial-advertise-peer-urls", urlOf(known[at])],
+      ]),
+    );
+    await Promise.all(members.map((member) => member.line(/ready to serve client requests/)));
+    await browser.open(`${urlOf(clients[0])}/dashboard`);
+    const [, leader = ""] =
+      /(\w) is the leader/.exec(
+        await browser.sees(/\w is the leader[^]*tolerates the failure of one/, ".verdict"),
+      ) ?? [];
+    const at = names.findIndex((name) => name !== leader);
+    const deaf = names[at] ?? "";
+    await browser.open(`${urlOf(clients[at])}/dashboard`);
+    await browser.sees(/tolerates the failure of one/, ".verdict");
+    // Nobody gets through to it, and it gets through to everybody.
+    ways[at]?.();
+    const pattern = new RegExp(
+      `${deaf} receives nothing from ${leader}, but ${leader} receives from ${deaf}: the link works in one direction`,
+    );
+    await browser.sees(pattern, ".verdict");
+    const label = `${leader} to ${deaf}: no message for`;
+    assert.equal(
+      await browser.evaluate(`document.querySelector(\`.links td[aria-label^="${label}"]\`)?.textContent`),
+      "✕",
+    );
+  });
+
+  test("shows nothing before somebody has logged in, and then what that user may", async (context) => {
+    const dir = scratch(context);
+    const [client = 0, peer = 0] = await freePorts(2);
+    const [url, peerUrl] = [`http://127.0.0.1:${client}`, `http://127.0.0.1:${peer}`];
+    await serveHere(context, [
+      ...["--name", "alone", "--data-dir", join(dir, "alone")],
+      ...["--listen-client-urls", url, "--advertise-client-urls", url],
+      ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl],
+      ...cheapPasswords,
+    ]);
+    await post(url, "/v3/auth/user/add", { name: "root", password: "secret" });
+    await post(url, "/v3/auth/role/add", { name: "root" });
+    await post(url, "/v3/auth/user/grant", { user: "root", role: "root" });
+    await post(url, "/v3/auth/user/add", { name: "guest", password: "guest" });
+    await post(url, "/v3/auth/enable", {});
+    await browser.open(`${url}/dashboard`);
+    assert.doesNotMatch(await browser.sees(/Log in/), /alone/);
+    const logIn = async (name: string, password: string): Promise<void> => {
+      await browser.type("[name=name]", name);
+      await browser.type("[name=password]", password);
+      await browser.press(/^Log in$/);
+    };
+    await logIn("root", "wrong");
+    await browser.sees(/authentication failed/, ".login");
+    await logIn("root", "secret");
+    await browser.sees(/alone[^]*Actions…/, ".members");
+    await browser.press(/Log out root/);
+    await browser.sees(/Log in/, "main");
+    await logIn("guest", "guest");
+    assert.doesNotMatch(await browser.sees(/alone/, ".members"), /Actions…/);
+    await browser.press(/^Keys$/);
+    await browser.sees(/permission denied/, ".keys");
+  });
+});
