@@ -19,7 +19,7 @@ const layer = (imports: readonly string[], rules: Partial<Layer> = {}): Layer =>
   isPure: false,
   isSeamed: false,
   ...rules,
-  imports,
+  imports: ["foundation", ...imports],
 });
 
 const everythingBelowCli = [
@@ -52,8 +52,9 @@ const everythingBelowCli = [
 
 /** The house. A package that is not in it is a finding. */
 export const house: ReadonlyMap<string, Layer> = new Map([
+  ["foundation", { ...layer([], { isPure: true }), imports: [] }],
   ["bytes", layer([], { isPure: true, isSeamed: true })],
-  ["raft", layer([], { isPure: true, isSeamed: true })],
+  ["raft", { ...layer([], { isPure: true, isSeamed: true }), imports: [] }],
   ["options", layer([])],
   ["testkit", layer([])],
   ["store", layer(["bytes"], { testImports: ["member"], isSeamed: true })],

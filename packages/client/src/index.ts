@@ -5,6 +5,7 @@
 export type { Auth } from "./administration/auth.ts";
 export type { Cluster } from "./administration/cluster.ts";
 export type { EndpointStatus, Maintenance } from "./administration/maintenance.ts";
+export { backOffMs, type Random } from "./backoff.ts";
 export type { CallOptions } from "./calls/caller.ts";
 export type {
   CallLimits,
@@ -28,7 +29,6 @@ export {
   type ClientErrorDetails,
   type Outcome,
 } from "./client-error.ts";
-export { backOffMs, type Clock, pause, type Random, systemClock } from "./clock.ts";
 export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";
 export type { Hold } from "./coordination/hold.ts";
@@ -48,6 +48,7 @@ export type { Singleton, SingletonOptions, SingletonTask } from "./coordination/
 export type { StandardSchema } from "./coordination/standard-schema.ts";
 // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
 export type { TurnOptions } from "./deprecated.ts";
+export { toClock } from "./former-clock.ts";
 export { KeyValue } from "./keys/key-value.ts";
 export type { CompactOptions, IterateOptions } from "./keys/kv.ts";
 export {

@@ -3,12 +3,14 @@
  */
 
 import { hostname } from "node:os";
+import type { Clock } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkInteger, checkText } from "./arguments.ts";
+import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
-import { type Clock, type Random, systemClock } from "./clock.ts";
+import { type FormerClock, toClock } from "./former-clock.ts";
 
 /** TLS certificates and server verification. Certificates and keys are PEM, as text or bytes. */
 export type TlsOptions = {
@@ -78,8 +80,8 @@ export type ClientOptions = {
   readonly coordination?: CoordinationOptions;
   /** Receives background events. Errors that it throws are ignored. */
   readonly onEvent?: (event: ClientEvent) => void;
-  /** Default: the system clock. */
-  readonly clock?: Clock;
+  /** Only schedules and rate limits read its wall clock. Default: the system clock. */
+  readonly clock?: Clock | FormerClock;
   /** Default: `Math.random`. */
   readonly random?: Random;
   /** Creates the connection to an endpoint, for simulation. Default: gRPC. */
@@ -150,7 +152,7 @@ export function resolveSettings(options: ClientOptions, defaultDial: Dial): Sett
     watchRequiresLeader: options.watchRequiresLeader ?? true,
     watchBufferEventsMax: positive("watchBufferEventsMax", options.watchBufferEventsMax ?? 10_000),
     watchBufferBytesMax: positive("watchBufferBytesMax", options.watchBufferBytesMax ?? 16 * 1024 * 1024),
-    clock: options.clock ?? systemClock,
+    clock: toClock(options.clock),
     random: options.random ?? Math.random,
     dial: dial === undefined ? defaultDial : ({ url }) => dial(url),
     coordination: resolveCoordination(options.coordination ?? {}),

@@ -116,7 +116,7 @@ suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 6
 
   test("an idle rate limit closes its watch, and follows resets again when it is used", async (context) => {
     const { endpoints } = await etcdFor(context);
-    const clock = Object.assign(new ManualClock(), { wallMs: (): number => clock.nowMs() });
+    const clock = Object.assign(new ManualClock(), { wallNow: (): number => clock.now() });
     const limiterFor = async () =>
       (await clientFor(context, { endpoints, clock })).rateLimit("api", { limit: 1, windowMs: 5_000 });
     const [limiter, other] = [await limiterFor(), await limiterFor()];

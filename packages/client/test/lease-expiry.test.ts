@@ -11,10 +11,10 @@ import { LeaseExpiry } from "../src/leases/lease-expiry.ts";
 function hold(ttlSeconds = 9): { clock: ManualClock; expiry: LeaseExpiry; told: string[] } {
   const clock = new ManualClock();
   const told: string[] = [];
-  const expiry = new LeaseExpiry(1n, ttlSeconds, clock.nowMs(), clock, {
-    onDue: () => told.push(`due ${clock.nowMs()}`),
-    onSilence: () => told.push(`silence ${clock.nowMs()}`),
-    onLost: () => told.push(`lost ${clock.nowMs()}`),
+  const expiry = new LeaseExpiry(1n, ttlSeconds, clock.now(), clock, {
+    onDue: () => told.push(`due ${clock.now()}`),
+    onSilence: () => told.push(`silence ${clock.now()}`),
+    onLost: () => told.push(`lost ${clock.now()}`),
   });
   return { clock, expiry, told };
 }

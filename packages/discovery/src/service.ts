@@ -2,7 +2,7 @@
  * A service as its callers use it: the list of instances, load balancing, and calls with failover.
  */
 
-import { pause } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import { type CallOptions, ServiceCaller, type Work } from "./calling/caller.ts";
 import { type Balance, Chooser } from "./calling/chooser.ts";
 import { callOptionsOf, type FetchOptions, sendHttp } from "./calling/http-call.ts";
@@ -57,7 +57,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     list.subscribe(async (instances) => {
       const lastPickMs = this.chooser.update(instances);
       // A call to a recently picked instance may still be connecting, which takes at most this long.
-      const waitMs = lastPickMs + dialTimeoutMs - clock.nowMs();
+      const waitMs = lastPickMs + dialTimeoutMs - clock.now();
       if (waitMs > 0) await pause(clock, waitMs, ended);
     });
   }

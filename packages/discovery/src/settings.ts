@@ -8,12 +8,12 @@ import {
   type Client,
   type ClientEvent,
   type ClientOptions,
-  type Clock,
   clientOptionNames,
   createClient,
   type Random,
-  systemClock,
+  toClock,
 } from "@quorate/client";
+import type { Clock } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/options";
 
 /** `ap`: available on every side of a partition. `cp`: consistent; changes need a quorum. */
@@ -77,9 +77,6 @@ export type Context = {
   readonly hear: (listener: (event: DiscoveryEvent) => void) => () => void;
 };
 
-/** The longest delay of a Node timer; a longer one fires immediately. */
-export const timerMsMax = 2 ** 31 - 1;
-
 /** A connection to a member takes no longer where members can be reached. */
 const dialTimeoutMs = 1_000;
 const requestTimeoutMs = 5_000;
@@ -102,7 +99,8 @@ export function makeContext(options: RegistryOptions): Context {
   } as const;
   warnOfUnknownOptions<RegistryOptions>("openRegistry", options, { ...clientOptionNames, ...ownNames });
   const { namespace = "default", mode = null, zone = "", name = `${hostname()}/${process.pid}` } = options;
-  const { cacheDir = cacheDirDefault(), clock = systemClock, random = Math.random, onEvent } = options;
+  const { cacheDir = cacheDirDefault(), random = Math.random, onEvent } = options;
+  const clock = toClock(options.clock);
   const { wallNow = Date.now } = options;
   const listeners = new Set<(event: DiscoveryEvent) => void>();
   const emit = (event: DiscoveryEvent): void => {

@@ -4,8 +4,9 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { ClientError, type Clock } from "@quorate/client";
+import { ClientError } from "@quorate/client";
 import { DeregisterRequest, RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import { freePort, until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
@@ -125,8 +126,8 @@ describe("an instance", () => {
     await proxy.start();
     let pausedMs = 0;
     const clock: Clock = {
-      nowMs: () => performance.now() + pausedMs,
-      after(delayMs, callback) {
+      now: () => performance.now() + pausedMs,
+      setTimer(callback, delayMs) {
         const timer = setTimeout(() => pausedMs === 0 && callback(), delayMs);
         return () => clearTimeout(timer);
       },

@@ -1,17 +1,11 @@
 /**
- * The member's clock: the links' Clock, plus scheduling for the next event-loop iteration.
+ * The member's clock: a Clock that can schedule work for the next event-loop iteration.
  */
 
-import type { Clock } from "@quorate/transport";
+import type { Clock } from "@quorate/foundation";
 
-/** The Clock seam of a member. */
-export type MemberClock = Clock & {
-  /**
-   * Calls back once, after the event loop has processed the I/O that is ready now, and never synchronously. This
-   * creates batches: all input that arrives until then is handled in the same iteration.
-   */
-  defer(callback: () => void): void;
-};
+/** The Clock seam of a member. It needs `defer` to batch all input that is ready into one event-loop iteration. */
+export type MemberClock = Clock & Required<Pick<Clock, "defer">>;
 
 /** The tasks that wait for an event-loop iteration of their own, by clock. */
 const queues = new WeakMap<MemberClock, (() => void)[]>();

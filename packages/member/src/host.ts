@@ -2,16 +2,10 @@
  * The Host seam: everything that a member takes from its machine. The simulator replaces it as a whole.
  */
 
+import type { WallClock } from "@quorate/foundation";
 import type { Random } from "@quorate/raft";
 import { type HostDisk, type LogStoreOptions, NodeDisk } from "@quorate/storage";
-import {
-  makeNodeClock,
-  nodeRandom,
-  nodeSockets,
-  nodeWallClock,
-  type Sockets,
-  type WallClock,
-} from "@quorate/transport";
+import { makeNodeClock, nodeRandom, nodeSockets, nodeWallClock, type Sockets } from "@quorate/transport";
 import type { MemberClock } from "./clock.ts";
 import type { ResolveName } from "./forming/discovery.ts";
 

@@ -6,9 +6,9 @@
  * when more than half of it is out of date.
  */
 
+import type { CancelTimer, Clock } from "@quorate/foundation";
 import { keyOf, packRecord, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
 import { type Disk, DiskError, type DiskFile, joinPath } from "@quorate/storage";
-import type { CancelTimer, Clock } from "@quorate/transport";
 import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
 
 /** Times in milliseconds. */

@@ -3,7 +3,7 @@
  * list without it, and responses that may be cached have expired.
  */
 
-import type { Clock } from "@quorate/transport";
+import type { Clock } from "@quorate/foundation";
 import type { Directory } from "./directory.ts";
 import { encodeMessage, fieldsOf } from "./peers/messages.ts";
 import { namespaceOf } from "./records/instance.ts";

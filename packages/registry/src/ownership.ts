@@ -5,8 +5,8 @@
  * its own member does not respond. Host-bound instances return to the member of their host.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 import { assignedCheckerOf, type Liveness } from "./peers/liveness.ts";
 import type { RecordStore } from "./record-store.ts";
 import { removalRetentionMs } from "./records/catalog.ts";

@@ -2,8 +2,8 @@
  * One member's part of the registry. A client that reaches it can register, send heartbeats and discover without any other member.
  */
 
+import type { CancelTimer } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { CancelTimer } from "@quorate/transport";
 import type { Directory } from "./directory.ts";
 import { DrainConfirmation } from "./drain-confirmation.ts";
 import type { RegistryEventSink } from "./event.ts";

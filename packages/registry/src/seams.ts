@@ -2,8 +2,8 @@
  * The registry's seams: a clock, the peer links, a health prober and a journal.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { NodeId, Random } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 import type { Check, Health, Instance, RegistryRecord } from "./records/instance.ts";
 
 /** The other members, and the links to them. */

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, test } from "node:test";
+import { systemClock } from "@quorate/foundation/system-clock";
 import {
   data,
   Http2Fixture,
@@ -19,7 +20,6 @@ import {
 import { Flag, FrameType, frame } from "@quorate/testkit/fixtures/rpc/raw-connection";
 import { BufferPool } from "../src/http2/frame-writer.ts";
 import { Http2Session } from "../src/http2/http2-session.ts";
-import { nodeRpcClock } from "../src/rpc-clock.ts";
 
 const windowUpdate = (streamId: number, bytes: number): Buffer =>
   frame(FrameType.windowUpdate, 0, streamId, int32(bytes));
@@ -221,7 +221,7 @@ describe("what the server receives", () => {
 test("a slow client of nghttp2 gets everything, in order, with its own windows", async () => {
   const service = new TestService();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    const share = { clock: nodeRpcClock, limits: limitsDefault, pool: new BufferPool(), usual };
+    const share = { clock: systemClock, limits: limitsDefault, pool: new BufferPool(), usual };
     void new Http2Session(socket, share, service);
   });
   server.listen(0, "127.0.0.1");

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:http2";
 import { type AddressInfo, createServer } from "node:net";
 import { describe, test } from "node:test";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { limitsDefault, TestService, usual } from "@quorate/testkit/fixtures/rpc/http2-fixture";
 import fc from "fast-check";
 import { BufferPool } from "../src/http2/frame-writer.ts";
@@ -11,7 +12,6 @@ import { encodeBlock, type Field, HpackEncoder } from "../src/http2/hpack-encode
 import { Http2Error } from "../src/http2/http2-error.ts";
 import { Http2Session } from "../src/http2/http2-session.ts";
 import { decodeHuffman, huffmanBytesMax } from "../src/http2/huffman.ts";
-import { nodeRpcClock } from "../src/rpc-clock.ts";
 
 function decodeHex(decoder: HpackDecoder, hex: string): string[] {
   const bytes = Buffer.from(hex.replaceAll(" ", ""), "hex");
@@ -230,7 +230,7 @@ test("nghttp2 and we understand each other, field by field, over one connection"
   const service = new TestService();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     const limits = { ...limitsDefault, headerBytesMax: 65_536, streamsPerConnectionMax: 1000 };
-    void new Http2Session(socket, { clock: nodeRpcClock, limits, pool: new BufferPool(), usual }, service);
+    void new Http2Session(socket, { clock: systemClock, limits, pool: new BufferPool(), usual }, service);
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");

@@ -2,7 +2,8 @@
  * The machines on which workloads and operators run. The simulator implements this in virtual time, and the lab with real processes.
  */
 
-import type { ClientOptions, Clock } from "@quorate/client";
+import type { ClientOptions } from "@quorate/client";
+import type { Clock } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
 import type { RecordDamage } from "@quorate/sim";
 import type { StoreHost } from "@quorate/store-member/node";

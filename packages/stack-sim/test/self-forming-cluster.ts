@@ -57,7 +57,7 @@ export class SelfFormingCluster {
   }
 
   get nowMs(): number {
-    return this.testbed.clock.nowMs();
+    return this.testbed.clock.now();
   }
 
   /** The machines named by these letters. */
@@ -143,7 +143,7 @@ export class SelfFormingCluster {
   }
 
   sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => void this.testbed.clock.after(delayMs, resolve));
+    return new Promise((resolve) => void this.testbed.clock.setTimer(resolve, delayMs));
   }
 
   async until(holds: () => boolean, limitMs = 30_000): Promise<void> {
@@ -159,14 +159,14 @@ export class SelfFormingCluster {
   async run(scenario: (cluster: SelfFormingCluster) => Promise<void>): Promise<void> {
     const { time } = this.testbed.world;
     let outcome = null as { error?: unknown } | null;
-    this.testbed.clock.after(0, () => {
+    this.testbed.clock.setTimer(() => {
       scenario(this)
         .then(() => this.check())
         .then(
           () => (outcome = {}),
           (error: unknown) => (outcome = { error }),
         );
-    });
+    }, 0);
     try {
       await time.run(600_000_000, () => outcome !== null);
     } finally {

@@ -24,7 +24,6 @@ export {
 } from "./certificates/certificate-rejection.ts";
 export { type CertificateEnd, CredentialFiles, type Credentials } from "./certificates/credential-files.ts";
 export type { TlsOptions } from "./certificates/tls-identity.ts";
-export type { CancelTimer, Clock, WallClock } from "./clock.ts";
 export { RefusalCause, type RefusalCauseName, remedyOf } from "./connections/admission.ts";
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */
 export {

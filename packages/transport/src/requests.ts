@@ -3,8 +3,8 @@
  * Both transports share this code, so that requests complete and fail identically on both.
  */
 
+import type { CancelTimer, Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { CancelTimer, Clock } from "./clock.ts";
 import type { TransportHandlers } from "./transport.ts";
 import { TransportError } from "./transport-error.ts";
 import { type RequestPayload, type ResponsePayload, ResponseStatus, shorten } from "./wire/payload.ts";

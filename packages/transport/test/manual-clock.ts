@@ -2,7 +2,7 @@
  * A clock that stands still until a test advances it.
  */
 
-import type { CancelTimer, Clock } from "../src/clock.ts";
+import type { CancelTimer, Clock } from "@quorate/foundation";
 
 type Timer = { readonly dueMs: number; readonly order: number; readonly callback: () => void };
 

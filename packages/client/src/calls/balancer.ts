@@ -2,8 +2,8 @@
  * Endpoint selection: keeps one endpoint while it works, and fails over to one that is not known to be unhealthy.
  */
 
+import { backOffMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";
-import { backOffMs } from "../clock.ts";
 import type { Settings } from "../settings.ts";
 import type { Endpoint } from "./endpoint.ts";
 
@@ -31,7 +31,7 @@ export class Balancer {
    * if all are suspect, the one that has been so longest. Endpoints in `tried` come last.
    */
   pick(tried: ReadonlySet<Endpoint> = none): Endpoint {
-    const nowMs = this.settings.clock.nowMs();
+    const nowMs = this.settings.clock.now();
     const count = this.endpoints.length;
     let best = this.preferredIndex;
     let bestCost = Infinity;
@@ -67,7 +67,7 @@ export class Balancer {
   failed(endpoint: Endpoint, error: ClientError): void {
     endpoint.failures += 1;
     endpoint.suspectUntilMs =
-      this.settings.clock.nowMs() + suspectMsMin + backOffMs(endpoint.failures, this.settings.random);
+      this.settings.clock.now() + suspectMsMin + backOffMs(endpoint.failures, this.settings.random);
     if (endpoint.failures > 1) return;
     this.settings.emit({ type: "endpoint-failed", endpoint: endpoint.url, error });
   }

@@ -4,8 +4,9 @@
  */
 
 import { AuthenticateRequest, authService, type Method, registryService } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import type { Settings } from "../settings.ts";
 import { Balancer } from "./balancer.ts";
 import type { CallMetadata, DuplexStream } from "./connection.ts";
@@ -313,7 +314,7 @@ export class Caller {
     if (this.lifetime.aborted) throw closedError();
     const timeoutMs = options.timeoutMs ?? this.settings.requestTimeoutMs;
     return {
-      endMs: this.settings.clock.nowMs() + timeoutMs,
+      endMs: this.settings.clock.now() + timeoutMs,
       signal: options.signal ?? null,
       pinned: options.endpoint === undefined ? null : this.balancer.find(options.endpoint),
       mayRepeat: options.repeatable ?? isRepeatable(method, request),
@@ -333,7 +334,7 @@ export class Caller {
   }
 
   private leftMs(plan: Plan): number {
-    return plan.endMs - this.settings.clock.nowMs();
+    return plan.endMs - this.settings.clock.now();
   }
 
   /** Half of the remaining time, if another endpoint could be tried with the rest. */

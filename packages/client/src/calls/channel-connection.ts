@@ -4,8 +4,8 @@
  */
 
 import { decode, encode, type Method, RpcCode } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
-import type { Clock } from "../clock.ts";
 import type {
   CallLimits,
   CallMetadata,
@@ -173,7 +173,7 @@ export class ChannelConnection implements Connection {
   private connect(): Promise<string | null> {
     const { openChannel, clock } = this.options;
     const { promise, resolve } = Promise.withResolvers<string | null>();
-    const cancelTimer = clock.after(connectTimeoutMs, () => channel.close());
+    const cancelTimer = clock.setTimer(() => channel.close(), connectTimeoutMs);
     let isConnecting = true;
     const channel = openChannel({
       onReady: () => {
@@ -189,9 +189,9 @@ export class ChannelConnection implements Connection {
         if (!isConnecting) return;
         cancelTimer();
         resolve(reason);
-        clock.after(reconnectMs, () => {
+        clock.setTimer(() => {
           this.attempt = null;
-        });
+        }, reconnectMs);
       },
     });
     this.channels.add(channel);
@@ -201,8 +201,9 @@ export class ChannelConnection implements Connection {
   private start(path: string, metadata: CallMetadata, listener: CallListener): ChannelCall {
     if (this.channel?.acceptsCalls === true)
       return this.channel.start(path, Object.entries(metadata), listener);
-    const cancel = this.options.clock.after(0, () =>
-      listener.onStatus(RpcCode.unavailable, "No connection established"),
+    const cancel = this.options.clock.setTimer(
+      () => listener.onStatus(RpcCode.unavailable, "No connection established"),
+      0,
     );
     return { send: ignore, end: ignore, setPaused: ignore, cancel };
   }
@@ -262,7 +263,7 @@ export class ChannelConnection implements Connection {
     const abort = (): void => onEnd("canceled");
     const close = (): void => onEnd("closed");
     const cancelTimer = Number.isFinite(timeoutMs)
-      ? this.options.clock.after(timeoutMs, () => onEnd("timeout"))
+      ? this.options.clock.setTimer(() => onEnd("timeout"), timeoutMs)
       : ignore;
     if (signal?.aborted === true) queueMicrotask(abort);
     if (this.isClosed) queueMicrotask(close);

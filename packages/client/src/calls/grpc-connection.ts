@@ -15,8 +15,8 @@ import {
 } from "@grpc/grpc-js";
 import { normalizePem } from "@quorate/bytes";
 import { decode, type Method } from "@quorate/etcd-api";
+import { timerMsMax } from "@quorate/foundation";
 import { ClientError, closedError } from "../client-error.ts";
-import { timerMsMax } from "../clock.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
 import type {
   CallLimits,
@@ -58,7 +58,7 @@ class GrpcConnection implements Connection {
     this.address = address;
     this.settings = settings;
     this.client = createGrpcClient(address, settings);
-    this.createdAtMs = settings.clock.nowMs();
+    this.createdAtMs = settings.clock.now();
   }
 
   /**
@@ -66,7 +66,7 @@ class GrpcConnection implements Connection {
    * `canceled` or `closed`, all refused.
    */
   async ready({ timeoutMs, signal }: CallLimits): Promise<void> {
-    const endMs = this.settings.clock.nowMs() + timeoutMs;
+    const endMs = this.settings.clock.now() + timeoutMs;
     const firstClient = this.client;
     for (;;) {
       if (this.isClosed) throw closedError();
@@ -79,7 +79,7 @@ class GrpcConnection implements Connection {
         if (client !== this.client || (client === firstClient && this.redialAfter(error))) continue;
         throw error;
       }
-      const leftMs = endMs - this.settings.clock.nowMs();
+      const leftMs = endMs - this.settings.clock.now();
       if (leftMs <= 0) {
         const text = `no connection to ${this.url} within ${Math.round(timeoutMs)} ms`;
         const remedy = "check the address and the network";
@@ -118,7 +118,7 @@ class GrpcConnection implements Connection {
         },
       );
       const cancelTimer = Number.isFinite(timeoutMs)
-        ? this.settings.clock.after(timeoutMs, () => end(timeoutError(method, timeoutMs, this.url)))
+        ? this.settings.clock.setTimer(() => end(timeoutError(method, timeoutMs, this.url)), timeoutMs)
         : null;
       const abort = (): void => end(canceledError(signal, this.url, "unknown"));
       const close = (): void => end(closedDuringCall());
@@ -285,7 +285,7 @@ class GrpcConnection implements Connection {
    * refused connection costs the server nothing, so a new library client tries at once. Returns whether it does.
    */
   private redialAfter({ message }: ClientError): boolean {
-    const nowMs = this.settings.clock.nowMs();
+    const nowMs = this.settings.clock.now();
     if (this.isClosed || !message.includes("ECONNREFUSED") || nowMs - this.createdAtMs < redialEveryMs)
       return false;
     // Calls on a connection that is draining continue.
@@ -318,7 +318,7 @@ class GrpcConnection implements Connection {
           resolve(new ClientError("unavailable", message, { endpoint: this.url, remedy, isTransient: true }));
         },
       );
-      const cancelTimer = this.settings.clock.after(this.settings.dialTimeoutMs, () => cancelCall(probe));
+      const cancelTimer = this.settings.clock.setTimer(() => cancelCall(probe), this.settings.dialTimeoutMs);
     });
   }
 
@@ -334,7 +334,7 @@ class GrpcConnection implements Connection {
         signal?.removeEventListener("abort", finish);
         resolve();
       };
-      const cancelTimer = this.settings.clock.after(timeoutMs, finish);
+      const cancelTimer = this.settings.clock.setTimer(finish, timeoutMs);
       signal?.addEventListener("abort", finish);
       // No limit of the library's own, for that would be a timer that cannot be taken back.
       this.client.getChannel().watchConnectivityState(state, Infinity, finish);

@@ -6,8 +6,9 @@
  */
 
 import { type Method, maintenanceService, StatusRequest } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import type { Caller } from "./caller.ts";
 import type { Endpoint } from "./endpoint.ts";
 
@@ -127,7 +128,7 @@ export class StreamSession<Request extends object, Response extends object> {
       cancelTimer?.();
       this.ended.removeEventListener("abort", abort);
       // What served for a moment has served.
-      resolve({ forMs: sinceMs === null ? 0 : Math.max(1, clock.nowMs() - sinceMs), error });
+      resolve({ forMs: sinceMs === null ? 0 : Math.max(1, clock.now() - sinceMs), error });
     };
     const stream = endpoint.connection.open(
       this.method,
@@ -135,7 +136,7 @@ export class StreamSession<Request extends object, Response extends object> {
       {
         onMessage: (response: Response) => {
           if (sinceMs === null) {
-            sinceMs = clock.nowMs();
+            sinceMs = clock.now();
             cancelTimer?.();
             cancelTimer = null;
             this.caller.balancer.succeeded(endpoint);
@@ -156,8 +157,9 @@ export class StreamSession<Request extends object, Response extends object> {
       endpoint: endpoint.url,
       send: (request) => {
         if (sinceMs === null)
-          cancelTimer ??= clock.after(requestTimeoutMs, () =>
-            leave(`does not respond to ${this.method.name}`),
+          cancelTimer ??= clock.setTimer(
+            () => leave(`does not respond to ${this.method.name}`),
+            requestTimeoutMs,
           );
         stream.send(request);
       },

@@ -3,10 +3,11 @@
  */
 
 import { inspect } from "node:util";
+import { type Clock, pause } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
+import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { type Clock, pause, type Random } from "../clock.ts";
 import { LeaseHub } from "../leases/lease.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageOf } from "./errors.ts";
@@ -62,7 +63,7 @@ export class Coordinator {
 
   /** Milliseconds since 1970. */
   wallMs(): number {
-    return Math.floor(this.clock.wallMs?.() ?? Date.now());
+    return Math.floor(this.clock.wallNow?.() ?? Date.now());
   }
 
   /** The key of a primitive, without a final slash. Throws ClientError `invalid`, `closed`. */

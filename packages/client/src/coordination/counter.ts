@@ -2,9 +2,9 @@
  * A durable counter whose concurrent additions share one write.
  */
 
+import { pause } from "@quorate/foundation";
 import { checkInteger } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
-import { pause } from "../clock.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
@@ -105,7 +105,7 @@ export class Counter {
     const { clock, caller } = this.coordinator;
     do {
       // Even without a wait, this lets the additions of the same task join.
-      const waitMs = this.nextWriteMs - clock.nowMs();
+      const waitMs = this.nextWriteMs - clock.now();
       await (waitMs > 0 ? pause(clock, waitMs, caller.lifetime) : Promise.resolve());
       const additions = this.waiting;
       this.waiting = [];
@@ -123,7 +123,7 @@ export class Counter {
   private async write(additions: readonly Addition[]): Promise<void> {
     const { caller, clock, random, history } = this.coordinator;
     const { key } = this;
-    const endMs = clock.nowMs() + caller.settings.requestTimeoutMs;
+    const endMs = clock.now() + caller.settings.requestTimeoutMs;
     for (let conflicts = 0; ; conflicts++) {
       const { value, exists } = this.known;
       // An addition that would leave the safe range fails alone.
@@ -132,7 +132,7 @@ export class Counter {
         Number.isSafeInteger(total + amount) ? (total += amount) : null,
       );
       const unchanged = exists ? compare.value(key).equals(String(value)) : compare.missing(key);
-      const sentMs = clock.nowMs();
+      const sentMs = clock.now();
       const result = await beginTxn(caller)
         .if(unchanged)
         .do(op.put(key, String(total)))
@@ -141,8 +141,8 @@ export class Counter {
       if (result.succeeded) {
         this.known = { value: total, exists: true };
         // Without a pause longer than a write, the replica nearest to the leader would win every race.
-        const writeMs = Math.min(clock.nowMs() - sentMs, writeIntervalMsMax);
-        this.nextWriteMs = clock.nowMs() + Math.max(writeIntervalMs, writeMs * (1 + 2 * random()));
+        const writeMs = Math.min(clock.now() - sentMs, writeIntervalMsMax);
+        this.nextWriteMs = clock.now() + Math.max(writeIntervalMs, writeMs * (1 + 2 * random()));
         history.noteWrite(key, result.revision);
         for (const [index, addition] of additions.entries()) {
           const after = totals[index] ?? null;
@@ -158,7 +158,7 @@ export class Counter {
         return;
       }
       this.known = this.read(result.results[0]);
-      if (clock.nowMs() >= endMs)
+      if (clock.now() >= endMs)
         throw busyError(
           `${this.subject} is busy: other replicas have changed it ${conflicts + 1} times during one write`,
         );

@@ -50,7 +50,7 @@ export class EntryLeases {
     const { caller } = this;
     this.revoking++;
     for (let lease = this.unused.pop(); lease !== undefined; lease = this.unused.pop()) {
-      if (caller.settings.clock.nowMs() >= lease.endMs) continue;
+      if (caller.settings.clock.now() >= lease.endMs) continue;
       await revokeLease(caller, lease.id, {}).catch(() => undefined);
     }
     this.revoking--;

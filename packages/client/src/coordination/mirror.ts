@@ -5,9 +5,10 @@
  * a periodic linearizable read confirms the copy, and has it loaded again if the watch is stuck.
  */
 
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
@@ -97,7 +98,7 @@ export class Mirror {
         else if (condition()) finish(true);
       };
       const cancelTimer = Number.isFinite(timeoutMs)
-        ? this.coordinator.clock.after(timeoutMs, () => finish(false))
+        ? this.coordinator.clock.setTimer(() => finish(false), timeoutMs)
         : null;
       const forget = onAbort(signal, () => finish(false));
       this.waiters.add(check);
@@ -107,14 +108,14 @@ export class Mirror {
   /** Resolves when the copy has every change that was made before the call. Throws ClientError. */
   async sync(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const { clock } = this.coordinator;
-    const endMs = clock.nowMs() + timeoutMs;
+    const endMs = clock.now() + timeoutMs;
     await this.until(() => this.revision > 0 || this.error?.isTransient === false, timeoutMs, signal);
     let target = Number.POSITIVE_INFINITY;
     for (;;) {
       if (this.signal.aborted) throw closedError();
       if (signal?.aborted) throw canceledError(signal, null);
       if (this.revision >= target) return;
-      const leftMs = endMs - clock.nowMs();
+      const leftMs = endMs - clock.now();
       if (leftMs <= 0 || this.revision === 0)
         throw (
           this.error ??
@@ -179,7 +180,7 @@ export class Mirror {
 
   private async load(): Promise<void> {
     const { caller, clock } = this.coordinator;
-    const startMs = clock.nowMs();
+    const startMs = clock.now();
     const changes: KeyChange[] = [];
     const missing = new Map(this.entries);
     const to = prefixEnd(toBytes(this.prefix));
@@ -237,7 +238,7 @@ export class Mirror {
   /** Compares the copy with the store. Resolves to null if they are equal, and otherwise to the store's revision. */
   private async probe(timeoutMs: number, signal: AbortSignal | undefined): Promise<number | null> {
     const { revision, size, prefix, updates } = this;
-    const startMs = this.coordinator.clock.nowMs();
+    const startMs = this.coordinator.clock.now();
     // No key was written since, and none is missing.
     const result = await beginTxn(this.coordinator.caller)
       .if(compare.modRevision({ prefix }).lessThan(revision + 1))

@@ -8,10 +8,10 @@
  */
 
 import { createHash } from "node:crypto";
+import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkInteger } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
-import { pause } from "../clock.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
@@ -155,7 +155,7 @@ export class RateLimiter {
     if (this.waitingCount >= waitingMax)
       throw busyError(`${this.subject} is busy: ${waitingMax} requests are waiting for the store`);
     const result = Promise.withResolvers<RateLimitResult>();
-    bucket.waiting.push({ cost, endMs: this.coordinator.clock.nowMs() + this.timeoutMs, result });
+    bucket.waiting.push({ cost, endMs: this.coordinator.clock.now() + this.timeoutMs, result });
     this.waitingCount++;
     this.hungry.add(bucket);
     if (!this.isRefilling) void this.refillAll();
@@ -239,7 +239,7 @@ export class RateLimiter {
     // Lets the requests of the same task join.
     await Promise.resolve();
     for (let writes = 0; this.hungry.size > 0; writes++) {
-      this.writeStartMs = this.coordinator.clock.nowMs();
+      this.writeStartMs = this.coordinator.clock.now();
       // The requests of the first write are no older than it, and get its error.
       if (writes === 1) this.expireRequests();
       const buckets: Bucket[] = [];
@@ -268,7 +268,7 @@ export class RateLimiter {
 
   private async refill(buckets: readonly Bucket[]): Promise<void> {
     const { caller, clock, history } = this.coordinator;
-    const endMs = clock.nowMs() + this.timeoutMs;
+    const endMs = clock.now() + this.timeoutMs;
     const lease = await this.leaseFor(
       Math.max(...buckets.map(({ startMs }) => startMs)),
       buckets.length,
@@ -292,7 +292,7 @@ export class RateLimiter {
     // If a response is lost, the repetition finds the permits taken: they are stranded, and never used twice.
     const result = await beginTxn(caller)
       .do(...takes)
-      .commit({ timeoutMs: Math.max(1, endMs - clock.nowMs()), repeatable: true });
+      .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true });
     if (!result.succeeded) throw new ClientError("internal", "an unconditional transaction did not succeed");
     for (const [index, { bucket, permits }] of plans.entries()) {
       const take = result.results[index];
@@ -332,7 +332,7 @@ export class RateLimiter {
     this.hungry.delete(previous);
     const current = this.bucketOf(previous.key);
     const bucket = current.startMs === previous.startMs ? previous : current;
-    const nowMs = this.coordinator.clock.nowMs();
+    const nowMs = this.coordinator.clock.now();
     for (const request of requests) {
       const decision = bucket.waiting.length === 0 ? this.decide(bucket, request.cost) : null;
       if (decision === null && nowMs < request.endMs) {
@@ -350,8 +350,8 @@ export class RateLimiter {
   /** Regularly fails the requests that have waited for `timeoutMs` behind other writes. */
   private expireRequests(): void {
     const { clock } = this.coordinator;
-    this.cancelExpiry = clock.after(this.timeoutMs / expiryChecks, () => {
-      const nowMs = clock.nowMs();
+    this.cancelExpiry = clock.setTimer(() => {
+      const nowMs = clock.now();
       const text = `no decision within ${this.timeoutMs} ms`;
       // A write that has only just begun says nothing about the cluster.
       const error =
@@ -367,7 +367,7 @@ export class RateLimiter {
         if (bucket.waiting.length === 0) this.hungry.delete(bucket);
       }
       this.expireRequests();
-    });
+    }, this.timeoutMs / expiryChecks);
   }
 
   private failAll(error: ClientError): void {
@@ -384,7 +384,7 @@ export class RateLimiter {
   /** A lease that outlives the window. Short windows share one. */
   private async leaseFor(startMs: number, writes: number, timeoutMs: number): Promise<bigint> {
     const { coordinator } = this;
-    const nowMs = coordinator.clock.nowMs();
+    const nowMs = coordinator.clock.now();
     // The leader's clock may run 5 % faster.
     const neededMs = 1.05 * Math.max(0, startMs + this.windowMs - coordinator.wallMs()) + clockSkewMsMax;
     if (

@@ -141,7 +141,7 @@ export class Semaphore {
       leave();
     };
     try {
-      const wait = { weight, waitMs, endMs: coordinator.clock.nowMs() + waitMs, signal: canceled.signal };
+      const wait = { weight, waitMs, endMs: coordinator.clock.now() + waitMs, signal: canceled.signal };
       let granted: Granted | null = null;
       while (granted === null) granted = await this.attempt(queue, wait);
       const permit = this.permitOf(queue, granted, wait, finish);
@@ -163,7 +163,7 @@ export class Semaphore {
     signal.throwIfAborted();
     const timeoutMs = Math.min(
       caller.settings.requestTimeoutMs,
-      Math.max(callTimeoutMsMin, endMs - clock.nowMs()),
+      Math.max(callTimeoutMsMin, endMs - clock.now()),
     );
     const lease = await leases.grant({ ttlSeconds: this.ttlSeconds, timeoutMs, signal });
     let granted: Granted | null = null;
@@ -196,13 +196,13 @@ export class Semaphore {
     const isDecided = (): boolean =>
       mirror.revision >= fencingToken && (isGone() || queue.isGranted(fencingToken));
     const signal = AbortSignal.any([wait.signal, lease.signal]);
-    const leftMs = Math.max(0, wait.endMs - this.coordinator.clock.nowMs());
+    const leftMs = Math.max(0, wait.endMs - this.coordinator.clock.now());
     await mirror.until(() => isDecided() || mirror.error?.code === "permission-denied", leftMs, signal);
     if (!isDecided() && !signal.aborted) await mirror.sync(callTimeoutMsMin, wait.signal);
     wait.signal.throwIfAborted();
     if (mirror.signal.aborted) throw closedError();
     if (isDecided() && !isGone() && lease.isHeld()) return true;
-    if (this.coordinator.clock.nowMs() < wait.endMs || !lease.isHeld()) return false;
+    if (this.coordinator.clock.now() < wait.endMs || !lease.isHeld()) return false;
     const permits = wait.weight === 1 ? "a permit" : `${wait.weight} permits`;
     throw busyError(
       `${this.subject} is busy: ${permits} of ${this.limit} did not become free within ${wait.waitMs} ms`,

@@ -2,10 +2,11 @@
  * A map that every replica reads from its own memory.
  */
 
+import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
+import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
@@ -268,7 +269,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   ): Promise<{ revision: number | null; value: Value | undefined }> {
     const { caller, clock, random } = this.coordinator;
     const { requestTimeoutMs } = caller.settings;
-    const endMs = clock.nowMs() + requestTimeoutMs;
+    const endMs = clock.now() + requestTimeoutMs;
     let current = await get(caller, storeKey, {});
     for (let conflicts = 0; ; conflicts++) {
       const input = await change(await this.decode(key, current).catch(() => undefined));
@@ -285,7 +286,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
       };
       const result = await (next === null ? replace(null) : this.withLease(key, options, replace));
       if (result.succeeded) return { revision: result.revision, value: next?.value };
-      if (clock.nowMs() >= endMs)
+      if (clock.now() >= endMs)
         throw busyError(
           `${this.subject} is busy: other replicas have changed "${key}" ${conflicts + 1} times during one update`,
         );
@@ -306,7 +307,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
     for (let attempt = 1; attempt <= leaseAttemptsMax; attempt++) {
       try {
-        const endMs = this.coordinator.clock.nowMs() + ttlSeconds * 1_000;
+        const endMs = this.coordinator.clock.now() + ttlSeconds * 1_000;
         const id = await grantExpiringLease(this.coordinator.caller, ttlSeconds, {});
         const { revision } = this.mirror;
         const result = await write(id);
@@ -392,13 +393,13 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private freshMs(): number {
     return this.mirror.signal.aborted
       ? 0
-      : this.mirror.confirmedMs + this.staleAfterMs - this.coordinator.clock.nowMs();
+      : this.mirror.confirmedMs + this.staleAfterMs - this.coordinator.clock.now();
   }
 
   private checkStaleness(): void {
     this.cancelTimer();
     const freshMs = this.freshMs();
-    if (freshMs > 0) this.cancelTimer = this.coordinator.clock.after(freshMs, () => this.checkStaleness());
+    if (freshMs > 0) this.cancelTimer = this.coordinator.clock.setTimer(() => this.checkStaleness(), freshMs);
     if (this.wasStale === freshMs <= 0) return;
     this.wasStale = freshMs <= 0;
     if (!this.mirror.signal.aborted) this.emit(this.staleListeners, this.wasStale);

@@ -2,10 +2,11 @@
  * A task that runs on one replica at a time.
  */
 
+import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkFunction, checkInteger } from "../arguments.ts";
+import { backOffMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import { acquireFirstPosition, type QueuePosition } from "../locks/queue.ts";
 import {
   type Coordinator,
@@ -99,9 +100,9 @@ export class Singleton implements AsyncDisposable {
     while (!signal.aborted) {
       const position = await this.acquire(signal);
       if (position === null) return;
-      const startMs = clock.nowMs();
+      const startMs = clock.now();
       const hasFailed = await this.serve(position, signal);
-      if (!hasFailed || clock.nowMs() - startMs > restartDelayMsMax) taskFailures = 0;
+      if (!hasFailed || clock.now() - startMs > restartDelayMsMax) taskFailures = 0;
       if (!hasFailed) continue;
       const { restartDelayMs } = this.settings;
       const delayMs = Math.min(

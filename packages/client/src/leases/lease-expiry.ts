@@ -6,8 +6,8 @@
  * revive it.
  */
 
+import type { Clock } from "@quorate/foundation";
 import { ClientError } from "../client-error.ts";
-import type { Clock } from "../clock.ts";
 
 /** The callbacks of a {@link LeaseExpiry}. */
 export type LeaseExpiryListener = {
@@ -65,7 +65,7 @@ export class LeaseExpiry {
   /** Milliseconds until the lease may expire, by the clock alone. */
   remainingMs(): number {
     if (this.signal.aborted) return 0;
-    const leftMs = this.heldSinceMs + this.ttlMs - this.clock.nowMs();
+    const leftMs = this.heldSinceMs + this.ttlMs - this.clock.now();
     if (leftMs > 0) return leftMs;
     this.lose("its time to live has passed without a response");
     return 0;
@@ -73,7 +73,7 @@ export class LeaseExpiry {
 
   /** A renewal is about to be sent. */
   sent(): void {
-    this.sentMs = this.clock.nowMs();
+    this.sentMs = this.clock.now();
     this.arm();
   }
 
@@ -117,13 +117,13 @@ export class LeaseExpiry {
     const times = [this.heldSinceMs + this.ttlMs];
     if (!this.isDue) times.push(this.heldSinceMs + this.ttlMs / 3);
     if (this.sentMs !== null) times.push(this.sentMs + this.patienceMs());
-    const delayMs = Math.max(0, Math.min(...times) - this.clock.nowMs());
-    this.cancelTimer = this.clock.after(delayMs, () => this.tick());
+    const delayMs = Math.max(0, Math.min(...times) - this.clock.now());
+    this.cancelTimer = this.clock.setTimer(() => this.tick(), delayMs);
   }
 
   private tick(): void {
     if (this.remainingMs() <= 0) return;
-    const nowMs = this.clock.nowMs();
+    const nowMs = this.clock.now();
     const isSilent = this.sentMs !== null && nowMs >= this.sentMs + this.patienceMs();
     if (isSilent) this.sentMs = null;
     const isDue = !this.isDue && nowMs >= this.heldSinceMs + this.ttlMs / 3;

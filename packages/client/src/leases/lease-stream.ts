@@ -4,12 +4,13 @@
  */
 
 import { LeaseKeepAliveRequest, type LeaseKeepAliveResponse, leaseService } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import { type Caller, callMetadata } from "../calls/caller.ts";
 import type { OpenStream } from "../calls/connection.ts";
 import type { Endpoint } from "../calls/endpoint.ts";
 import { conceal } from "../calls/token.ts";
 import { ClientError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import type { LeaseExpiry } from "./lease-expiry.ts";
 
 type Open = { readonly endpoint: Endpoint; readonly stream: OpenStream<LeaseKeepAliveRequest> };

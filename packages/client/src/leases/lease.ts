@@ -3,9 +3,10 @@
  */
 
 import { LeaseGrantRequest, LeaseRevokeRequest, leaseService } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
 
@@ -101,14 +102,14 @@ export class LeaseHub {
   /** Grants a lease and keeps it alive. */
   async grant(options: LeaseOptions): Promise<Lease> {
     const { clock } = this.caller.settings;
-    let sentMs = clock.nowMs();
+    let sentMs = clock.now();
     const request = LeaseGrantRequest.create({ ttl: options.ttlSeconds, id: options.id ?? 0n });
     const { id, ttl, error } = await this.caller.unary(leaseService.methods.leaseGrant, request, {
       ...options,
       // A grant whose response is lost leaves a lease without keys, which simply expires.
       repeatable: options.repeatable ?? options.id === undefined,
       onSend: () => {
-        sentMs = clock.nowMs();
+        sentMs = clock.now();
       },
     });
     if (error !== "") throw new ClientError("internal", error, { serverText: error });

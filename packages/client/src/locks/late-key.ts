@@ -6,8 +6,9 @@
  * a deleted key leaves nothing to compare with.
  */
 
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
-import { backOffMs, pause } from "../clock.ts";
 import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";

@@ -8,10 +8,11 @@
 
 import { joinBytes } from "@quorate/bytes";
 import type { Compare } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import { get } from "../keys/kv.ts";
 import { type Operation, op } from "../keys/operation.ts";
 import { type Bytes, toBytes } from "../keys/selection.ts";
@@ -239,7 +240,7 @@ class Wait {
     this.options = options;
     const { waitMs, signal } = options;
     const hasLimit = waitMs !== undefined && waitMs > 0 && Number.isFinite(waitMs);
-    this.cancelTimer = hasLimit ? caller.settings.clock.after(waitMs, () => this.late.abort()) : () => {};
+    this.cancelTimer = hasLimit ? caller.settings.clock.setTimer(() => this.late.abort(), waitMs) : () => {};
     const signals = [this.late.signal, closing, caller.lifetime];
     this.signal = AbortSignal.any(signal === undefined ? signals : [...signals, signal]);
   }

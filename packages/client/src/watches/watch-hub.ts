@@ -3,12 +3,13 @@
  */
 
 import type { WatchResponse } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
+import { backOffMs } from "../backoff.ts";
 import { type Caller, callMetadata } from "../calls/caller.ts";
 import type { Endpoint } from "../calls/endpoint.ts";
 import { statusError } from "../calls/status.ts";
 import { conceal } from "../calls/token.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
-import { backOffMs, pause } from "../clock.ts";
 import { type RawWatch, Subscription, type WatchOptions } from "./subscription.ts";
 import { reportsProgressInOrder, WatchStream, type WatchStreamOwner } from "./watch-stream.ts";
 

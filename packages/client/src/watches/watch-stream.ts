@@ -18,10 +18,10 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import type { CallMetadata, OpenStream } from "../calls/connection.ts";
 import { type Endpoint, encodeToBuffer } from "../calls/endpoint.ts";
 import { ClientError } from "../client-error.ts";
-import type { Clock } from "../clock.ts";
 import { revisionOf } from "../keys/operation.ts";
 import type { Settings } from "../settings.ts";
 import { allWatchesId, Subscription } from "./subscription.ts";
@@ -247,13 +247,13 @@ export class WatchStream {
   }
 
   private startTimer(): void {
-    this.cancelTimer ??= this.clock.after(this.confirmTimeoutMs, () => {
+    this.cancelTimer ??= this.clock.setTimer(() => {
       this.cancelTimer = null;
       this.close();
       const text = `${this.endpoint.url} does not confirm a watch`;
       const details = { endpoint: this.endpoint.url, isTransient: true };
       this.owner.onEnd(new ClientError("timeout", text, details));
-    });
+    }, this.confirmTimeoutMs);
   }
 
   private stopTimer(): void {

@@ -8,20 +8,14 @@
  * outlasts an election.
  */
 
-import {
-  ClientError,
-  type Clock,
-  pause,
-  type Random,
-  type SessionStream,
-  type StreamSession,
-} from "@quorate/client";
+import { ClientError, type Random, type SessionStream, type StreamSession } from "@quorate/client";
 import {
   type RegisteredInstance,
   ReportRequest,
   type ReportResponse,
   registryService,
 } from "@quorate/etcd-api";
+import { type Clock, pause } from "@quorate/foundation";
 import type { Health } from "@quorate/registry";
 import type { Context } from "../settings.ts";
 import type { Application, Incarnation } from "./backend.ts";
@@ -249,7 +243,7 @@ class ReportedIncarnation implements Incarnation {
   /** Reports, if there is a member to report to. */
   beat(): void {
     if (this.isOver()) return;
-    const nowMs = this.clock.nowMs();
+    const nowMs = this.clock.now();
     const answers = this.heartbeats.send(this, this.status, this.output);
     if (answers > 0) this.misses += 1;
     for (let at = 0; at < answers; at++) this.sentMs.push(nowMs);
@@ -281,7 +275,7 @@ class ReportedIncarnation implements Incarnation {
     } else if (verdict === "unknown-instance" && this.strangers + 1 < missesMax) {
       // The registration may not have reached this member yet.
       this.strangers += 1;
-      this.dueMs = this.clock.nowMs() + this.patienceMs;
+      this.dueMs = this.clock.now() + this.patienceMs;
     } else {
       this.lose(`${this.id} is gone from the registry`);
       return;
@@ -292,7 +286,7 @@ class ReportedIncarnation implements Incarnation {
   /** Whether the incarnation may have expired. Reads the clock, because timers do not run while a process is paused. */
   private isOver(): boolean {
     if (this.signal.aborted) return true;
-    if (this.clock.nowMs() < this.heldSinceMs + this.holdMs) return false;
+    if (this.clock.now() < this.heldSinceMs + this.holdMs) return false;
     this.lose(
       `${this.id} may be gone from the registry: no report was acknowledged for ${Math.round(this.holdMs)} ms`,
     );
@@ -314,8 +308,8 @@ class ReportedIncarnation implements Incarnation {
     this.cancelTimer();
     const lastSentMs = this.sentMs.at(-1);
     const nextMs = lastSentMs === undefined ? this.dueMs : lastSentMs + this.patienceMs;
-    const waitMs = Math.min(nextMs, this.heldSinceMs + this.holdMs) - this.clock.nowMs();
-    this.cancelTimer = this.clock.after(Math.max(0, waitMs), () => this.tick());
+    const waitMs = Math.min(nextMs, this.heldSinceMs + this.holdMs) - this.clock.now();
+    this.cancelTimer = this.clock.setTimer(() => this.tick(), Math.max(0, waitMs));
   }
 
   private tick(): void {

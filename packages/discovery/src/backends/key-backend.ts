@@ -3,7 +3,8 @@
  * resolver finds instances registered here, and this backend finds those written for that resolver.
  */
 
-import { ClientError, compare, type KeyValue, op, pause, type WatchBatch } from "@quorate/client";
+import { ClientError, compare, type KeyValue, op, type WatchBatch } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import {
   encodeEndpoint,
   type Health,

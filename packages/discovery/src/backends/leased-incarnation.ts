@@ -2,7 +2,8 @@
  * One incarnation of an instance on etcd: a key on a lease, which the client renews.
  */
 
-import { ClientError, type Lease, pause, type WatchBatch } from "@quorate/client";
+import { ClientError, type Lease, type WatchBatch } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import type { Health } from "@quorate/registry";
 import type { Context } from "../settings.ts";
 import type { Incarnation } from "./backend.ts";
@@ -44,7 +45,7 @@ export class LeasedIncarnation implements Incarnation {
 
   get expiresAtMs(): number {
     const { lease, context } = this.deps;
-    if (lease.isHeld()) this.lastExpiryMs = context.clock.nowMs() + lease.remainingMs();
+    if (lease.isHeld()) this.lastExpiryMs = context.clock.now() + lease.remainingMs();
     return this.lastExpiryMs;
   }
 
@@ -80,7 +81,7 @@ export class LeasedIncarnation implements Incarnation {
   private async watchLease(): Promise<void> {
     const { id, lease, stopMs, context } = this.deps;
     const over = AbortSignal.any([this.signal, lease.signal]);
-    do await pause(context.clock, this.expiresAtMs - stopMs - context.clock.nowMs(), over);
+    do await pause(context.clock, this.expiresAtMs - stopMs - context.clock.now(), over);
     while (!over.aborted && lease.remainingMs() > stopMs);
     const late = new ClientError("lease-lost", `${id} may expire soon: its lease was not renewed in time`);
     await this.lose(lease.signal.aborted ? (lease.signal.reason as ClientError) : late);

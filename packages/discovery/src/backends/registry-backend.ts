@@ -42,7 +42,7 @@ export class RegistryBackend implements Backend {
     const { id } = application.registration;
     // Register at the member that receives the heartbeats, so that they never arrive before the registration.
     const place = await this.heartbeats.found(placeMs);
-    const sentMs = this.context.clock.nowMs();
+    const sentMs = this.context.clock.now();
     let response: RegisterResponse;
     try {
       response = await this.send(application, { newLife: true }, place.endpoint);

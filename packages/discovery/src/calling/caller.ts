@@ -4,9 +4,9 @@
  * Retries draw on a budget that calls replenish, so a failing service does not get twice the load of a healthy one.
  */
 
-import { ClientError, type Clock, pause, type Random } from "@quorate/client";
+import { ClientError, type Random } from "@quorate/client";
+import { type Clock, pause, timerMsMax } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
-import { timerMsMax } from "../settings.ts";
 import type { Chooser } from "./chooser.ts";
 import { wasNeverSent } from "./outcome.ts";
 import type { Target } from "./target.ts";
@@ -123,7 +123,7 @@ export class ServiceCaller {
         attempt.abort(reason);
       };
       const cancel = (): void => interrupt(signal?.reason);
-      const cancelTimer = this.deps.clock.after(Math.min(timeoutMs, timerMsMax), () => interrupt());
+      const cancelTimer = this.deps.clock.setTimer(() => interrupt(), Math.min(timeoutMs, timerMsMax));
       signal?.addEventListener("abort", cancel);
       try {
         const value = await Promise.race([

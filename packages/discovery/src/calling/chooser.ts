@@ -6,7 +6,8 @@
  * set, instances are chosen by weight or by pending calls.
  */
 
-import type { Clock, Random } from "@quorate/client";
+import type { Random } from "@quorate/client";
+import type { Clock } from "@quorate/foundation";
 import type { ServiceInstance } from "../instance.ts";
 import { Target } from "./target.ts";
 
@@ -78,7 +79,7 @@ export class Chooser {
 
   /** The next instance; those in `tried` only if there are no others. Null: none is offered. */
   pick(tried: ReadonlySet<Target> = new Set()): Target | null {
-    const nowMs = this.deps.clock.nowMs();
+    const nowMs = this.deps.clock.now();
     if (nowMs >= this.poolUntilMs) this.refill();
     const { near, far, nearShare } = this.pool;
     const isNear = nearShare >= 1 || this.deps.random() < nearShare;
@@ -105,7 +106,7 @@ export class Chooser {
   /** Called only by targets. */
   onEject(target: Target): void {
     const isNews = target.ejectedUntilMs === 0;
-    target.ejectedUntilMs = this.deps.clock.nowMs() + ejectionMs;
+    target.ejectedUntilMs = this.deps.clock.now() + ejectionMs;
     this.refill();
     if (isNews) this.deps.onEject(target.instance);
   }
@@ -132,7 +133,7 @@ export class Chooser {
   }
 
   private refill(): void {
-    const nowMs = this.deps.clock.nowMs();
+    const nowMs = this.deps.clock.now();
     const all = [...this.targets.values()];
     const isLeftOut = (target: Target): boolean => target.isOnTrial || target.ejectedUntilMs > nowMs;
     this.poolUntilMs = Math.min(

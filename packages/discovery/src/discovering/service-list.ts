@@ -5,7 +5,8 @@
  * is ignored, because that member may be partitioned.
  */
 
-import { ClientError, pause } from "@quorate/client";
+import { ClientError } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import type { Backend, Staleness } from "../backends/backend.ts";
 import type { ServiceInstance } from "../instance.ts";
 import type { Context } from "../settings.ts";
@@ -72,7 +73,7 @@ export class ServiceList {
   /** How stale the list may be, in milliseconds; Infinity if there is no list. */
   get ageMs(): number {
     if (this.source === "none") return Number.POSITIVE_INFINITY;
-    return this.isCurrent ? 0 : this.ageThenMs + this.context.clock.nowMs() - this.trueAtMs;
+    return this.isCurrent ? 0 : this.ageThenMs + this.context.clock.now() - this.trueAtMs;
   }
 
   /** Resolves when there is a list. Throws ClientError `unavailable` if there is none within that time. */
@@ -133,7 +134,7 @@ export class ServiceList {
     ]);
     if (kept === null || this.source !== "none" || this.ending.signal.aborted) return;
     this.source = "disk";
-    this.trueAtMs = this.context.clock.nowMs();
+    this.trueAtMs = this.context.clock.now();
     this.ageThenMs = kept.ageMs;
     this.context.emit({ type: "list-from-disk", service: this.service, ageMs: kept.ageMs });
     void this.show(kept.instances);
@@ -147,7 +148,7 @@ export class ServiceList {
   /** Before the list may become older than the world. */
   private noteTime(): void {
     if (!this.isCurrent) return;
-    this.trueAtMs = this.context.clock.nowMs();
+    this.trueAtMs = this.context.clock.now();
     this.ageThenMs = 0;
   }
 
@@ -177,7 +178,7 @@ export class ServiceList {
   private adopt(instances: readonly ServiceInstance[], standing: Staleness, confirm: () => void): void {
     this.doubted = null;
     this.source = "member";
-    this.trueAtMs = this.context.clock.nowMs();
+    this.trueAtMs = this.context.clock.now();
     this.ageThenMs = standing.ageMs;
     void this.show(instances).then(confirm);
     this.file?.write(instances).catch((error: unknown) => this.noteFile(error as Error));

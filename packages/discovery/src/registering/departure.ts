@@ -2,7 +2,7 @@
  * Graceful shutdown: drain the instances, finish running calls, then deregister.
  */
 
-import { type Clock, pause } from "@quorate/client";
+import { type Clock, pause } from "@quorate/foundation";
 import type { Registration } from "./registration.ts";
 
 /** Options of `leave` and `leaveOnSignal`. */

@@ -5,12 +5,13 @@
  * possible with a higher fence, indefinitely. `onLost` runs between the two so that exclusive work can stop.
  */
 
-import { backOffMs, ClientError, pause } from "@quorate/client";
+import { backOffMs, ClientError } from "@quorate/client";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
   RegistryCheck,
 } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
 import type { OptionNames } from "@quorate/options";
 import type { Health } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
@@ -166,7 +167,7 @@ export class Registration implements AsyncDisposable {
   get expiresInMs(): number {
     return this.incarnation === null
       ? 0
-      : Math.max(0, this.incarnation.expiresAtMs - this.context.clock.nowMs());
+      : Math.max(0, this.incarnation.expiresAtMs - this.context.clock.now());
   }
 
   /** The instance as the registry returned it at the latest registration; null before the first, and on etcd. */
@@ -180,7 +181,7 @@ export class Registration implements AsyncDisposable {
       void this.persist(null);
       return;
     }
-    const endMs = this.context.clock.nowMs() + (this.options.timeoutMs ?? firstMs);
+    const endMs = this.context.clock.now() + (this.options.timeoutMs ?? firstMs);
     for (let failures = 1; ; failures += 1) {
       try {
         const incarnation = await this.claim();
@@ -189,7 +190,7 @@ export class Registration implements AsyncDisposable {
       } catch (error) {
         const isWorthIt = error instanceof ClientError && (error.isTransient || error.code === "timeout");
         const waitMs = backOffMs(failures, this.context.random);
-        if (!isWorthIt || this.context.clock.nowMs() + waitMs > endMs) throw error;
+        if (!isWorthIt || this.context.clock.now() + waitMs > endMs) throw error;
         await pause(this.context.clock, waitMs, this.ending.signal);
       }
       if (this.ending.signal.aborted) throw new ClientError("closed", "the registry was closed");
@@ -277,11 +278,11 @@ export class Registration implements AsyncDisposable {
       if (ended.aborted) return;
       const error = incarnation.signal.reason as Error;
       // The work under a role has this time to stop, also if its successor is this process.
-      const stoppedAtMs = clock.nowMs() + (role === "" ? 0 : stopMs);
+      const stoppedAtMs = clock.now() + (role === "" ? 0 : stopMs);
       emit({ type: "registration-lost", id: this.id, error });
       await this.tell("onLost", () => this.options.onLost?.(error));
       await started;
-      await pause(clock, Math.max(stoppedAtMs - clock.nowMs(), this.ttlMs * returnShare * random()), ended);
+      await pause(clock, Math.max(stoppedAtMs - clock.now(), this.ttlMs * returnShare * random()), ended);
       incarnation = null;
     }
   }

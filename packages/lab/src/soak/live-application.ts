@@ -4,8 +4,9 @@
  */
 
 import type { Socket } from "node:net";
-import type { ClientOptions, Clock, Connection } from "@quorate/client";
+import type { ClientOptions, Connection } from "@quorate/client";
 import { dialGrpc } from "@quorate/client/grpc-dial";
+import type { Clock } from "@quorate/foundation";
 import { ProcessGate } from "@quorate/sim";
 import type { Application } from "@quorate/stack-sim";
 import type { StoreHost } from "@quorate/store-member/node";
@@ -38,8 +39,7 @@ export class LiveApplication implements Application {
       ...host,
       sockets: gatedSockets(host.sockets, this.gate),
       clock: {
-        now: () => clock.nowMs(),
-        setTimer: (callback, delayMs) => clock.after(delayMs, callback),
+        ...clock,
         defer: (callback) => host.clock.defer(() => this.gate.enter("turns", callback)),
       },
     };
@@ -84,8 +84,8 @@ export class LiveApplication implements Application {
 /** A clock whose timers pass through a gate, and are cancelled when it dies. */
 export function gatedClock(clock: StoreHost["clock"], gate: ProcessGate): Clock {
   return {
-    nowMs: () => clock.now(),
-    after(delayMs, callback) {
+    now: () => clock.now(),
+    setTimer(callback, delayMs) {
       if (!gate.isAlive) return () => undefined;
       let isCancelled = false;
       const cancel = clock.setTimer(() => {

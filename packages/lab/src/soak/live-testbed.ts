@@ -4,7 +4,7 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Clock } from "@quorate/client";
+import type { Clock } from "@quorate/foundation";
 import { memberName, ProcessGate, type RandomStream } from "@quorate/sim";
 import { founderFlags, type Recorder, type Testbed } from "@quorate/stack-sim";
 import { makeNodeStoreHost } from "@quorate/store-member/node";

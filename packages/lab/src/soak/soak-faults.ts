@@ -2,7 +2,8 @@
  * The faults of the soak test: one after another, each with random victims and a random length.
  */
 
-import { createClient, pause } from "@quorate/client";
+import { createClient } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import type { LinkFault, RandomStream } from "@quorate/sim";
 import { type Features, users } from "@quorate/stack-sim";
 import { orNull } from "../members/live-member.ts";

@@ -7,8 +7,8 @@
  * Correctness does not depend on this: messages may be delayed or lost anyway (Raft §5.1).
  */
 
+import type { Clock } from "@quorate/foundation";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 
 /** The longest delay of a notice. Entries that arrive within it count as following immediately. */
 const holdMs = 2;

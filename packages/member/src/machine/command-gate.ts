@@ -2,7 +2,7 @@
  * Holds back a member's commands for a moment, so that a migration can be tried on a state that does not change.
  */
 
-import type { CancelTimer } from "@quorate/transport";
+import type { CancelTimer } from "@quorate/foundation";
 import type { MemberClock } from "../clock.ts";
 import type { CallOptions } from "../member.ts";
 import { definiteError, type MemberError } from "../member-error.ts";

@@ -2,7 +2,7 @@
  * A clock that excludes this member's pauses, so that no instance expires because the member checking it was stalled.
  */
 
-import type { Clock } from "@quorate/transport";
+import type { Clock } from "@quorate/foundation";
 
 /** Accumulates time between readings. A gap of more than `gapMs` between two readings does not count. */
 export class AwakeTime {

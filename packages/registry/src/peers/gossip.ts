@@ -8,8 +8,8 @@
  * addition each peer is compared in rotation, so that no unforeseen cause leaves a lasting difference.
  */
 
+import type { CancelTimer, Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { CancelTimer, Clock } from "@quorate/transport";
 import type { RecordChange, RecordStore } from "../record-store.ts";
 import { isPast } from "../records/catalog.ts";
 import { bucketCount } from "../records/digest.ts";

@@ -3,8 +3,8 @@
  * batch per member.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 import type { RegistryLinks } from "../seams.ts";
 import { type Beat, type BeatVerdict, beatsPerMessageMax, encodeMessage, fieldsOf } from "./messages.ts";
 

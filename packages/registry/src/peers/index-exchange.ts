@@ -5,8 +5,8 @@
  * A peer that may have missed a message gets the whole table. While nothing changes, nothing is sent.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 import type { IndexTable } from "../index-table.ts";
 import type { RegistryLinks } from "../seams.ts";
 import { encodeMessage, type IndexesRequest, topicsPerMessageMax } from "./messages.ts";

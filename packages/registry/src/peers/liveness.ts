@@ -5,8 +5,8 @@
  * whether they hear it, because a broken link, even in one direction, does not mean that the member is down.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 import type { RegistryLinks } from "../seams.ts";
 import { encodeMessage, fieldsOf } from "./messages.ts";
 

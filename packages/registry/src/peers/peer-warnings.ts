@@ -2,8 +2,8 @@
  * Reports peers that need an operator: one that is heard but exchanges no records, and one whose clock is far ahead.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { Clock } from "@quorate/transport";
 import type { RegistryEventSink } from "../event.ts";
 import type { RegistryRecord } from "../records/instance.ts";
 import type { Liveness } from "./liveness.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { DecodeLimits } from "@quorate/etcd-api";
-import type { RpcClock } from "../rpc-clock.ts";
+import type { Clock } from "@quorate/foundation";
 import type { ByteBudget } from "./byte-budget.ts";
 import type { Decompress } from "./compression.ts";
 import type { Route } from "./router.ts";
@@ -39,7 +39,7 @@ export type MessageSource = {
 export type Steps<Result> = Generator<void, Result, void>;
 
 /** Runs such work, one step per event-loop iteration. */
-export async function runSteps<Result>(steps: Steps<Result>, clock: RpcClock): Promise<Result> {
+export async function runSteps<Result>(steps: Steps<Result>, clock: Required<Clock>): Promise<Result> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;

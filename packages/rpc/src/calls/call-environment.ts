@@ -3,7 +3,7 @@
  */
 
 import type { DecodeLimits } from "@quorate/etcd-api";
-import type { RpcClock } from "../rpc-clock.ts";
+import type { Clock } from "@quorate/foundation";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { ByteBudget } from "./byte-budget.ts";
 import type { CallContext } from "./call.ts";
@@ -36,7 +36,7 @@ export type CallGate = {
 
 /** The state that all calls of a server share. */
 export type CallEnvironment = {
-  readonly clock: RpcClock;
+  readonly clock: Required<Clock>;
   readonly gate: CallGate;
   readonly frameLimits: FrameLimits;
   readonly decodeLimits: DecodeLimits;

@@ -2,7 +2,7 @@
  * A server-streaming or bidirectional call.
  */
 
-import type { CancelTimer } from "../rpc-clock.ts";
+import type { CancelTimer } from "@quorate/foundation";
 import type { ResponseSink, SharedFrames } from "./call.ts";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";

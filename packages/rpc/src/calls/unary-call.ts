@@ -3,7 +3,7 @@
  * client's half-close.
  */
 
-import type { CancelTimer } from "../rpc-clock.ts";
+import type { CancelTimer } from "@quorate/foundation";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { TracedCall } from "./call-tracer.ts";

@@ -5,13 +5,13 @@
 
 import type { Socket } from "node:net";
 import { Readable, Writable } from "node:stream";
+import type { CancelTimer, Clock } from "@quorate/foundation";
 import type { ByteBudget } from "../calls/byte-budget.ts";
 import { WindowGate } from "../calls/window-gate.ts";
 import { encodeBlock, type Field } from "../http2/hpack-encoder.ts";
 import { ErrorCode } from "../http2/http2-error.ts";
 import type { Http2Stream } from "../http2/http2-stream.ts";
 import type { RequestHead } from "../http2/request-head.ts";
-import type { CancelTimer, RpcClock } from "../rpc-clock.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "./http-exchange.ts";
 
@@ -19,7 +19,12 @@ import type { HttpHandler, HttpRequest, HttpResponse } from "./http-exchange.ts"
 const waitingBytesMax = 65_536;
 
 /** Creates the handler of plain HTTP/2 streams. */
-export function servePlainWith(http: HttpHandler, limits: RpcLimits, budget: ByteBudget, clock: RpcClock) {
+export function servePlainWith(
+  http: HttpHandler,
+  limits: RpcLimits,
+  budget: ByteBudget,
+  clock: Required<Clock>,
+) {
   return (stream: Http2Stream, head: RequestHead, socket: Socket): void => {
     const gate = new WindowGate(stream, limits.streamWindowBytes, budget);
     const request = makeRequest(stream, head, socket, gate);
@@ -89,7 +94,7 @@ function headersOf(rawHeaders: readonly string[]): NodeJS.Dict<string> {
 
 class PlainResponse {
   readonly writable: Writable;
-  private readonly clock: RpcClock;
+  private readonly clock: Required<Clock>;
   private readonly stream: Http2Stream;
   /** False for HEAD requests. */
   private readonly hasBody: boolean;
@@ -98,7 +103,7 @@ class PlainResponse {
   private isHeadSent = false;
   private waiting: (() => void) | null = null;
 
-  constructor(stream: Http2Stream, method: string, clock: RpcClock) {
+  constructor(stream: Http2Stream, method: string, clock: Required<Clock>) {
     this.clock = clock;
     this.stream = stream;
     this.hasBody = method !== "HEAD";

@@ -7,8 +7,8 @@
  */
 
 import type { Duplex } from "node:stream";
+import type { CancelTimer, Clock } from "@quorate/foundation";
 import { TokenBucket } from "../rate-limit.ts";
-import type { CancelTimer, RpcClock } from "../rpc-clock.ts";
 import { FrameFlag, FrameType, SettingId, windowBytesDefault } from "./frame.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
 import { HeaderBlocks, unpad } from "./header-blocks.ts";
@@ -43,7 +43,7 @@ export class Http2Session implements FrameSink {
   /** When true, the client's frames are dropped. */
   isDeaf = false;
   private readonly socket: Duplex;
-  private readonly clock: RpcClock;
+  private readonly clock: Required<Clock>;
   private readonly limits: SessionLimits;
   private readonly owner: SessionOwner;
   private readonly sender: Sender;

@@ -2,8 +2,8 @@
  * The limits of an HTTP/2 connection, and the state that a server's connections share.
  */
 
+import type { Clock } from "@quorate/foundation";
 import type { Rate } from "../rate-limit.ts";
-import type { RpcClock } from "../rpc-clock.ts";
 import type { BufferPool } from "./frame-writer.ts";
 import type { CommonResponse } from "./hpack-encoder.ts";
 
@@ -24,7 +24,7 @@ export type SessionLimits = {
 
 /** The state that all sessions of a server share. */
 export type SessionShare = {
-  readonly clock: RpcClock;
+  readonly clock: Required<Clock>;
   readonly limits: SessionLimits;
   readonly pool: BufferPool;
   readonly usual: CommonResponse;

@@ -8,8 +8,8 @@
 
 import type { Duplex } from "node:stream";
 import { RisingMap } from "@quorate/bytes";
+import type { Clock } from "@quorate/foundation";
 import { TokenBucket } from "../rate-limit.ts";
-import type { RpcClock } from "../rpc-clock.ts";
 import { FrameFlag, windowBytesDefault } from "./frame.ts";
 import type { DataSink } from "./frame-reader.ts";
 import type { BlockSink } from "./header-blocks.ts";
@@ -38,7 +38,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   /** The client's last stream, and the last that is served. */
   lastStreamId = 0;
   private servedIdMax = 0x7fff_ffff;
-  private readonly clock: RpcClock;
+  private readonly clock: Required<Clock>;
   private readonly limits: SessionLimits;
   private readonly owner: RequestSink;
   private readonly onEmpty: () => void;

@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import type { CancelTimer } from "@quorate/foundation";
 import { acceptCall } from "../calls/accept-call.ts";
 import type { ByteBudget } from "../calls/byte-budget.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";
@@ -14,7 +15,6 @@ import { Http2Session, type SessionOwner } from "../http2/http2-session.ts";
 import type { Http2Stream } from "../http2/http2-stream.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { SessionShare } from "../http2/session-limits.ts";
-import type { CancelTimer } from "../rpc-clock.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { RpcEventSink } from "./rpc-event.ts";
 

@@ -11,11 +11,12 @@ import type { Server as HttpServer, IncomingMessage, ServerResponse } from "node
 import type { Server as HttpsServer } from "node:https";
 import type { Server, Socket } from "node:net";
 import { TLSSocket, Server as TlsServer } from "node:tls";
+import type { Clock } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { type CertificateRejection, rejectedByAlert, type Sockets } from "@quorate/transport";
 import type { CallConnection } from "../calls/call-wire.ts";
 import type { HttpHandler, UpgradeHandler } from "../http/http-exchange.ts";
 import { clientPreface } from "../http2/frame.ts";
-import { nodeRpcClock, type RpcClock } from "../rpc-clock.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
 import { bunVersion, checkBunVersion } from "./bun.ts";
@@ -29,7 +30,7 @@ import type { TlsCredentials } from "./tls-credentials.ts";
 const { createServer } = process.getBuiltinModule("node:http");
 
 /** Replaces Node's timers and sockets, for a simulation. */
-export type RpcSeams = { readonly clock: RpcClock; readonly sockets: Sockets };
+export type RpcSeams = { readonly clock: Required<Clock>; readonly sockets: Sockets };
 
 /** The handlers and limits of a listener. */
 export type ListenerTarget = {
@@ -62,7 +63,7 @@ export class Listener {
   private readonly server: HttpServer | HttpsServer;
   /** Owns the listening socket: `server` itself, except in a simulation and under Bun. */
   private readonly acceptor: Server;
-  private readonly clock: RpcClock;
+  private readonly clock: Required<Clock>;
   private readonly serveHttp1: Serve;
   /** The connections that were handed to HTTP/1.1, if `server` does not listen itself. */
   private readonly forwardedHttp1 = new WeakSet<Socket>();
@@ -80,7 +81,7 @@ export class Listener {
     this.target = target;
     this.credentials = credentials;
     const { limits, seams } = target;
-    this.clock = seams?.clock ?? nodeRpcClock;
+    this.clock = seams?.clock ?? systemClock;
     const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
       // Node's Date header reads the real clock.
       if (seams !== null) response.sendDate = false;

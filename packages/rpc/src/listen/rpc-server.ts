@@ -3,6 +3,7 @@
  */
 
 import type { Socket } from "node:net";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { acceptCall } from "../calls/accept-call.ts";
 import { ByteBudget } from "../calls/byte-budget.ts";
 import { type CallEnvironment, type CallObserver, makeCallEnvironment } from "../calls/call-environment.ts";
@@ -15,7 +16,6 @@ import type { HttpHandler, UpgradeHandler } from "../http/http-exchange.ts";
 import { servePlainWith } from "../http/http2-plain.ts";
 import { BufferPool } from "../http2/frame-writer.ts";
 import { makeCommonResponse } from "../http2/hpack-encoder.ts";
-import { nodeRpcClock } from "../rpc-clock.ts";
 import { type RpcLimits, rpcLimitsDefault } from "../rpc-limits.ts";
 import { type ListenUrl, parseListenUrl } from "./address.ts";
 import type { EarlyPorts } from "./early-ports.ts";
@@ -114,7 +114,7 @@ export class RpcServer {
   private isDismissing = false;
 
   private constructor(options: RpcServerOptions, seams: RpcSeams | null) {
-    const clock = seams?.clock ?? nodeRpcClock;
+    const clock = seams?.clock ?? systemClock;
     this.seams = seams;
     this.options = options;
     this.limits = { ...rpcLimitsDefault, ...options.limits };

@@ -3,9 +3,9 @@
  * that it runs on.
  */
 
-import type { Clock } from "@quorate/client";
 import { ChannelConnection } from "@quorate/client/channel";
 import { openRegistry, type Registry, type RegistryOptions } from "@quorate/discovery";
+import type { Clock } from "@quorate/foundation";
 import type { RegistryApi, RegistryCaller } from "@quorate/registry-server";
 import { Client, NotConnected } from "../clients/client.ts";
 import type { Machine } from "../world/machine.ts";
@@ -39,11 +39,7 @@ export class ClientProcess implements Dialer {
     this.address = addressOfProcess(kind, number);
     this.home = home ?? this.client.place;
     this.registryAt = registryAt;
-    const clock = new MachineClock(world.time, this.client.random, 0).attach(this.gate);
-    this.clock = {
-      nowMs: () => clock.now(),
-      after: (delayMs, callback) => clock.setTimer(callback, delayMs),
-    };
+    this.clock = new MachineClock(world.time, this.client.random, 0).attach(this.gate);
   }
 
   /** Opens the production `discovery` client. It starts at `first`, and has all members as endpoints. */
@@ -97,7 +93,7 @@ export class ClientProcess implements Dialer {
       return running;
     }, machine);
     return new Promise((resolve) => {
-      const cancel = this.clock.after(timeoutMs, () => resolve(null));
+      const cancel = this.clock.setTimer(() => resolve(null), timeoutMs);
       const settle = (value: Value | null): void =>
         this.gate.enter("arrivals", () => {
           cancel();
@@ -109,7 +105,7 @@ export class ClientProcess implements Dialer {
 
   /** Never resolves if the process dies first. */
   sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.clock.after(ms, resolve));
+    return new Promise((resolve) => void this.clock.setTimer(resolve, ms));
   }
 
   /** One of the members that can still run. */

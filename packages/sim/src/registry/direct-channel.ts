@@ -5,9 +5,9 @@
  * retransmission, and during a partition they wait, so a request can arrive long after its caller gave up.
  */
 
-import type { Clock } from "@quorate/client";
 import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/client/channel";
 import { RpcCode } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import type { CallReceiver, Field } from "@quorate/rpc";
 import type { Client } from "../clients/client.ts";
 import type { Machine } from "../world/machine.ts";
@@ -52,7 +52,7 @@ export class DirectChannel implements Channel {
     this.listener = listener;
     const registry = dialer.registryAt(machine);
     if (registry === null) {
-      this.cancelTimer = dialer.clock.after(1, () => this.close());
+      this.cancelTimer = dialer.clock.setTimer(() => this.close(), 1);
       return;
     }
     const toMember = new Pipe(client, machine, "to", registry.gate);
@@ -129,12 +129,12 @@ export class DirectChannel implements Channel {
 
   private ping(remote: Remote, onPong?: () => void): void {
     const { clock } = this.dialer;
-    this.cancelTimer = clock.after(keepaliveTimeoutMs, () => this.close());
+    this.cancelTimer = clock.setTimer(() => this.close(), keepaliveTimeoutMs);
     remote.toMember.send(() =>
       remote.toClient.send(() => {
         if (!this.acceptsCalls) return;
         this.cancelTimer();
-        this.cancelTimer = clock.after(keepaliveMs, () => this.ping(remote));
+        this.cancelTimer = clock.setTimer(() => this.ping(remote), keepaliveMs);
         onPong?.();
       }),
     );

@@ -17,5 +17,5 @@ export function makeFollower(process: ClientProcess, number: number, service: st
       })
       .service(service);
   };
-  return { start: () => void clock.after(client.random.below(1000), follow), stop: () => gate.die() };
+  return { start: () => void clock.setTimer(follow, client.random.below(1000)), stop: () => gate.die() };
 }

@@ -38,7 +38,7 @@ export class InstanceProcess {
     const { host, key } = this;
     this.see("started");
     if (isHostBound) host.home.see({ kind: "instance-bound", key });
-    host.clock.after(host.client.random.below(startMsMax), () => this.registration.start());
+    host.clock.setTimer(() => this.registration.start(), host.client.random.below(startMsMax));
   }
 
   /** It exits without a call. Its sockets stay open, as if its host had lost power. */

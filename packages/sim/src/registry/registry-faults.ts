@@ -122,7 +122,7 @@ export function registryFaults(stage: () => RegistryStage): CustomFaults {
       if (!process.registration.isFenced) return nothing;
       process.isLeaving = true;
       replace(process);
-      process.host.clock.after(random.below(1000), () => void process.drain().then(() => process.leave()));
+      process.host.clock.setTimer(() => void process.drain().then(() => process.leave()), random.below(1000));
       return () => process.die();
     }),
     /** They change their metadata: while they serve, while they report `critical`, or while they drain. */

@@ -35,14 +35,14 @@ export class MachineClock {
   }
 
   /** Monotonic milliseconds. */
-  nowMs(): number {
+  now(): number {
     const passedUs = this.time.nowUs - this.anchorUs;
     return this.anchorLocalMs + (this.rate === million ? passedUs : (passedUs * this.rate) / million) / 1000;
   }
 
   /** Wall-clock milliseconds. */
   wallNowMs(): number {
-    return epochMs + this.nowMs() + this.wallOffsetMs;
+    return epochMs + this.now() + this.wallOffsetMs;
   }
 
   /**
@@ -61,7 +61,7 @@ export class MachineClock {
 
   /** From now on it runs fast by so many millionths; slow if negative. */
   setDrift(ppm: number): void {
-    this.anchorLocalMs = this.nowMs();
+    this.anchorLocalMs = this.now();
     this.anchorUs = this.time.nowUs;
     this.rate = million + ppm;
   }
@@ -71,7 +71,7 @@ export class MachineClock {
     let deferred: (() => void) | null = null;
     let enter = (): void => undefined;
     return {
-      now: () => this.nowMs(),
+      now: () => this.now(),
       setTimer: (callback, delayMs) => this.setTimer(gate, callback, delayMs),
       defer: (callback) => {
         // A member defers the same again and again.
@@ -86,10 +86,10 @@ export class MachineClock {
 
   private setTimer(gate: ProcessGate, callback: () => void, delayMs: number): () => void {
     let isCancelled = false;
-    const dueMs = this.nowMs() + delayMs;
+    const dueMs = this.now() + delayMs;
     const fire = (): void => {
       if (isCancelled || !gate.isAlive) return;
-      const leftMs = dueMs - this.nowMs();
+      const leftMs = dueMs - this.now();
       // The clock's rate changed meanwhile: not before it shows the time.
       if (leftMs > 1e-6) entry = this.time.after(this.trueUs(leftMs), Priority.timer, fire);
       else if (gate.isOpen) callback();

@@ -285,7 +285,7 @@ export class Machine {
       },
       onMember: (member) => this.takesPart(process, member),
       see,
-      monotonicNowMs: () => this.clock.nowMs(),
+      monotonicNowMs: () => this.clock.now(),
     });
     this.supervise(process, starting);
   }
@@ -300,7 +300,7 @@ export class Machine {
   private describeProcess(): BegunProcess {
     const { name, id, joins, clock } = this;
     const peers = this.world.peersOf(this);
-    return { name, id, joins, peers, nowMs: () => clock.nowMs(), wallNowMs: () => clock.servedNowMs() };
+    return { name, id, joins, peers, nowMs: () => clock.now(), wallNowMs: () => clock.servedNowMs() };
   }
 
   private takesPart(process: Process, member: Member<unknown>): void {
@@ -435,7 +435,7 @@ export class Machine {
     const place = LogStore.place(this.disk.attach(gate), logDirectory, {
       identity: { clusterId: clusterIdOf(token), memberId: this.id },
       ...this.world.logSettings,
-      now: () => this.clock.nowMs(),
+      now: () => this.clock.now(),
       events: (event) => {
         if (event.kind === "segment-begun") see({ kind: "log-rolled", segment: event.id });
       },

@@ -183,14 +183,14 @@ export class ClusterRun {
   ): Promise<void> {
     const { testbed, recorder } = this.context;
     const { promise: expired, reject } = Promise.withResolvers<never>();
-    const cancel = testbed.clock.after(limitMs, () => {
+    const cancel = testbed.clock.setTimer(() => {
       const exits = testbed.machines.flatMap(({ name, isEnabled, lastExit }) =>
         isEnabled && lastExit !== null ? [`; ${name} exited: ${lastExit}`] : [],
       );
       const last = invariant === "X1" ? ` (${this.lastNotes.get("cluster") ?? "no trace"})` : "";
       recorder.violation(invariant, `after ${limitMs / 1000} s, ${describe()}${last}${exits.join("")}`);
       reject(new RunAborted());
-    });
+    }, limitMs);
     await Promise.race([work, expired]).finally(cancel);
   }
 }

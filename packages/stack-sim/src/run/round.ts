@@ -12,8 +12,8 @@ import {
   type ClientOptions,
   type Credentials,
   createClient,
-  pause,
 } from "@quorate/client";
+import { pause } from "@quorate/foundation";
 import type { RandomStream, RandomStreams } from "@quorate/sim";
 import type { Application, ServerMachine, Testbed } from "../testbed.ts";
 
@@ -132,7 +132,7 @@ export class Round {
 
   /** True time. */
   get nowMs(): number {
-    return this.testbed.clock.nowMs();
+    return this.testbed.clock.now();
   }
 
   /** The machines whose servers are meant to run. */
@@ -207,7 +207,7 @@ export class Round {
 
   /** Waits in true time, in any phase. */
   sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => void this.testbed.clock.after(delayMs, resolve));
+    return new Promise((resolve) => void this.testbed.clock.setTimer(resolve, delayMs));
   }
 
   /** Classifies the end of a call. Errors other than ClientError are thrown. */

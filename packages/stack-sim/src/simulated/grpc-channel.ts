@@ -4,8 +4,8 @@
  */
 
 import type { Socket } from "node:net";
-import type { Clock } from "@quorate/client";
 import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quorate/client/channel";
+import type { Clock } from "@quorate/foundation";
 import {
   clientPreface,
   encodeBlock,
@@ -255,14 +255,14 @@ export class GrpcChannel implements Channel {
   private schedulePing(): void {
     const { keepaliveTimeMs, keepaliveTimeoutMs } = this.keepalive;
     this.cancelKeepalive();
-    this.cancelKeepalive = this.clock.after(keepaliveTimeMs, () => {
+    this.cancelKeepalive = this.clock.setTimer(() => {
       if (this.streams.size === 0) {
         this.schedulePing();
         return;
       }
       this.frame(FrameType.ping, 0, 0, Buffer.alloc(8));
-      this.cancelKeepalive = this.clock.after(keepaliveTimeoutMs, () => this.close());
-    });
+      this.cancelKeepalive = this.clock.setTimer(() => this.close(), keepaliveTimeoutMs);
+    }, keepaliveTimeMs);
   }
 }
 

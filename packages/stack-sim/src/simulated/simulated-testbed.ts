@@ -3,12 +3,12 @@
  * simulator's faults apply to them unchanged.
  */
 
-import type { Clock } from "@quorate/client";
 import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
 import { RemovalWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
-import type { Member, MemberClock, MemberEvent } from "@quorate/member";
+import type { Clock } from "@quorate/foundation";
+import type { Member, MemberEvent } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";
 import {
   attachHostDisk,
@@ -85,8 +85,8 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     this.random = streams.stream("tcp");
     this.tcp = new TcpNetwork(time, this.random, (from, to) => this.route(from, to));
     this.clock = {
-      nowMs: () => time.nowUs / 1000,
-      after(delayMs, callback) {
+      now: () => time.nowUs / 1000,
+      setTimer(callback, delayMs) {
         const entry = time.after(delayMs * 1000, Priority.client, callback);
         return () => time.cancel(entry);
       },
@@ -121,7 +121,7 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     const gate = new ProcessGate();
     const machineClock = new MachineClock(time, random, random.below(1_000_000));
     const host = this.makeHost(ip, gate, machineClock, new MachineDisk(time, random, plan.diskUs));
-    const clock = clientClock(host.clock);
+    const clock = host.clock;
     let port = 8000;
     const application: SimulatedApplication = {
       ...{ name, ip, host, clock, gate, machineClock, directory: "home", reservePort: () => ++port },
@@ -334,7 +334,7 @@ class SimulatedMachine implements ServerMachine {
       await new Promise<void>((resolve) => {
         process.gate.onDeath(resolve);
         // A service manager kills a process that does not stop in time.
-        this.testbed.clock.after(stopMsMax, resolve);
+        this.testbed.clock.setTimer(resolve, stopMsMax);
         machine.arrive(() => void server.stop().then(resolve, () => resolve()));
       });
     }
@@ -381,7 +381,7 @@ class SimulatedMachine implements ServerMachine {
     machine.tool = gate;
     const killed = new Promise<null>((resolve) => {
       gate.onDeath(() => resolve(null));
-      if (killAfterMs !== undefined) testbed.clock.after(killAfterMs, () => resolve(null));
+      if (killAfterMs !== undefined) testbed.clock.setTimer(() => resolve(null), killAfterMs);
     });
     const done = tool(this.makeHost(gate)).then((result) => ({ result }));
     try {
@@ -466,11 +466,11 @@ class SimulatedMachine implements ServerMachine {
   private async exit(gate: ProcessGate): Promise<void> {
     if (gate.isAlive) await this.server?.stop().catch(() => undefined);
     if (!gate.isAlive) return;
-    this.testbed.clock.after(0, () => {
+    this.testbed.clock.setTimer(() => {
       if (!gate.isAlive) return;
       this.machine.kill();
       this.testbed.world.onEnded(this.machine);
-    });
+    }, 0);
   }
 
   private noteEvent(event: MemberEvent): void {
@@ -543,8 +543,4 @@ function orNull<Value>(read: () => Value): Value | null {
     if (error instanceof DiskError) return null;
     throw error;
   }
-}
-
-function clientClock(clock: MemberClock): Clock {
-  return { nowMs: () => clock.now(), after: (delayMs, callback) => clock.setTimer(callback, delayMs) };
 }

@@ -58,7 +58,7 @@ export class StackSimulation {
 
   async run(): Promise<RunReport> {
     const { time } = this.world;
-    this.testbed.clock.after(0, () => {
+    this.testbed.clock.setTimer(() => {
       this.drive().then(
         () => (this.verdict ??= { kind: "pass" }),
         (error: unknown) => {
@@ -67,7 +67,7 @@ export class StackSimulation {
           this.verdict ??= { kind: "crash", node: "", atUs: time.nowUs, text };
         },
       );
-    });
+    }, 0);
     try {
       await time.run(runUsMax, () => this.verdict !== null);
     } finally {
@@ -114,7 +114,7 @@ export class StackSimulation {
     await run.start(testbed.machines.slice(0, plan.members));
     const hasOwnBootstrap = workloads.some((workload) => workload.bootstrap !== undefined);
     const isRolledBack = await run.round(plan.safetyMs, {
-      begin: () => faults.start(hasOwnBootstrap ? testbed.clock.nowMs() : 0),
+      begin: () => faults.start(hasOwnBootstrap ? testbed.clock.now() : 0),
       end: () => faults.end(),
     });
     if (isRolledBack) await run.round(recoveredRoundMs, { begin: () => undefined, end: () => undefined });

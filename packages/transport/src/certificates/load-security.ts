@@ -2,7 +2,7 @@
  * Chooses the security of a member's links.
  */
 
-import type { Clock, WallClock } from "../clock.ts";
+import type { Clock, WallClock } from "@quorate/foundation";
 import type { TransportEventSink } from "../event.ts";
 import { TransportError } from "../transport-error.ts";
 import type { LinkSecurity } from "./link-security.ts";

@@ -13,7 +13,7 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from "node:tls";
-import type { CancelTimer, Clock, WallClock } from "../clock.ts";
+import type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
 import type { TransportEventSink } from "../event.ts";
 import { TransportError } from "../transport-error.ts";
 import { certificateFields, isForHost } from "./certificate-fields.ts";

@@ -3,8 +3,8 @@
  */
 
 import type { Socket } from "node:net";
+import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { Clock } from "../clock.ts";
 import type { Direction, DisconnectCause } from "../event.ts";
 import type { TcpLimits } from "../limits.ts";
 import { WireError } from "../transport-error.ts";

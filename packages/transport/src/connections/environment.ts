@@ -2,9 +2,9 @@
  * The dependencies shared by all parts of one member's TCP transport.
  */
 
+import type { Clock, WallClock } from "@quorate/foundation";
 import type { NodeId, Random } from "@quorate/raft";
 import type { LinkSecurity } from "../certificates/link-security.ts";
-import type { Clock, WallClock } from "../clock.ts";
 import type { TransportEventSink } from "../event.ts";
 import type { TcpLimits } from "../limits.ts";
 import type { Sockets } from "../sockets.ts";

@@ -4,8 +4,8 @@
  */
 
 import { isIP } from "node:net";
+import type { Clock } from "@quorate/foundation";
 import type { HostPort } from "../address.ts";
-import type { Clock } from "../clock.ts";
 import type { Destination, Sockets } from "../sockets.ts";
 
 /** How long a look-up may take before the previous result is used. */

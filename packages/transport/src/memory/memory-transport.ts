@@ -3,9 +3,9 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import { parseAddress } from "../address.ts";
-import type { CancelTimer, Clock, WallClock } from "../clock.ts";
 import { completeLimits, type TcpLimits } from "../limits.ts";
 import { PeerMeasurement } from "../measurement.ts";
 import { RequestServer, RequestTable } from "../requests.ts";

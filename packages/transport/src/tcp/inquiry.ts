@@ -4,11 +4,11 @@
  */
 
 import type { Socket } from "node:net";
+import type { Clock, WallClock } from "@quorate/foundation";
 import { parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
-import type { Clock, WallClock } from "../clock.ts";
 import { type RefusalCauseName, refusalCauseName } from "../connections/admission.ts";
 import { openSocket } from "../connections/dial.ts";
 import { lookUpHost } from "../connections/host-lookup.ts";

@@ -2,8 +2,8 @@
  * A link: this member's outgoing connection to one peer on one lane, redialed whenever it is lost.
  */
 
+import type { CancelTimer } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
-import type { CancelTimer } from "../clock.ts";
 import { backoffMs } from "../connections/back-off.ts";
 import type { Connection } from "../connections/connection.ts";
 import { type CancelDial, type DialOutcome, dial } from "../connections/dial.ts";

@@ -2,11 +2,11 @@
  * The Transport seam over TCP or TLS.
  */
 
+import type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
 import { type Message, MessageType, type NodeId, type Random } from "@quorate/raft";
 import { formatAddress, isAddress, parseAddress, withPort } from "../address.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
 import type { TlsOptions } from "../certificates/tls-identity.ts";
-import type { CancelTimer, Clock, WallClock } from "../clock.ts";
 import { type Admission, refuse } from "../connections/admission.ts";
 import type { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";

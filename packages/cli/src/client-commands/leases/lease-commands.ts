@@ -1,5 +1,4 @@
 import { setTimeout as wait } from "node:timers/promises";
-import { systemClock } from "@quorate/client";
 import {
   LeaseGrantRequest,
   LeaseGrantResponse,
@@ -13,6 +12,7 @@ import {
   LeaseTimeToLiveResponse,
   leaseService,
 } from "@quorate/etcd-api";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import { badArguments, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
@@ -242,7 +242,7 @@ export async function renewLease(
   timeoutMs: number,
 ): Promise<LeaseKeepAliveResponse> {
   const controller = new AbortController();
-  const cancel = systemClock.after(timeoutMs, () => controller.abort());
+  const cancel = systemClock.setTimer(() => controller.abort(), timeoutMs);
   try {
     const stream = await connection.duplex(leaseService.methods.leaseKeepAlive, controller.signal);
     stream.send(LeaseKeepAliveRequest.create({ id }));

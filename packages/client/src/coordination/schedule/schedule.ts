@@ -6,10 +6,11 @@
  * drops nor repeats it.
  */
 
+import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
 import { checkChoice, checkFunction, checkInteger } from "../../arguments.ts";
+import { backOffMs } from "../../backoff.ts";
 import { ClientError } from "../../client-error.ts";
-import { backOffMs, pause } from "../../clock.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
@@ -198,13 +199,13 @@ export class Schedule implements AsyncDisposable {
   private async drain(): Promise<void> {
     const { coordinator } = this;
     const jobs = (): Promise<unknown> => Promise.all([...this.runs.values()].map(({ finished }) => finished));
-    const endMs = coordinator.clock.nowMs() + this.stopTimeoutMs;
+    const endMs = coordinator.clock.now() + this.stopTimeoutMs;
     // `stopping` must be set before the loop reads it.
     await Promise.resolve();
     this.wake();
     // A claim that is in flight may still start a job.
     await coordinator.settlesWithin(this.running, Math.min(lastWriteMs, this.stopTimeoutMs));
-    await coordinator.settlesWithin(jobs(), Math.max(0, endMs - coordinator.clock.nowMs()));
+    await coordinator.settlesWithin(jobs(), Math.max(0, endMs - coordinator.clock.now()));
     for (const { end } of this.runs.values()) end(stoppedError(this.subject));
     if (this.runs.size > 0) await coordinator.settlesWithin(this.running, lastWriteMs);
     this.mirror.close();

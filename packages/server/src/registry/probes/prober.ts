@@ -2,6 +2,7 @@
  * Runs health checks over the network, for the registry and for the command line.
  */
 
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { MemberClock } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import {
@@ -62,8 +63,6 @@ export type CheckRunner = (
 
 /** The maximum length of a check's output in characters, which is what a record holds. */
 const outputCharsMax = 4096;
-/** Node fires a longer timer at once. */
-const timerMsMax = 2 ** 31 - 1;
 /** Latency is reported in these steps, because an exact value would change the output on every check. */
 const tookMs = [100, 300, 1000, 3000, 10_000] as const;
 
@@ -93,15 +92,6 @@ export function makeCheckRunner(settings: ProberSettings): CheckRunner {
   return makeCheckRunnerOn(null, settings);
 }
 
-/** Unlike a member's timers, these keep the process alive, as the command line needs. */
-const nodeClock: ProberSeams["clock"] = {
-  now: () => performance.now(),
-  setTimer(callback, delayMs) {
-    const timer = setTimeout(callback, Math.min(delayMs, timerMsMax));
-    return () => clearTimeout(timer);
-  },
-};
-
 function resolveNothing(host: string): Promise<never> {
   return Promise.reject(new ProbeError(`a simulation cannot resolve ${host}; give an IP address`));
 }
@@ -111,7 +101,7 @@ export function makeCheckRunnerOn(
   seams: ProberSeams | null,
   { allowedNetworks, authorities, host }: ProberSettings,
 ): CheckRunner {
-  const { clock, sockets } = seams ?? { clock: nodeClock, sockets: null };
+  const { clock, sockets } = seams ?? { clock: systemClock, sockets: null };
   const policy = new AddressPolicy(allowedNetworks);
   const resolver = seams === null ? new NameResolver() : new NameResolver(resolveNothing);
   return async (instance, check) => {

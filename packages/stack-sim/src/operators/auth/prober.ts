@@ -137,8 +137,9 @@ export class Prober {
     const client = this.clientOf(machine, login);
     // A watch or a lock waits for as long as the member is down.
     const limit = Promise.withResolvers<never>();
-    const cancel = round.testbed.clock.after(3 * requestTimeoutMs, () =>
-      limit.reject(new ClientError("timeout", "no response", { outcome: "unknown" })),
+    const cancel = round.testbed.clock.setTimer(
+      () => limit.reject(new ClientError("timeout", "no response", { outcome: "unknown" })),
+      3 * requestTimeoutMs,
     );
     return round.attempt(Promise.race([probe.send(client), limit.promise]).finally(cancel));
   }

@@ -119,7 +119,7 @@ export class Secrets {
     const { prefix, testbed } = this.round;
     const last = Math.max(...this.versions.keys());
     const watch = client.watch({ prefix, startRevision: this.firstRevision, onCompacted: "restart" });
-    const cancel = testbed.clock.after(1000, () => watch.close());
+    const cancel = testbed.clock.setTimer(() => watch.close(), 1000);
     try {
       for await (const { events, revision } of watch) {
         for (const { type, keyValue } of events) if (type === "put") this.see(keyValue);

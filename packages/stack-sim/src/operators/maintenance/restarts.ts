@@ -83,7 +83,7 @@ async function isRenewalAnswered(
   { clientUrl }: ServerMachine,
 ): Promise<boolean> {
   const timeout = new AbortController();
-  const cancel = round.testbed.clock.after(500, () => timeout.abort());
+  const cancel = round.testbed.clock.setTimer(() => timeout.abort(), 500);
   const exchange = async (): Promise<boolean> => {
     const options = { endpoint: clientUrl, requiresLeader: false, signal: timeout.signal };
     const { stream } = await client.rpcDuplex(leaseService.methods.leaseKeepAlive, options);

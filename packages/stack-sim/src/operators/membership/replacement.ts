@@ -87,7 +87,7 @@ function runReplace(
 ): Promise<OperationOutcome<ReplaceResult>> {
   const { round, application } = session;
   const interrupt = new AbortController();
-  const cancel = application.clock.after(interruptAfterMs, () => interrupt.abort());
+  const cancel = application.clock.setTimer(() => interrupt.abort(), interruptAfterMs);
   const operation = replaceMember(session.access(), {
     ...options,
     peerUrls: [peerUrl],

@@ -87,8 +87,9 @@ async function save(round: Round, application: Application, path: string) {
   const client = round.client(application, "root", { endpoints: [clientUrl] });
   const interrupt = new AbortController();
   const how = random.pick(["timer", "progress", "not", "not", "not", "not"] as const);
-  const cancel = application.clock.after(how === "timer" ? random.below(30) : 10_000, () =>
-    interrupt.abort(),
+  const cancel = application.clock.setTimer(
+    () => interrupt.abort(),
+    how === "timer" ? random.below(30) : 10_000,
   );
   const result = await orOperationError(
     saveSnapshot(client, path, {

@@ -38,7 +38,7 @@ export async function createDataDirectory<Report extends object>(
     const how = random.pick(["kill", "abort", "finish", "finish"] as const);
     const afterMs = random.below(random.pick([3, 20, 100]));
     const interrupt = new AbortController();
-    const cancel = testbed.clock.after(afterMs, () => (how === "abort" ? interrupt.abort() : undefined));
+    const cancel = testbed.clock.setTimer(() => (how === "abort" ? interrupt.abort() : undefined), afterMs);
     const killAfterMs = how === "kill" && testbed.isSimulated ? afterMs : undefined;
     const ended = await runOnce(round, machine, (host) => tool(host, interrupt.signal), killAfterMs);
     cancel();

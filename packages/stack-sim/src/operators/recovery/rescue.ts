@@ -179,7 +179,7 @@ async function rescueBeside(round: Round, machine: ServerMachine, peer: ServerMa
     const isReachable = (): Promise<boolean> =>
       new Promise((resolve) => {
         const socket = host.sockets.connect({ host: hostname, port: Number(port) }, () => end(true));
-        const cancel = round.testbed.clock.after(100, () => end(false));
+        const cancel = round.testbed.clock.setTimer(() => end(false), 100);
         const end = (isOpen: boolean): void => {
           cancel();
           socket.destroy();

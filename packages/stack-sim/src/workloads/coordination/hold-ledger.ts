@@ -68,10 +68,10 @@ export class HoldLedger {
     grants.push(grant);
     this.highestToken = Math.max(this.highestToken, token);
     // A process that resumes at this very moment runs its timers first.
-    round.testbed.clock.after(0, () => {
+    round.testbed.clock.setTimer(() => {
       for (const other of grants)
         if (!other.hold.signal.aborted && !other.replica.isPaused) this.confirm(other);
-    });
+    }, 0);
     return grant;
   }
 

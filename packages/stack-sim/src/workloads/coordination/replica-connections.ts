@@ -2,8 +2,9 @@
  * Counts a replica's connections and failed calls, and delays its watches and its lease grants.
  */
 
-import { type Clock, type Connection, pause } from "@quorate/client";
+import type { Connection } from "@quorate/client";
 import { leaseService, watchService } from "@quorate/etcd-api";
+import { type Clock, pause } from "@quorate/foundation";
 import type { RandomStream } from "@quorate/sim";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 
@@ -60,9 +61,12 @@ export class ReplicaConnections {
         const deliver = (event: () => void): void => {
           if (this.watchDelayMsMax === 0 && pending.length === 0) return event();
           pending.push(event);
-          this.clock.after(this.random.between(0, this.watchDelayMsMax), () => {
-            if (!closed.signal.aborted) pending.shift()?.();
-          });
+          this.clock.setTimer(
+            () => {
+              if (!closed.signal.aborted) pending.shift()?.();
+            },
+            this.random.between(0, this.watchDelayMsMax),
+          );
         };
         const stream = connection.open(method, metadata, {
           onMessage: (response) => deliver(() => listener.onMessage(response)),

@@ -2,14 +2,8 @@
  * One process of an application that uses the coordination primitives, with the faults that it suffers.
  */
 
-import {
-  type Client,
-  ClientError,
-  type ClientErrorCode,
-  type Clock,
-  createClient,
-  pause,
-} from "@quorate/client";
+import { type Client, ClientError, type ClientErrorCode, createClient } from "@quorate/client";
+import { type Clock, pause } from "@quorate/foundation";
 import type { Outcome, Round } from "../../run/round.ts";
 import { type Application, type Infrastructure, infrastructureOf } from "../../testbed.ts";
 import { lossyDial } from "../keys/lossy-dial.ts";
@@ -110,7 +104,7 @@ export class Replica {
 
   /** Waits on the process's clock, whatever happens. */
   sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => void this.application.clock.after(delayMs, resolve));
+    return new Promise((resolve) => void this.application.clock.setTimer(resolve, delayMs));
   }
 
   /** Repeats an action, after waits of up to `waitMsMax`, while the replica is busy. */
@@ -225,18 +219,18 @@ export class Replica {
   private countingClock(): Clock {
     const { clock } = this.application;
     return {
-      nowMs: () => clock.nowMs(),
-      wallMs: () => {
+      now: () => clock.now(),
+      wallNow: () => {
         this.highestWallMs = Math.max(this.highestWallMs, this.wallMs());
         return this.wallMs();
       },
-      after: (delayMs, callback) => {
+      setTimer: (callback, delayMs) => {
         const timer = { delayMs };
         this.timers.add(timer);
-        const cancel = clock.after(delayMs, () => {
+        const cancel = clock.setTimer(() => {
           this.timers.delete(timer);
           callback();
-        });
+        }, delayMs);
         return () => {
           this.timers.delete(timer);
           cancel();

@@ -71,7 +71,7 @@ export class KeyUser {
     const isEmpty = request.kind === "txn" && request.success.length + request.failure.length === 0;
     const canceling = new AbortController();
     const cancel = random.chance(30_000)
-      ? this.application.clock.after(random.below(10), () => canceling.abort())
+      ? this.application.clock.setTimer(() => canceling.abort(), random.below(10))
       : null;
     const options: SendOptions = { serializable, once: random.chance(50_000), signal: canceling.signal };
     const isLinearizable = !serializable && !isEmpty;

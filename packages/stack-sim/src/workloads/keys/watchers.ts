@@ -68,7 +68,7 @@ export class Watcher {
     const closing = new AbortController();
     const signal = AbortSignal.any([closing.signal, ledger.signal]);
     const cancel = Number.isFinite(durationMs)
-      ? round.testbed.clock.after(durationMs, () => closing.abort())
+      ? round.testbed.clock.setTimer(() => closing.abort(), durationMs)
       : null;
     const omitted = [
       ...(request.noPut ? ["put" as const] : []),

@@ -91,7 +91,7 @@ async function rely(
   const startMs = round.nowMs;
   while (round.nowMs < startMs + durationMs && (round.isActive || isHealed)) {
     const dueMs = round.nowMs + stepMs;
-    await new Promise<void>((resolve) => void clock.after(stepMs, resolve));
+    await new Promise<void>((resolve) => void clock.setTimer(resolve, stepMs));
     // After a pause of the process, the signal is only as recent as the timer that has just fired.
     const untilMs = usesSignal ? dueMs : round.nowMs + lease.remainingMs();
     if (lease.signal.aborted) {
@@ -235,7 +235,7 @@ async function renew(
   const sentMs = ledger.round.nowMs;
   const wasGone = grant.goneAtMs <= sentMs;
   const timeout = new AbortController();
-  const cancel = clock.after(3000, () => timeout.abort());
+  const cancel = clock.setTimer(() => timeout.abort(), 3000);
   const exchange = async () => {
     const { stream } = await client.rpcDuplex(leaseKeepAlive, { signal: timeout.signal });
     stream.send(LeaseKeepAliveRequest.create({ id }));

@@ -3,8 +3,8 @@
  * moment, so the client must not count from a later one.
  */
 
-import type { Clock } from "@quorate/client";
 import { leaseService } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 
 const { leaseGrant, leaseKeepAlive } = leaseService.methods;
@@ -20,14 +20,14 @@ export class RenewalLog {
 
   /** The milliseconds since the request that the lease now rests on was sent. */
   ageMs(id: bigint): number {
-    return this.clock.nowMs() - (this.sentMs.get(id) ?? Number.POSITIVE_INFINITY);
+    return this.clock.now() - (this.sentMs.get(id) ?? Number.POSITIVE_INFINITY);
   }
 
   /** Wraps the client's connections. */
   observe(dial: Dial | undefined): Dial {
     return wrapDial(dial, (connection) => ({
       unary: async (method, ...rest) => {
-        const sentMs = this.clock.nowMs();
+        const sentMs = this.clock.now();
         const response = await connection.unary(method, ...rest);
         if (method.path === leaseGrant.path) this.sentMs.set(idOf(response), sentMs);
         return response;
@@ -37,14 +37,14 @@ export class RenewalLog {
         const pending = new Map<bigint, number>();
         const stream = connection.open(method, metadata, {
           onMessage: (response) => {
-            this.sentMs.set(idOf(response), pending.get(idOf(response)) ?? this.clock.nowMs());
+            this.sentMs.set(idOf(response), pending.get(idOf(response)) ?? this.clock.now());
             listener.onMessage(response);
           },
           onEnd: (error) => listener.onEnd(error),
         });
         return {
           send: (request) => {
-            pending.set(idOf(request), this.clock.nowMs());
+            pending.set(idOf(request), this.clock.now());
             stream.send(request);
           },
           cancel: () => stream.cancel(),

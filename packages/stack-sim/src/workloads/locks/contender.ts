@@ -65,14 +65,14 @@ export class Contender {
     const limit = random.pick(["none", "none", "none", "timeout", "abort"] as const);
     const limitMs = random.pick([0, 1 + random.below(20), 1 + random.below(1500)]);
     const abort = new AbortController();
-    const cancel = limit === "abort" ? application.clock.after(limitMs, () => abort.abort()) : null;
+    const cancel = limit === "abort" ? application.clock.setTimer(() => abort.abort(), limitMs) : null;
     const request: HoldRequest = {
       ...{ recipe, name: round.prefix + name, value: who, signal: abort.signal },
       ...(lease === null ? { ttlSeconds: random.between(1, 3) } : { lease }),
       ...(limit === "timeout" ? { waitMs: limitMs } : {}),
     };
     const granted = contention.holders.request(name, who);
-    const sinceMs = application.clock.nowMs();
+    const sinceMs = application.clock.now();
     const got: { held?: Held; isLost?: boolean } = {};
     this.report(who, `waits for ${name} by ${recipe}${lease === null ? "" : " on a shared lease"}`);
     const outcome = await round.attempt(
@@ -98,7 +98,7 @@ export class Contender {
     this.report(who, outcome.kind === "ok" ? "has released" : `failed: ${outcome.error.message}`);
     if (got.held === undefined) {
       if (outcome.kind !== "ok" && !isService(recipe))
-        this.checkWaitError(who, request, outcome.error, application.clock.nowMs() - sinceMs);
+        this.checkWaitError(who, request, outcome.error, application.clock.now() - sinceMs);
     } else if (outcome.kind === "ok") {
       if (recipe === "withLock" && got.isLost === true)
         round.fail("XL8", `withLock succeeded although ${who} had lost the lock`);
@@ -147,7 +147,7 @@ export class Contender {
     const readsClock = random.chance(600_000);
     const stay = async (delayMs: number): Promise<void> => {
       const sinceMs = round.nowMs;
-      await new Promise<void>((resolve) => void application.clock.after(delayMs, resolve));
+      await new Promise<void>((resolve) => void application.clock.setTimer(resolve, delayMs));
       if (readsClock ? held.isHeld() : !held.signal.aborted)
         tenure.confirm(readsClock ? round.nowMs : sinceMs);
     };

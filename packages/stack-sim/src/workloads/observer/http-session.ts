@@ -79,10 +79,10 @@ export class HttpSession {
       });
     });
     request.end(typeof body === "object" ? JSON.stringify(body) : body);
-    const cancel = this.application.clock.after(timeoutMs, () => {
+    const cancel = this.application.clock.setTimer(() => {
       fail(new Error("no response in time"));
       request.destroy();
-    });
+    }, timeoutMs);
     return promise.finally(cancel);
   }
 

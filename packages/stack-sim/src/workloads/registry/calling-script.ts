@@ -2,9 +2,10 @@
  * The documented behaviour of the discovery library on a healed cluster: load balancing, retries, ejection, drains and replacement.
  */
 
-import { ClientError, type Clock } from "@quorate/client";
+import { ClientError } from "@quorate/client";
 import type { CallOptions, DiscoveryEvent, Registration, Service } from "@quorate/discovery";
 import { registryService } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import type { Script } from "./checks.ts";
 import { serve } from "./instance-server.ts";
 import type { Namespace } from "./namespace.ts";
@@ -23,8 +24,8 @@ export async function checkCalls(script: Script, namespace: Namespace): Promise<
   // Skipping the time of an ejection is cheaper than waiting for it.
   let skippedMs = 0;
   const clock: Clock = {
-    nowMs: () => application.clock.nowMs() + skippedMs,
-    after: (delayMs, callback) => application.clock.after(delayMs, callback),
+    now: () => application.clock.now() + skippedMs,
+    setTimer: (callback, delayMs) => application.clock.setTimer(callback, delayMs),
   };
   await using registry = namespace.open(application, { clock, onEvent: (event) => void events.push(event) });
   const instances = ["east", "east", "west", "west"].map((zone, at) => {

@@ -2,8 +2,9 @@
  * Stands between a client and its connections, as a proxy or a firewall does.
  */
 
-import { ClientError, type Clock, statusError } from "@quorate/client";
+import { ClientError, statusError } from "@quorate/client";
 import { RpcCode, registryService } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 
 const { listNamespaces, report } = registryService.methods;
@@ -36,7 +37,7 @@ export function filteredDial(dial: Dial | undefined, filter: DialFilter): Dial {
         onMessage(response) {
           const deliver = (): void => void (isOver || isPartitioned() || listener.onMessage(response));
           if (heartbeats === undefined) deliver();
-          else heartbeats.clock.after(heartbeats.delayMs, deliver);
+          else heartbeats.clock.setTimer(deliver, heartbeats.delayMs);
         },
         onEnd(error) {
           isOver = true;

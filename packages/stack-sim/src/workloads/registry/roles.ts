@@ -2,8 +2,8 @@
  * Processes that compete for the role `primary` with the discovery library, and a standby that a script promotes.
  */
 
-import { pause } from "@quorate/client";
 import { registryService } from "@quorate/etcd-api";
+import { pause } from "@quorate/foundation";
 import type { Round, Workload } from "../../run/round.ts";
 import { Holders, type Tenure } from "../locks/holders.ts";
 import { eventually, Script } from "./checks.ts";
@@ -70,7 +70,7 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
   let lastHeartbeatMs = 0;
   const heartbeats =
     round.testbed.isSimulated && !hidesRegistry && plannedEnding === "partition"
-      ? { clock, delayMs: slowResponseMs, onSend: () => void (lastHeartbeatMs = clock.nowMs()) }
+      ? { clock, delayMs: slowResponseMs, onSend: () => void (lastHeartbeatMs = clock.now()) }
       : undefined;
   const registry = namespace.open(
     application,
@@ -129,11 +129,14 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
     const { signal } = registration;
     if (heartbeats !== undefined && !signal.aborted) {
       const endMs = lastHeartbeatMs + ttlMs - stopMs;
-      clock.after(Math.max(0, endMs + driftMs - clock.nowMs()), () => {
-        round.mark("role timed out");
-        if (!signal.aborted)
-          round.fail("XG6", `${name} keeps its role for longer than its last heartbeat allows`);
-      });
+      clock.setTimer(
+        () => {
+          round.mark("role timed out");
+          if (!signal.aborted)
+            round.fail("XG6", `${name} keeps its role for longer than its last heartbeat allows`);
+        },
+        Math.max(0, endMs + driftMs - clock.now()),
+      );
     }
     await round.think(2.5 * ttlMs);
   }
