@@ -56,7 +56,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["bytes", layer([], { isPure: true, isSeamed: true })],
   ["raft", { ...layer([], { isPure: true, isSeamed: true }), imports: [] }],
   ["options", layer([])],
-  ["testkit", layer([])],
+  ["testkit", layer(["member", "store-member", "client"])],
   ["store", layer(["bytes"], { testImports: ["member"], isSeamed: true })],
   ["etcd-api", layer([])],
   ["storage", layer(["bytes", "raft"])],
@@ -181,10 +181,11 @@ export const house: ReadonlyMap<string, Layer> = new Map([
       "discovery",
       "operations",
       "dashboard",
+      "testkit",
       "sim",
     ]),
   ],
-  ["lab", layer(["raft", "transport", "store-member", "client", "sim", "stack-sim"])],
+  ["lab", layer(["raft", "transport", "store-member", "client", "testkit", "sim", "stack-sim"])],
   ["cli", layer(everythingBelowCli)],
 ]);
 

@@ -8,4 +8,3 @@ export { coordinationPlan, stackPlan } from "./plan.ts";
 export { ClusterRun, RunAborted } from "./run/cluster-run.ts";
 export { type FeatureMode, type Features, type Recorder, users, type Workload } from "./run/round.ts";
 export { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
-export { type Application, founderFlags, type ServerMachine, type Testbed } from "./testbed.ts";

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { Application } from "@quorate/testkit/testbed";
 import { featuresOf, stackPlan } from "../src/plan.ts";
 import { ClusterRun } from "../src/run/cluster-run.ts";
 import type { Recorder, Round } from "../src/run/round.ts";
 import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
-import type { Application } from "../src/testbed.ts";
 
 const ignore = (): void => undefined;
 

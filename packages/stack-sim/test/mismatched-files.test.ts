@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { founderFlags } from "@quorate/testkit/testbed";
 import { copyFolders, writeFolders } from "../src/operators/damage/rollback.ts";
-import { founderFlags } from "../src/testbed.ts";
 import { deadStandbyMs, SelfFormingCluster } from "./self-forming-cluster.ts";
 
 type Change = { readonly older?: readonly string[]; readonly deleted?: readonly string[] };

@@ -8,8 +8,8 @@ import type { ClientOptions, Connection } from "@quorate/client";
 import { dialGrpc } from "@quorate/client/grpc-dial";
 import type { Clock } from "@quorate/foundation";
 import { ProcessGate } from "@quorate/sim";
-import type { Application } from "@quorate/stack-sim";
 import type { StoreHost } from "@quorate/store-member/node";
+import type { Application } from "@quorate/testkit/testbed";
 import { loopback } from "../network/loopback.ts";
 import type { PortPool } from "./port-pool.ts";
 

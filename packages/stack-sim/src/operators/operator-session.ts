@@ -6,8 +6,8 @@ import { type Client, ClientError } from "@quorate/client";
 import type { Member, StatusResponse } from "@quorate/etcd-api";
 import { type ClusterAccess, OperationError } from "@quorate/operations";
 import { accessOn } from "@quorate/operations/on-host";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../run/round.ts";
-import type { Application, ServerMachine } from "../testbed.ts";
 import { readMembership } from "./provisioning.ts";
 
 /** How an operation of `@quorate/operations` ended. */

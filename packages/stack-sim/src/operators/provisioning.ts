@@ -7,8 +7,8 @@
 import type { Client } from "@quorate/client";
 import { clusterService, type Member, MemberListRequest } from "@quorate/etcd-api";
 import { DiskError } from "@quorate/storage";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../run/round.ts";
-import type { ServerMachine } from "../testbed.ts";
 
 /** How a server exits when it learns that its member was removed. */
 export const removedExit = /removed/;

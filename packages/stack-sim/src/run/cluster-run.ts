@@ -3,7 +3,7 @@
  */
 
 import { setMaxListeners } from "node:events";
-import type { ServerMachine } from "../testbed.ts";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import { Round, RoundState, type RunContext, users, type Workload } from "./round.ts";
 
 /** The invariants of every run. */

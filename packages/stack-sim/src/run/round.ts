@@ -15,7 +15,7 @@ import {
 } from "@quorate/client";
 import { pause } from "@quorate/foundation";
 import type { RandomStream, RandomStreams } from "@quorate/sim";
-import type { Application, ServerMachine, Testbed } from "../testbed.ts";
+import type { Application, ServerMachine, Testbed } from "@quorate/testkit/testbed";
 
 /** When a feature is enabled: never, before the first round, or by an operator during a round. */
 export type FeatureMode = "off" | "on" | "later";

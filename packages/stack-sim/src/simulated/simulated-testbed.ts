@@ -32,14 +32,14 @@ import {
 } from "@quorate/sim";
 import { DiskError, MemoryDisk } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
-import type { Recorder } from "../run/round.ts";
 import {
   type Application,
   founderFlags,
   type Infrastructure,
   type ServerMachine,
   type Testbed,
-} from "../testbed.ts";
+} from "@quorate/testkit/testbed";
+import type { Recorder } from "../run/round.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
 import { retransmitUs, TcpNetwork } from "./tcp.ts";
 

@@ -11,8 +11,8 @@ import {
 } from "@quorate/client";
 import { OperationError } from "@quorate/operations";
 import { accessOn } from "@quorate/operations/on-host";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import type { Interval, Login, Need } from "./access-history.ts";
 import type { Administrator } from "./administrator.ts";
 import { forbiddenProbes } from "./forbidden-probes.ts";

@@ -4,8 +4,8 @@
 
 import { request } from "node:http";
 import { AuthenticateRequest, authService } from "@quorate/etcd-api";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import type { Administrator } from "./administrator.ts";
 
 /** A member forgets its tokens when it installs a snapshot, so one rejection of a valid token proves nothing. */

@@ -3,9 +3,9 @@
  * check that nothing acknowledged is lost and nothing wrong is read.
  */
 
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { OperatorSession, onlyAt } from "../operator-session.ts";
 import { damageDatabase, damageLog, damageSnapshot } from "./injection.ts";
 import type { Batch } from "./log-batches.ts";

@@ -2,8 +2,8 @@
  * Flips bits and zeroes sectors in one machine's log, snapshots and database. Each function returns whether it found a place.
  */
 
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { type Batch, batchesIn, sectorBytes } from "./log-batches.ts";
 
 /** Damages one of the batches that `isAllowed` accepts, and returns it; null if there is none. */

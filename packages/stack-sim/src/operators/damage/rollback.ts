@@ -4,9 +4,9 @@
 
 import { DiskError } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { type OperatorSession, onlyAt } from "../operator-session.ts";
 import { batchesIn } from "./log-batches.ts";
 

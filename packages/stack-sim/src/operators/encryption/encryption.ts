@@ -4,8 +4,8 @@
 
 import type { Client } from "@quorate/client";
 import type { RandomStream } from "@quorate/sim";
+import type { Testbed } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { Testbed } from "../../testbed.ts";
 import { createKeyFiles, type KeyFiles, keyFilePath, keyFilesOf } from "./key-files.ts";
 import { KeyOperator } from "./key-operator.ts";
 import { searchBackup } from "./plaintext.ts";

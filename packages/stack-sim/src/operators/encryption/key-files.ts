@@ -3,8 +3,8 @@
  */
 
 import type { RandomStream } from "@quorate/sim";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, RunContext } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 
 /** A key, with its secret as it is written in a key file. */
 export type Key = { readonly name: string; readonly secret: string };

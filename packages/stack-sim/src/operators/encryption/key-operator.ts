@@ -11,8 +11,8 @@ import {
   OpenRequest,
   SealRequest,
 } from "@quorate/etcd-api";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import { type Key, type KeyFiles, randomSecret } from "./key-files.ts";
 import { searchDisk } from "./plaintext.ts";
 import { missingKeyText, protectedMark, type Secrets } from "./secrets.ts";

@@ -4,8 +4,8 @@
 
 import { type Client, ClientError } from "@quorate/client";
 import { type Disk, DiskError } from "@quorate/storage";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { protectedMark } from "./secrets.ts";
 
 /** How much of a file or a backup is searched. */

@@ -11,7 +11,7 @@ import {
   maintenanceService,
 } from "@quorate/etcd-api";
 import { verifyCluster } from "@quorate/operations";
-import type { ServerMachine } from "../../testbed.ts";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import { noteCompaction } from "../../workloads/keys/retention.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 

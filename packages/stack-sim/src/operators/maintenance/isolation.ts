@@ -8,7 +8,7 @@ import {
   rejectionIn,
   setMemberStatus,
 } from "@quorate/operations/operator-requests";
-import type { ServerMachine } from "../../testbed.ts";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { memberOn } from "../provisioning.ts";
 import type { LateEffects } from "./late-effects.ts";

@@ -2,8 +2,8 @@
  * An operator who maintains the cluster without changing its members.
  */
 
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { exceedQuota, expectNoCorruption, raiseAndDisarm } from "./alarms.ts";
 import { compact, compareHashes, readStatuses, sendInvalidRequests, verify } from "./inspection.ts";

@@ -4,7 +4,7 @@
 
 import { op } from "@quorate/client";
 import { LeaseKeepAliveRequest, leaseService, type Member } from "@quorate/etcd-api";
-import type { ServerMachine } from "../../testbed.ts";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { memberOn } from "../provisioning.ts";
 

@@ -3,8 +3,8 @@
  */
 
 import type { Member } from "@quorate/etcd-api";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Outcome } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { missingKeyText } from "../encryption/secrets.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { listenAt, memberOn, readMembership, removedExit, retire, startJoiner } from "../provisioning.ts";

@@ -3,8 +3,8 @@
  */
 
 import type { Member } from "@quorate/etcd-api";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { memberOn, spareMachines, wipe } from "../provisioning.ts";
 import {

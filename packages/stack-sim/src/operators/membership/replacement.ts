@@ -4,7 +4,7 @@
 
 import { type ReplaceResult, replaceMember } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
-import type { ServerMachine } from "../../testbed.ts";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { OperationOutcome, OperatorSession } from "../operator-session.ts";
 import { memberOn, removedExit } from "../provisioning.ts";
 import { decommission, describeMembers, hasBeenAdded, join, type PlacedMember } from "./member-changes.ts";

@@ -4,8 +4,8 @@
 
 import { inspectSnapshot, OperationError, saveSnapshot } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { transferKeys } from "./key-transfer.ts";
 import { checkScheduledBackups, scheduleBackups } from "./scheduled-backups.ts";
 import {

@@ -3,8 +3,8 @@
  */
 
 import type { Client } from "@quorate/client";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import { provideAllKeys } from "../encryption/key-files.ts";
 import { addMember, memberOn, readMembership, retire, spareMachines } from "../provisioning.ts";
 import type { Recovery, Scene } from "./new-cluster.ts";

@@ -5,8 +5,8 @@
 import { type Client, ClientError, compare, op } from "@quorate/client";
 import { exportKeys, type ImportOptions, importKeys, OperationError } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { readBytes, writeBytes } from "./snapshot-contents.ts";
 
 /** More than the first page of an export. */

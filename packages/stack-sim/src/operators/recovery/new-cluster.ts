@@ -2,8 +2,8 @@
  * What the ways of recovering from a disaster share.
  */
 
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { wipe } from "../provisioning.ts";
 
 /** The lost cluster, and the operator's choices for the new one. */

@@ -5,8 +5,8 @@
 import { OperationError } from "@quorate/operations";
 import { DiskError } from "@quorate/storage";
 import type { StoreHost } from "@quorate/store-member/node";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { writeBytes } from "./snapshot-contents.ts";
 
 /** Runs a tool until it ends without a power failure or a disk fault. Returns its value or its OperationError. */

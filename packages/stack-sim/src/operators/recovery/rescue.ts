@@ -11,8 +11,8 @@ import {
 } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
 import { allowNewClusterOn, type StoreHost, type StoreRescueReport } from "@quorate/store-member/node";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { addressOf, dataDirOf, type Recovery, type Scene, startFounder } from "./new-cluster.ts";
 import { copyData, createDataDirectory, exists, removeTree, runToEnd } from "./offline-tools.ts";
 

@@ -4,8 +4,8 @@
 
 import { OperationError, restoreSnapshot, saveSnapshot } from "@quorate/operations";
 import { operationHostOn } from "@quorate/operations/on-host";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { addressOf, type Recovery, type Scene, startFounder } from "./new-cluster.ts";
 import { createDataDirectory, removeTree } from "./offline-tools.ts";
 import { contentsOf, convertForEtcd, orOperationError, readBytes, writeBytes } from "./snapshot-contents.ts";

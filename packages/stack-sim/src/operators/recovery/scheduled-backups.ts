@@ -3,8 +3,8 @@
  */
 
 import { OperationError } from "@quorate/operations";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, RunContext } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import { contentsOf, orOperationError, writeBytes } from "./snapshot-contents.ts";
 import type { WriteLedger } from "./write-ledger.ts";
 

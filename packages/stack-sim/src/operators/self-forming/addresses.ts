@@ -2,8 +2,8 @@
  * The peer addresses of a self-forming cluster. As in Kubernetes, they come from a small pool, so a node often gets another's former one.
  */
 
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 
 /** The name that stands for all nodes. */
 export const joinName = "peers";

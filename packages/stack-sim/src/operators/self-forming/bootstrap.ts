@@ -2,8 +2,8 @@
  * The first start of a self-forming cluster: the nodes start in any order, and crash or are partitioned while they agree.
  */
 
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { assignAddresses, joinName, publish } from "./addresses.ts";
 
 /** Longer than the other nodes wait for a silent one before they start a new ballot. */

@@ -2,8 +2,8 @@
  * A voter that stays reachable most of the time but does no lasting work. The autopilot must give its vote to a standby.
  */
 
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import { untilHealed } from "../../run/until-healed.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import type { OperatorSession } from "../operator-session.ts";
 import { memberOn } from "../provisioning.ts";
 

@@ -3,8 +3,8 @@
  */
 
 import type { ConfigVersion } from "@quorate/member";
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 
 export class HistoryCheck {
   private readonly round: Round;

@@ -3,8 +3,8 @@
  * a new cluster, and the name server is slow. None of it may harm the cluster.
  */
 
+import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import { infrastructureOf, type ServerMachine } from "../../testbed.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { copyData, removeTree, runToEnd } from "../recovery/offline-tools.ts";
 import { joinName, peerUrlOf } from "./addresses.ts";

@@ -5,9 +5,9 @@
 
 import type { Member } from "@quorate/etcd-api";
 import { setAutopilot } from "@quorate/operations/operator-requests";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { memberOn, removedExit, wipe } from "../provisioning.ts";
 import { assignAddresses, peerUrlOf, publish } from "./addresses.ts";

@@ -4,8 +4,8 @@
 
 import type { Member } from "@quorate/etcd-api";
 import { readAutopilot } from "@quorate/operations/operator-requests";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import { untilHealed } from "../../run/until-healed.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { type OperatorSession, onlyAt } from "../operator-session.ts";
 import { peerUrlOf } from "./addresses.ts";
 

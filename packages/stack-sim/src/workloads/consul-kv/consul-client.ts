@@ -2,8 +2,8 @@
  * A client of Consul's API on one machine. It checks what must be true of every response.
  */
 
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import { type Round, users } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import { HttpSession, Inconclusive } from "../observer/http-session.ts";
 import type { Entry } from "./entry-model.ts";
 

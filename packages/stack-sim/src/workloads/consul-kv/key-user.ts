@@ -2,8 +2,8 @@
  * A process that sends random requests for a few keys and sessions, to any member, and records them.
  */
 
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { ConsulClient, decodeEntry, entriesOf, type Reply } from "./consul-client.ts";
 import type { Entry, KeyOperation } from "./entry-model.ts";
 import type { History } from "./history.ts";

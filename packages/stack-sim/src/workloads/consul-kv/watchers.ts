@@ -2,8 +2,8 @@
  * Blocking queries among faults.
  */
 
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { ConsulClient, entriesOf } from "./consul-client.ts";
 import type { History } from "./history.ts";
 import { keyNames } from "./key-user.ts";

@@ -4,8 +4,8 @@
 
 import { type Client, ClientError, type ClientErrorCode, createClient } from "@quorate/client";
 import { type Clock, pause } from "@quorate/foundation";
+import { type Application, type Infrastructure, infrastructureOf } from "@quorate/testkit/testbed";
 import type { Outcome, Round } from "../../run/round.ts";
-import { type Application, type Infrastructure, infrastructureOf } from "../../testbed.ts";
 import { lossyDial } from "../keys/lossy-dial.ts";
 import { ReplicaConnections } from "./replica-connections.ts";
 

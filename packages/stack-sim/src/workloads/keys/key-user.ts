@@ -5,8 +5,8 @@
 import type { Client } from "@quorate/client";
 import { bytesOf, Grammar, type RandomStream } from "@quorate/sim";
 import { putRequest, type RangeRequest, rangeRequest, txnRequest } from "@quorate/store";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import type { Call, Request } from "./call-check.ts";
 import { isEnvironmental, rejectionOf } from "./errors.ts";
 import type { Ledger } from "./ledger.ts";

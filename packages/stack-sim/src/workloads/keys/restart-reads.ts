@@ -12,8 +12,8 @@ import {
   StatusRequest,
 } from "@quorate/etcd-api";
 import { bytesOf } from "@quorate/sim";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 
 /** A member that finds no leader serves its own log after ten election timeouts, of 300 ms by default. That log may be behind. */
 const quorumWaitMs = 2800;

@@ -6,7 +6,7 @@ import { type Client, KeyValue, statusError, type WatchBatch, type WatchEvent } 
 import { EventType, FilterType, WatchCreateRequest, type WatchResponse } from "@quorate/etcd-api";
 import { bytesOf, Grammar, textOf } from "@quorate/sim";
 import { putRequest, type WatchRequest } from "@quorate/store";
-import type { Application } from "../../testbed.ts";
+import type { Application } from "@quorate/testkit/testbed";
 import { isEnvironmental } from "./errors.ts";
 import type { Ledger } from "./ledger.ts";
 import { scopeRange, selectionOf, send } from "./requests.ts";

@@ -4,7 +4,7 @@
 
 import type { Client, Lease } from "@quorate/client";
 import { LeaseGrantRequest, LeaseKeepAliveRequest, leaseService } from "@quorate/etcd-api";
-import type { Application } from "../../testbed.ts";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Grant, LeaseLedger } from "./lease-ledger.ts";
 import { RenewalLog } from "./renewal-log.ts";
 

@@ -3,8 +3,8 @@
  */
 
 import { type Client, type ClientError, type Lease, op } from "@quorate/client";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { type Contention, names } from "./contention.ts";
 import { driftShare, type Tenure } from "./holders.ts";
 import { type Held, type HoldRequest, hold, isDeposed, isElection, isService, recipes } from "./recipes.ts";

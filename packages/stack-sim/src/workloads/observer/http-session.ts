@@ -5,7 +5,7 @@
 import { Agent, type IncomingHttpHeaders, request as requestPlain } from "node:http";
 import { request as requestSecure, Agent as SecureAgent } from "node:https";
 import type { ClientOptions } from "@quorate/client";
-import type { Application } from "../../testbed.ts";
+import type { Application } from "@quorate/testkit/testbed";
 
 export type Request = {
   readonly path: string;

@@ -3,8 +3,8 @@
  */
 
 import type { Client } from "@quorate/client";
+import type { Application, ServerMachine } from "@quorate/testkit/testbed";
 import { type Round, users } from "../../run/round.ts";
-import type { Application, ServerMachine } from "../../testbed.ts";
 import { HttpSession, Inconclusive, type Request, type Response } from "./http-session.ts";
 
 /** Checks one part of a server's HTTP interface. @throws Inconclusive */

@@ -3,7 +3,7 @@
  */
 
 import { once } from "node:events";
-import type { Application } from "../../testbed.ts";
+import type { Application } from "@quorate/testkit/testbed";
 
 export type InstanceResponse = {
   readonly status: number;

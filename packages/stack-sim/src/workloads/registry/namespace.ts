@@ -12,8 +12,8 @@ import {
   RegistryCheck,
   registryService,
 } from "@quorate/etcd-api";
+import type { Application } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
-import type { Application } from "../../testbed.ts";
 import { eventually, type Problem } from "./checks.ts";
 import { type DialFilter, filteredDial } from "./filtered-dial.ts";
 

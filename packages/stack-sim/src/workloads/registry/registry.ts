@@ -4,8 +4,8 @@
  */
 
 import { type RegisteredInstance, registryService } from "@quorate/etcd-api";
+import type { ServerMachine } from "@quorate/testkit/testbed";
 import type { Round, Workload } from "../../run/round.ts";
-import type { ServerMachine } from "../../testbed.ts";
 import { checkApi, checkPermissions } from "./api-script.ts";
 import { Script } from "./checks.ts";
 import { checkProbes, checkProtection, checkTools } from "./health-script.ts";

@@ -5,7 +5,6 @@
 import type { ClientOptions } from "@quorate/client";
 import type { Clock } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
-import type { RecordDamage } from "@quorate/sim";
 import type { StoreHost } from "@quorate/store-member/node";
 
 /** A machine that can run one server. */
@@ -72,6 +71,8 @@ export type Application = {
   isAlive(): boolean;
 };
 
+type KeyAndValue = readonly [key: Uint8Array, value: Uint8Array];
+
 /** Control of the network and the hardware, which only the simulator has. */
 export type Infrastructure = {
   /** Sets the `host:port` addresses that a name stands for. */
@@ -98,7 +99,10 @@ export type Infrastructure = {
   /** Damages a file, whether or not the server runs. */
   overwrite(machine: ServerMachine, path: string, position: number, bytes: Uint8Array): void;
   /** Damages a record of the database; false if there is none, or a commit is in progress. */
-  damageDatabase(machine: ServerMachine, damage: RecordDamage): boolean;
+  damageDatabase(
+    machine: ServerMachine,
+    damage: (records: readonly KeyAndValue[]) => KeyAndValue | null,
+  ): boolean;
   /** How often a machine's disk has been damaged. */
   damageCount(machine: ServerMachine): number;
   /** Passes on the events of a machine's members until the returned function is called. */
