@@ -3,8 +3,8 @@
  */
 
 import { createRequire } from "node:module";
-import type * as Quorate from "@quorate/cli";
 import type { Client, Singleton } from "@quorate/client";
+import type * as Quorate from "@quorate/quorate";
 import { type Contender, measureLoad, quorateContender, redisContender } from "./loads.ts";
 
 /** What the replica coordinates through. */

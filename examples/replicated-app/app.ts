@@ -2,7 +2,7 @@
  * A Fastify application whose replicas share cron jobs, a singleton, feature flags and a rate limit, with no other server.
  */
 
-import { join } from "@quorate/cli";
+import { join } from "@quorate/quorate";
 import Fastify from "fastify";
 import { bill, consumeQueue, sendHeartbeat } from "./jobs.ts";
 

@@ -52,7 +52,8 @@ function readSubpath(root: string, file: string): Subpath {
   const lines = readFileSync(join(root, file), "utf8").split(/\r?\n/);
   const names = lines.flatMap((line, index) => {
     if (line === "") return [];
-    const [, name, kind, status, module = `@quorate/${isRoot ? "cli" : path}`] = rowPattern.exec(line) ?? [];
+    const [, name, kind, status, module = `@quorate/${isRoot ? "quorate" : path}`] =
+      rowPattern.exec(line) ?? [];
     if (name === undefined)
       throw new Error(
         `${file}:${index + 1}: expected "NAME value|type public|internal|deprecated [@quorate/MODULE]", found "${line}"`,

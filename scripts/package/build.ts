@@ -2,7 +2,7 @@
  * Builds the package `quorate` into `dist`, and `quorate-client` into `dist-client`: `npm run build`.
  *
  * The list in `api/` determines the entries and their type declarations. As `npm run prepare`, the script builds only when the
- * repository is installed as a dependency; the workspace itself runs from its sources.
+ * repository is installed as a dependency; the workspace itself runs from its sources, and needs only the playground built.
  */
 
 import { spawnSync } from "node:child_process";
@@ -41,3 +41,8 @@ async function buildPackage(): Promise<void> {
 }
 
 if (isWanted()) await buildPackage();
+else
+  spawnSync(process.execPath, ["packages/playground/scripts/build-playground.ts"], {
+    cwd: root,
+    stdio: "inherit",
+  });

@@ -20,15 +20,14 @@ export const target = "node22";
 /** The module that says which build this is; the checkout's own says null. */
 const buildModule = join(root, "packages/cli/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */
-const pageModules = new Set(
-  ["dashboard", "playground"].map((name) => join(root, "packages", name, "src/built-page.ts")),
-);
+const playgroundModule = join(root, "packages/playground/src/built-page.ts");
+const pageModules = new Set([join(root, "packages/dashboard/src/built-page.ts"), playgroundModule]);
 
 /** The entry of `quorate serve`. */
 const serveModule = join(root, "packages/cli/src/serve/run-serve.ts");
 
 /** The member of `join()`. */
-const memberModule = join(root, "packages/daemon/src/join/run-member.ts");
+const memberModule = join(root, "packages/quorate/src/join/run-member.ts");
 
 /** Makes the command and the thread of `join()` import the separate bundle of the server. */
 const linkServe: Plugin = {
@@ -69,7 +68,10 @@ function placeUrls(programs: Map<string, string>, folders: Set<string>): Plugin 
   };
   return {
     name: "urls",
-    setup: (setup) => setup.onLoad({ filter: /packages[\\/][^\\/]+[\\/]src[\\/].*\.ts$/ }, load),
+    setup(setup) {
+      setup.onResolve({ filter: /\/playground-asset\.ts$/ }, () => ({ path: playgroundModule }));
+      setup.onLoad({ filter: /packages[\\/][^\\/]+[\\/]src[\\/].*\.ts$/ }, load);
+    },
   };
 }
 

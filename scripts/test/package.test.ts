@@ -265,7 +265,7 @@ describe("installed from the packed file", () => {
       readFileSync(join(folder, "node_modules/quorate/dist/types", file), "utf8");
     assert.match(read("bytes.d.ts"), /@internal \*\/\s+Slab,/);
     assert.match(read("bytes/src/slab.d.ts"), /@internal\s+\*\/\nexport declare class Slab\b/);
-    assert.doesNotMatch(read("index.d.ts") + read("cli/src/index.d.ts"), /@internal/);
+    assert.doesNotMatch(read("index.d.ts") + read("quorate/src/index.d.ts"), /@internal/);
   });
 
   test("the documents' snippets and the examples compile", { timeout: 120_000 }, async () => {

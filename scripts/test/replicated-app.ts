@@ -26,7 +26,7 @@ type Interruption = { readonly replica: Replica; readonly startMs: number };
 
 function readExample(file: string): string {
   return readFileSync(join(root, "examples/replicated-app", file), "utf8")
-    .replaceAll('"@quorate/cli"', '"quorate"')
+    .replaceAll('"@quorate/quorate"', '"quorate"')
     .replaceAll('"@quorate/', '"quorate/');
 }
 

@@ -92,7 +92,7 @@ export async function compileSnippets({ folder, env }: Project): Promise<string>
   const examples = globSync("examples/**/*.ts", { cwd: root, exclude: ["examples/tls/**"] }).map((file) => ({
     file,
     text: readFileSync(join(root, file), "utf8")
-      .replaceAll('"@quorate/cli"', '"quorate"')
+      .replaceAll('"@quorate/quorate"', '"quorate"')
       .replaceAll('"@quorate/', '"quorate/'),
   }));
   for (const { file, text } of [...snippets, ...examples]) {

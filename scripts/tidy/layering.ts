@@ -192,7 +192,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
 /** Former module names that programs use: each file hands on what another package, above its own, has now. */
 export const formerNames: ReadonlyMap<string, string> = new Map([
   ["packages/dashboard/src/pages-by-name.ts", "playground"],
-  ["packages/server/src/start-server.ts", "daemon"],
+  ["packages/daemon/src/start-server.ts", "daemon"],
   ["packages/member/src/store.ts", "store-member"],
   ["packages/member/src/store-node.ts", "store-member"],
 ]);

@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Writable } from "node:stream";
 import { test } from "node:test";
-import { formatDuration, parseDurationMs } from "@quorate/bytes";
 import { prefixEnd } from "@quorate/client";
+import { formatDuration, parseDurationMs } from "@quorate/foundation";
 import { MemoryBackend, putRequest, Store } from "@quorate/store";
 import {
   flagFromEnvironment,

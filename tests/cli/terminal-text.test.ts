@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { textOfBytes } from "../../packages/cli/src/raw-arguments.ts";
 import { isInstalled } from "../support/process-cluster.ts";

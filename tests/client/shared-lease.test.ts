@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { connect } from "@quorate/cli";
+import { connect } from "@quorate/quorate";
 import { startCluster } from "../support/command-cluster-fixture.ts";
 
 test("a wait that is canceled while its key is being put leaves no key behind", async () => {

@@ -75,7 +75,7 @@ test("an application written against 557648e runs unchanged on the data that it 
   mkdirSync(join(dir, "dist"));
   writeFileSync(
     join(dir, "dist/index.js"),
-    `export * from ${JSON.stringify(import.meta.resolve("../../packages/cli/src/index.ts"))};`,
+    `export * from ${JSON.stringify(import.meta.resolve("../../packages/quorate/src/index.ts"))};`,
   );
   const { stdout } = await promisify(execFile)(
     process.execPath,

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
-import { nodeVersionProblem } from "@quorate/bytes";
+import { nodeVersionProblem } from "@quorate/foundation";
 import type { CommandIo } from "../../packages/cli/src/client-commands/command-io.ts";
 import { runChild } from "../../packages/cli/src/client-commands/processes/child-command.ts";
 import { runCommand } from "../support/run-client-command.ts";
@@ -53,7 +53,7 @@ test("on an early Node 22, starting a member fails and a client warns, both with
 }, (t) => {
   const dir = scratch(t);
   const program = `
-    import { startMember, startServer } from "./packages/cli/src/index.ts";
+    import { startMember, startServer } from "./packages/quorate/src/index.ts";
     import { createClient } from "./packages/client/src/index.ts";
     const place = { name: "a", dataDir: ${JSON.stringify(join(dir, "a"))} };
     const report = (error) => console.log(error.message);

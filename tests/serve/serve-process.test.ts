@@ -16,7 +16,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import type { FailureReason } from "@quorate/doctor";
+import type { FailureReason } from "@quorate/foundation/log-events";
 import { freePorts } from "@quorate/testkit";
 import { runCommand } from "../support/run-client-command.ts";
 import { onlyMember, type QuorateProcess, quorate, run, scratch } from "../support/serve-process.ts";

@@ -7,7 +7,8 @@ import { readFileSync } from "node:fs";
 import type { TestContext } from "node:test";
 import { hasData, prepareDirectories, readSettings, startFailure, untilCurrent } from "@quorate/daemon";
 import { readConfigText, readGiven } from "@quorate/daemon/config";
-import { type Server, startServer } from "@quorate/server";
+import { startServer } from "@quorate/daemon/start-server";
+import type { Server } from "@quorate/server";
 
 /** Starts it for a test, which stops it; resolves when it serves. @throws Error with what `quorate serve` would say */
 export async function serveHere(context: TestContext, flags: readonly string[]): Promise<Server> {

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
-import { join } from "@quorate/cli";
+import { join } from "@quorate/quorate";
 import { handshake } from "@quorate/testkit/fixtures/server/guarded-server";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";

@@ -8,7 +8,7 @@
 import { createHash } from "node:crypto";
 import { type Client, ClientError, type RateLimiter } from "@quorate/client";
 import { checkInteger, checkText } from "@quorate/client/arguments";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkClient } from "./client-argument.ts";
 
 /** Options of `QuorateStore`. */

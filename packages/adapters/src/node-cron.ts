@@ -9,7 +9,7 @@ import { randomUUID } from "node:crypto";
 import { type Client, ClientError, compare, op } from "@quorate/client";
 import { checkInteger, checkText } from "@quorate/client/arguments";
 import { explain } from "@quorate/client/coordination-errors";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkClient } from "./client-argument.ts";
 
 /** Options of `createRunCoordinator`. */

@@ -17,10 +17,7 @@ export {
 } from "./byte-string.ts";
 export { ByteWriter, type ByteWriterOptions, lentBytesMin } from "./byte-writer.ts";
 export { crc32, crc32c } from "./checksum.ts";
-export { formatDuration, parseDurationMs } from "./duration.ts";
-export { compareHashes, type HashComparison, type MemberHash } from "./hash-comparison.ts";
 export { putBefore, withHeadRoom } from "./head-room.ts";
-export { nodeVersionProblem } from "./node-version.ts";
 export {
   readU32be,
   readU64be,
@@ -30,7 +27,6 @@ export {
   writeU64be,
   writeVarint,
 } from "./numbers.ts";
-export { RisingMap } from "./rising-map.ts";
 export { decodeSavedText, normalizePem, savedEncoding } from "./saved-text.ts";
 export { Slab } from "./slab.ts";
 export { decodeText, encodeText, printableText } from "./text.ts";

@@ -2,7 +2,7 @@
  * The functions that create a client on gRPC.
  */
 
-import { nodeVersionProblem } from "@quorate/bytes";
+import { nodeVersionProblem } from "@quorate/foundation";
 import { newGrpcConnection } from "./calls/grpc-connection.ts";
 import { Client } from "./client.ts";
 import { type ClientOptions, resolveSettings } from "./settings.ts";

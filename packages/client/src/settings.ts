@@ -4,7 +4,7 @@
 
 import { hostname } from "node:os";
 import type { Clock } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkInteger, checkText } from "./arguments.ts";
 import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";

@@ -6,7 +6,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { ConsulServer } from "@quorate/consul";
-import { type ServerSettings, startServer } from "@quorate/server";
+import { startServer } from "@quorate/daemon/start-server";
+import type { ServerSettings } from "@quorate/server";
 
 /** A running one. */
 export type MemberProcess = {

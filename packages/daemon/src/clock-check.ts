@@ -6,7 +6,7 @@
 import { randomBytes } from "node:crypto";
 import { createSocket } from "node:dgram";
 import { lookup } from "node:dns/promises";
-import type { CodedLine } from "@quorate/doctor";
+import type { CodedLine } from "@quorate/foundation/log-events";
 import type { Log } from "./log/log.ts";
 
 /** A time server. */

@@ -3,15 +3,13 @@
  */
 
 import { hostname } from "node:os";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { namesToJoin, type PeerSpec, peerSpecs } from "@quorate/member";
-import { warnOfUnknownOptions } from "@quorate/options";
 import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 import { anyPort } from "./assembly/member-settings.ts";
 import { startNodeServer } from "./assembly/node-server.ts";
 import { declaredNames } from "./assembly/setting-names.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
-
-export { startNodeServer };
 
 /** The settings that `startServer` accepts. */
 export type StartServerSettings = Partial<Omit<ServerSettings, "join">> & {

@@ -2,7 +2,7 @@
  * Classifies the error that stops a member, for the `reason` field of its last log line.
  */
 
-import type { FailureReason } from "@quorate/doctor";
+import type { FailureReason } from "@quorate/foundation/log-events";
 import { DaemonError } from "./daemon-error.ts";
 
 type CodedError = Error & { readonly code?: unknown; readonly file?: unknown; readonly syscall?: unknown };

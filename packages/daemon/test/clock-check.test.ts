@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { type TestContext, test } from "node:test";
-import type { CodedLine } from "@quorate/doctor";
+import type { CodedLine } from "@quorate/foundation/log-events";
 import { queryTime, type TimeServer, watchClock } from "../src/clock-check.ts";
 
 /** A synchronised server on loopback whose clock is `aheadMs()` ahead; `alter` changes its responses. */

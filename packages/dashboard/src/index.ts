@@ -3,7 +3,6 @@
  */
 
 export { dashboardPage, lazyPage, type Page } from "./page-file.ts";
-export { pageOf, playgroundWith } from "./pages-by-name.ts";
 export type {
   ClusterHistory,
   ClusterView,

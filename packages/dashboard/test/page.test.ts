@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
-import { pageOf } from "../src/index.ts";
+import { dashboardPage } from "../src/index.ts";
 
 const bytesMax = 200_000;
 
 test("the page is one small file that asks for nothing from outside", async () => {
-  const { html } = await pageOf();
+  const { html } = await dashboardPage();
   assert.ok(Buffer.byteLength(html) < bytesMax, `${Buffer.byteLength(html)} bytes`);
   const loaded = [...html.matchAll(/\b(?:src|href)="([^"]*)"|url\(([^)]*)\)|@import/g)].map(
     ([, one, other]) => one ?? other,
@@ -22,7 +22,7 @@ test("the page is one small file that asks for nothing from outside", async () =
 });
 
 test("the policy lets the page's own script and style be, and nothing else", async () => {
-  const { html, headers } = await pageOf();
+  const { html, headers } = await dashboardPage();
   const policy = new Map(
     (headers["content-security-policy"] ?? "").split("; ").map((rule) => {
       const [name = "", ...sources] = rule.split(" ");

@@ -3,7 +3,7 @@
  */
 
 import { type Client, ClientError } from "@quorate/client";
-import { warnOfUnknownOptions } from "@quorate/options";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { Backend } from "./backends/backend.ts";
 import { openBackend } from "./backends/open-backend.ts";
 import { ListFile } from "./discovering/list-file.ts";

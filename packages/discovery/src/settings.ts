@@ -14,7 +14,7 @@ import {
   toClock,
 } from "@quorate/client";
 import type { Clock } from "@quorate/foundation";
-import { warnOfUnknownOptions } from "@quorate/options";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 
 /** `ap`: available on every side of a partition. `cp`: consistent; changes need a quorum. */
 export type NamespaceMode = "ap" | "cp";

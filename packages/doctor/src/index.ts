@@ -2,7 +2,6 @@
  * The public interface of `@quorate/doctor`. See README.md.
  */
 
-export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { type Diagnosis, diagnose, type Stretch, type TermRow } from "./diagnosis.ts";
 export type { EventKind, Level, LogEvent, Place, Product } from "./event.ts";
 export type { Confidence, Evidence, Finding, Severity } from "./finding.ts";
@@ -26,14 +25,4 @@ export {
 export { checkReadings, examinedMetrics, stateRules } from "./live/rules.ts";
 export { thresholds } from "./live/thresholds.ts";
 export { type MemberTimings, readTimings, type Spread } from "./live/timings.ts";
-export {
-  type CodeAt,
-  type CodedLine,
-  type FailureReason,
-  failureReasons,
-  type LogEventCode,
-  levelOfCode,
-  logEvents,
-} from "./log-events.ts";
 export { LogReader, type ReadLogs } from "./log-reader.ts";
-export { shellWord } from "./shell-word.ts";

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { failureReasons, logEvents } from "@quorate/foundation/log-events";
 import { LogReader } from "../src/index.ts";
-import { failureReasons, logEvents } from "../src/log-events.ts";
 import { catalogue } from "../src/problems/catalogue.ts";
 import { examineLogs, type Fields, found, type QuorateLine, quorate } from "./written-logs.ts";
 

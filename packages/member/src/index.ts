@@ -2,7 +2,6 @@
  * The public interface of `@quorate/member`. See README.md.
  */
 
-export { RisingMap } from "@quorate/bytes";
 export {
   assembleMember,
   closeLinks,

@@ -2,7 +2,7 @@
  * The entry point `@quorate/member/node`: members on Node, with real disks, sockets and time.
  */
 
-import { warnOfUnknownOptions } from "@quorate/options";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import type { NodeId } from "@quorate/raft";
 import {
   type Disk,

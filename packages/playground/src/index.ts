@@ -2,4 +2,4 @@
  * The interface of `@quorate/playground`: the page as a file.
  */
 
-export { playgroundPage, playgroundWith } from "./page-file.ts";
+export { pageOf, playgroundPage, playgroundWith } from "./page-file.ts";

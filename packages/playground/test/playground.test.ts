@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import * as dashboard from "@quorate/dashboard";
+import { dashboardPage } from "@quorate/dashboard";
 import { allCheckers, runPlan } from "@quorate/sim";
-import { playgroundPage, playgroundWith } from "../src/index.ts";
+import { pageOf, playgroundPage, playgroundWith } from "../src/index.ts";
 import { call, named, Run } from "../src/page/run.ts";
 import { freePlan, tours } from "../src/page/tours.ts";
 
@@ -70,6 +70,7 @@ test("the page is one file of less than a megabyte that names nothing of Node's"
 });
 
 test("the dashboard's published functions return this page", async () => {
-  assert.equal(await dashboard.pageOf("playground"), await playgroundPage());
-  assert.equal(await dashboard.playgroundWith("{}"), await playgroundWith("{}"));
+  assert.equal(await pageOf("playground"), await playgroundPage());
+  assert.equal(await pageOf(), await dashboardPage());
+  assert.ok((await playgroundWith("{}")).includes('<meta name="run" content="%7B%7D">'));
 });

@@ -2,8 +2,8 @@
  * The registry API that front ends use: one set of calls for all namespaces, in either mode.
  */
 
-import { shellWord } from "@quorate/doctor";
 import { RpcCode, RpcError } from "@quorate/etcd-api";
+import { shellWord } from "@quorate/foundation";
 import {
   type Beat,
   type BeatVerdict,

@@ -105,5 +105,4 @@ export { registerRegistry } from "./services/registry.ts";
 export { clusterVersion, serverVersion } from "./services/version.ts";
 export type { InitialMember, ServerSettings, TlsSettings } from "./settings.ts";
 export { effectiveQuotaBytes, requestTimeoutMs } from "./settings.ts";
-export { startServer } from "./start-server.ts";
 export { Teardown } from "./teardown.ts";

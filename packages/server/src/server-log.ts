@@ -2,7 +2,7 @@
  * The server's log: what an embedder supplies, and the coded lines that are written to it.
  */
 
-import { type CodeAt, type CodedLine, levelOfCode } from "@quorate/doctor";
+import { type CodeAt, type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
 
 /** The severity of a log line. */
 export type LogLevel = "debug" | "info" | "warn" | "error";

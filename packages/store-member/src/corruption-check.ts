@@ -11,7 +11,7 @@
  * A member that does not respond counts for no majority, and is queried again about the same compaction.
  */
 
-import { compareHashes } from "@quorate/bytes";
+import { compareHashes } from "@quorate/foundation";
 import {
   definiteError,
   FormatError,

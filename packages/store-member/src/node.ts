@@ -2,6 +2,7 @@
  * The entry point `@quorate/store-member/node`: store members on Node, with LMDB and real disks, sockets and time.
  */
 
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { closeLinks, namesToJoin } from "@quorate/member";
 import {
   exitWith,
@@ -13,7 +14,6 @@ import {
   recordChosenPort,
   startWithRepairs,
 } from "@quorate/member/node";
-import { warnOfUnknownOptions } from "@quorate/options";
 import { joinPath, nodeSha256 } from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";

@@ -2,7 +2,7 @@
  * Declarative flags with typed values: a command's declaration determines the types that its code reads.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import { InvalidArgumentError, Option } from "commander";
 
 /** One flag; `short` is a letter without its hyphen. */

@@ -2,7 +2,7 @@
  * Registers `quorate lab` and `quorate lab soak`.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { collect, memberCount, wholeNumber } from "../sim/register-sim.ts";
 import type { LabOptions } from "./run-lab.ts";

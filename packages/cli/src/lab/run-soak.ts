@@ -5,7 +5,7 @@
 import { randomInt } from "node:crypto";
 import { rmSync } from "node:fs";
 import { resolve } from "node:path";
-import { formatDuration } from "@quorate/bytes";
+import { formatDuration } from "@quorate/foundation";
 import { LabError } from "@quorate/lab";
 import { runSoak, type SoakPlan, type SoakProgress, type SoakResult, soakPlan } from "@quorate/lab/soak";
 import { describeVerdict, exitCodes } from "@quorate/sim";

@@ -4,7 +4,7 @@
 
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import {
   describeVerdict,
   type Experiment,

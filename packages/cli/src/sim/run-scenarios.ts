@@ -5,8 +5,7 @@
 
 import { existsSync, statSync } from "node:fs";
 import { basename } from "node:path";
-import { shellWord } from "@quorate/doctor";
-import { nearest } from "@quorate/options";
+import { nearest, shellWord } from "@quorate/foundation";
 import {
   type CampaignRun,
   compareWithExpected,

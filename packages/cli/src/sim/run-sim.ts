@@ -2,7 +2,7 @@
  * `quorate sim`: runs the selected mode and returns the exit code.
  */
 
-import { nearest } from "@quorate/options";
+import { nearest } from "@quorate/foundation";
 import {
   exitCodes,
   findScenarios,

@@ -2,7 +2,7 @@
  * The options of `quorate sim`, and the command line that reproduces them.
  */
 
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import { packagedBuild } from "../packaged-build.ts";
 
 /** Options as the parser gives them. */

@@ -163,6 +163,6 @@ function isOwnPackage(specifier: string): boolean {
  */
 const resolveOwnPackage: ResolveHookSync = (specifier, context, next) => {
   if (!isOwnPackage(specifier)) return next(specifier, context);
-  const inCheckout = specifier === "quorate" ? "@quorate/cli" : `@${specifier}`;
+  const inCheckout = specifier === "quorate" ? "@quorate/quorate" : `@${specifier}`;
   return next(packagedBuild === null ? inCheckout : specifier, { ...context, parentURL: import.meta.url });
 };

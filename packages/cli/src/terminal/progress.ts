@@ -2,7 +2,7 @@
  * The progress printer: one line that is redrawn in place on a terminal. Other outputs get nothing.
  */
 
-import { formatDuration } from "@quorate/bytes";
+import { formatDuration } from "@quorate/foundation";
 import { escapeText } from "../terminal-text.ts";
 import {
   type Environment,

@@ -9,7 +9,7 @@
 
 import { createHash } from "node:crypto";
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkInteger } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { op } from "../keys/operation.ts";

@@ -2,7 +2,7 @@
  * A fair, weighted semaphore.
  */
 
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkFunction, checkInteger, checkSignal } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";

@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";

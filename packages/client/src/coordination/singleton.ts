@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkFunction, checkInteger } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";

@@ -3,7 +3,7 @@
  * absent, and a null among strings as an empty one. Unknown fields are left to `unknown-fields.ts`.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import * as v from "valibot";
 import { parsedToJson, parseJson } from "./json.ts";
 import { badRequest } from "./response.ts";

@@ -2,7 +2,7 @@
  * A request as routes see it, with the parameters that all of them have in common.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import { parseBody } from "./fields.ts";
 import { badRequest } from "./response.ts";
 import { findUnknownFields, type KnownFields } from "./unknown-fields.ts";

@@ -5,7 +5,7 @@
  * unknown field would lock out the clients of a later Consul. So a field is an error only if it resembles a known one that is absent.
  */
 
-import { nearest } from "@quorate/options";
+import { nearest } from "@quorate/foundation";
 import { isFilled, nameOf } from "./fields.ts";
 import { badRequest } from "./response.ts";
 

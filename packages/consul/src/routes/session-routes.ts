@@ -2,7 +2,7 @@
  * `/v1/session`.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import type { Resource } from "../http/blocking.ts";
 import { bodyFields } from "../http/body-fields.ts";
 import { Fields } from "../http/fields.ts";

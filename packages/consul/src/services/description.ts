@@ -3,7 +3,7 @@
  */
 
 import { isIP } from "node:net";
-import { formatDuration } from "@quorate/bytes";
+import { formatDuration } from "@quorate/foundation";
 import {
   type Check,
   type Endpoint,

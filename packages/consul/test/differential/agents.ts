@@ -10,7 +10,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { ConsulServer } from "@quorate/consul";
-import { startServer } from "@quorate/server";
+import { startServer } from "@quorate/daemon/start-server";
 import { freePorts, until } from "@quorate/testkit";
 import { singleSettings, temporaryDirectory } from "@quorate/testkit/fixtures/server/server-fixture";
 import { type DecodedPacket, decode, type RecordType, streamEncode } from "dns-packet";

@@ -149,7 +149,7 @@ async function assemble(
   const log = loggerFor(options.log);
   const emit = options.log === undefined ? () => undefined : logRpcEvents(options.log, () => clock.now());
   const health = new MemberHealth();
-  const http = new ServerHttp(settings, seams, health, emit, loadPlayground, options.recentLog);
+  const http = new ServerHttp(settings, seams, health, emit, options.recentLog);
   const rpc = await RpcServer.startOn(rpcSeams(seams), {
     urls: settings.listenClientUrls,
     httpUrls: settings.listenClientHttpUrls ?? [],
@@ -274,11 +274,6 @@ function rpcSeams({ simulatedSockets: sockets, clock, wallNow }: ServerSeams): R
   const defer = (callback: () => void): void => clock.defer(callback);
   const setTimer = (callback: () => void, delayMs: number) => clock.setTimer(callback, delayMs);
   return { sockets, clock: { now: () => clock.now(), wallNow, setTimer, defer, afterTask: defer } };
-}
-
-/** The playground contains the simulator, so it is loaded on first use. */
-async function loadPlayground() {
-  return (await import("@quorate/playground")).playgroundPage();
 }
 
 function memberWiring(

@@ -4,8 +4,8 @@
 
 import { randomFillSync } from "node:crypto";
 import type { ConsulSettings } from "@quorate/consul";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { clusterIdOf } from "@quorate/member";
-import { warnOfUnknownOptions } from "@quorate/options";
 import type { EarlyPorts } from "@quorate/rpc/early-ports";
 import {
   type Logger,

@@ -2,7 +2,7 @@
  * The names of a server's settings, for detecting misspelled ones. They derive from the schema.
  */
 
-import type { OptionNames } from "@quorate/options";
+import type { OptionNames } from "@quorate/foundation/options";
 import type { ServerSettings } from "@quorate/server";
 import type { SchemaRow } from "../config/flag-table.ts";
 import { schema } from "../config/schema.ts";

@@ -2,7 +2,7 @@
  * Flags from the environment: `QUORATE_SOME_FLAG`, then `ETCD_SOME_FLAG`.
  */
 
-import { nearest } from "@quorate/options";
+import { nearest } from "@quorate/foundation";
 import type { Assignment, Notice } from "./assignment.ts";
 import { variableSuffix } from "./flag.ts";
 import { type FlagName, findVariable, flagTable } from "./flag-table.ts";

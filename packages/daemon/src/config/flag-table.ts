@@ -2,7 +2,7 @@
  * Looks up the flags of the schema by name or by environment variable.
  */
 
-import { nearest } from "@quorate/options";
+import { nearest } from "@quorate/foundation";
 import { type Flag, variableSuffix } from "./flag.ts";
 import { schema } from "./schema.ts";
 import { ignoredFlags, rejectedFlags } from "./unsupported-flags.ts";

@@ -2,7 +2,7 @@
  * Parses and checks the value of each flag. Checks across flags are in `../settings`.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import { configError } from "../daemon-error.ts";
 import type { Assignment, Assignments } from "./assignment.ts";
 import { isEffective } from "./flag.ts";

@@ -5,7 +5,8 @@
  * carry client data, so nested values are never printed as they come.
  */
 
-import { type CodedLine, connectionErrorOf } from "@quorate/doctor";
+import { connectionErrorOf } from "@quorate/foundation";
+import type { CodedLine } from "@quorate/foundation/log-events";
 import type { SourcedEvent } from "@quorate/member";
 import { MessageType, Role, roleName } from "@quorate/raft";
 import { type Alarm, AlarmType, type StoreEvent } from "@quorate/store";

@@ -2,7 +2,8 @@
  * Writes a member's events to its log, with the context that single events lack: term, index, names and reasons.
  */
 
-import { type CodedLine, connectionErrorOf } from "@quorate/doctor";
+import { connectionErrorOf } from "@quorate/foundation";
+import type { CodedLine } from "@quorate/foundation/log-events";
 import { LeaderLoss, type LostLeader, type SourcedEvent } from "@quorate/member";
 import { type ConfState, MessageType, Role } from "@quorate/raft";
 import { hostOf, LineLimit, withFields } from "@quorate/server";

@@ -1,6 +1,6 @@
 import { mkdirSync } from "node:fs";
 import { dirname } from "node:path";
-import { type CodedLine, levelOfCode } from "@quorate/doctor";
+import { type CodedLine, levelOfCode } from "@quorate/foundation/log-events";
 import type { ServerLog } from "@quorate/server";
 import pino from "pino";
 import { environmentError } from "../daemon-error.ts";

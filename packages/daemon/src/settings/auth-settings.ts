@@ -2,7 +2,8 @@
  * Users, tokens and the audit log, from flags.
  */
 
-import { normalizePem, parseDurationMs } from "@quorate/bytes";
+import { normalizePem } from "@quorate/bytes";
+import { parseDurationMs } from "@quorate/foundation";
 import {
   type AuthSettings,
   type JwtSettings,

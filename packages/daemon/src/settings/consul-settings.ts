@@ -2,8 +2,8 @@
  * Settings of Consul's HTTP API and DNS, from flags.
  */
 
-import { parseDurationMs } from "@quorate/bytes";
 import type { ConsulSettings, HostPort } from "@quorate/consul";
+import { parseDurationMs } from "@quorate/foundation";
 import type { TlsSettings } from "@quorate/server";
 import type { FlagName } from "../config/flag-table.ts";
 import type { FlagValues } from "../config/flag-values.ts";

@@ -12,7 +12,7 @@ import {
   RegistryCheck,
 } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
-import type { OptionNames } from "@quorate/options";
+import type { OptionNames } from "@quorate/foundation/options";
 import type { Health } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";

@@ -3,7 +3,7 @@
  * period are taken together, and the fewest members that explain them are named.
  */
 
-import type { ConnectionError } from "../connection-error.ts";
+import type { ConnectionError } from "@quorate/foundation";
 import {
   countOf,
   type LogFinding,

@@ -2,11 +2,11 @@
  * Rules about followers that do not take part: those that never catch up, and those that were isolated on purpose.
  */
 
+import { shellWord } from "@quorate/foundation";
 import { countOf, type LogFinding, makeFinding } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { groupsWithin, momentsOf } from "../history/spans.ts";
 import { clientOf } from "../problems/remedies.ts";
-import { shellWord } from "../shell-word.ts";
 
 const againWithinMs = 10 * 60_000;
 /** One transfer may be logged by several lines, and is retried while the receiver starts. */

@@ -5,7 +5,7 @@
  * --initial-cluster that differ prove nothing by themselves, because they differ after every change of membership.
  */
 
-import { connectionErrorOf } from "../connection-error.ts";
+import { connectionErrorOf } from "@quorate/foundation";
 import type { LogEvent } from "../event.ts";
 import { type Confidence, countOf, type LogFinding, listOf, makeFinding, maxOf } from "../finding.ts";
 import type { History } from "../history/history.ts";

@@ -3,11 +3,11 @@
  * member exits as removed, and its peers reject its last messages. Only the timing tells the two apart.
  */
 
+import { shellWord } from "@quorate/foundation";
 import type { LogEvent } from "../event.ts";
 import { type Confidence, type LogFinding, makeFinding, maxOf, minOf } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { clientOf } from "../problems/remedies.ts";
-import { shellWord } from "../shell-word.ts";
 
 /** A removed member exits within this time. A leader stays for a second to announce the change. */
 const exitMs = 3000;

@@ -2,12 +2,12 @@
  * Rules about slow disks, late heartbeats and expensive requests.
  */
 
+import { shellWord } from "@quorate/foundation";
 import type { EventKind, LogEvent } from "../event.ts";
 import { countOf, type LogFinding, listOf, makeFinding, maxOf, mergeRepeats, spanOf } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { around, firstIn, groupsWithin, momentsOf } from "../history/spans.ts";
 import { clientOf } from "../problems/remedies.ts";
-import { shellWord } from "../shell-word.ts";
 import { Explained } from "./rule.ts";
 
 /** Slow writes of several members within this time have one cause. */

@@ -2,13 +2,12 @@
  * Rules that need only one side of a link: peers that cannot be reached, and names that do not resolve.
  */
 
-import type { ConnectionError } from "../connection-error.ts";
+import { type ConnectionError, shellWord } from "@quorate/foundation";
 import { type Confidence, type LogFinding, listOf, makeFinding, maxOf, minOf, spanOf } from "../finding.ts";
 import type { History } from "../history/history.ts";
 import { isLostContact, type Silence } from "../history/silences.ts";
 import { firstWhere, groupsWithin, lengthOf } from "../history/spans.ts";
 import { clientOf } from "../problems/remedies.ts";
-import { shellWord } from "../shell-word.ts";
 import { reasonOf } from "./elections.ts";
 import {
   isConfirmed,

@@ -2,7 +2,7 @@
  * Silences: the periods in which one member had no contact with another.
  */
 
-import { type ConnectionError, connectionErrorOf } from "../connection-error.ts";
+import { type ConnectionError, connectionErrorOf } from "@quorate/foundation";
 import type { LogEvent, Product } from "../event.ts";
 import { isShutdown } from "./incarnations.ts";
 import { endOf, type Span } from "./spans.ts";

@@ -3,7 +3,7 @@
  * start, shutdown or reconnection, so that a rolling restart would look like a partition that never ends.
  */
 
-import { connectionErrorOf } from "../connection-error.ts";
+import { connectionErrorOf } from "@quorate/foundation";
 import type { LogEvent } from "../event.ts";
 import { endOf, firstWhere } from "./spans.ts";
 

@@ -2,9 +2,8 @@
  * Rules about whether members run, and whether enough of them do.
  */
 
-import { type ConnectionError, connectionErrorOf } from "../connection-error.ts";
+import { type ConnectionError, connectionErrorOf, shellWord } from "@quorate/foundation";
 import { spanOf } from "../finding.ts";
-import { shellWord } from "../shell-word.ts";
 import {
   type Cluster,
   connectedTo,

@@ -2,7 +2,7 @@
  * Rules about the data: hashes, alarms, backups and resources that run out.
  */
 
-import { compareHashes, type HashComparison } from "@quorate/bytes";
+import { compareHashes, type HashComparison } from "@quorate/foundation";
 import { reclaimSpace } from "../problems/limits.ts";
 import { replaceMember } from "../problems/remedies.ts";
 import { type Cluster, type Draft, type Member, namesOf, readLogsStep, subjectOf } from "./cluster.ts";

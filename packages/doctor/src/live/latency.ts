@@ -2,7 +2,7 @@
  * Breaks the time of a write and of an election down into its parts. The notes are findings of the doctor's rules.
  */
 
-import { shellWord } from "../shell-word.ts";
+import { shellWord } from "@quorate/foundation";
 import { blankReading } from "./reading.ts";
 import { checkReadings } from "./rules.ts";
 import type { MemberTimings } from "./timings.ts";

@@ -2,7 +2,7 @@
  * Rules about the cluster's membership and its leader.
  */
 
-import { shellWord } from "../shell-word.ts";
+import { shellWord } from "@quorate/foundation";
 import { isSameAddress } from "./availability.ts";
 import { type Cluster, type Draft, type Member, namesOf, readLogsStep, subjectOf } from "./cluster.ts";
 

@@ -2,7 +2,7 @@
  * The lines in which etcd reports a rejected connection or member: TLS errors, other clusters and removed members.
  */
 
-import { connectionErrorOf } from "../connection-error.ts";
+import { connectionErrorOf } from "@quorate/foundation";
 import type { Line } from "../lines/line.ts";
 import { failedLookup } from "../problems/etcd-startup.ts";
 import { tlsErrorOf } from "../tls-error.ts";

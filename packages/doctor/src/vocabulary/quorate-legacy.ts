@@ -4,8 +4,8 @@
  * This table is frozen: those logs do not change, and new lines are identified by their code.
  */
 
+import type { FailureReason, LogEventCode } from "@quorate/foundation/log-events";
 import type { Line, LineFields } from "../lines/line.ts";
-import type { FailureReason, LogEventCode } from "../log-events.ts";
 
 /** A pattern's named groups become fields; the third element adds constant ones. */
 type Row = readonly [code: LogEventCode, pattern: RegExp, fields?: LineFields];

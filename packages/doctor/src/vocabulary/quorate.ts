@@ -2,9 +2,9 @@
  * What Quorate's log lines mean. A line is identified by its `event` code, and its facts come from its fields.
  */
 
-import { connectionErrorOf } from "../connection-error.ts";
+import { connectionErrorOf } from "@quorate/foundation";
+import type { CodeAt, FailureReason, FieldOf, LogEventCode } from "@quorate/foundation/log-events";
 import type { Line, LineFields } from "../lines/line.ts";
-import type { CodeAt, FailureReason, FieldOf, LogEventCode } from "../log-events.ts";
 import { problemIn } from "../problems/catalogue.ts";
 import { legacyFieldsOf, legacyReasonOf } from "./quorate-legacy.ts";
 import type { EventParts, Meaning } from "./vocabulary.ts";

@@ -3,6 +3,7 @@
  * fields of the line supply the parts of the event.
  */
 
+import { parseDurationMs } from "@quorate/foundation";
 import type { EventKind, LogEvent } from "../event.ts";
 import type { Line } from "../lines/line.ts";
 import { ownText } from "../own-text.ts";
@@ -110,7 +111,7 @@ function partsOf({ fields, derive }: Row, groups: Groups, line: Line): EventPart
     if (value !== undefined) told[part] = Number(value) || 0;
   }
   const duration = read("ms");
-  if (duration !== undefined) told.ms = parseDuration(duration);
+  if (duration !== undefined) told.ms = toMs(duration);
   return derive === undefined ? told : { ...told, ...derive(line, groups) };
 }
 
@@ -118,22 +119,8 @@ function textOf(value: unknown): string {
   return typeof value === "string" ? value : JSON.stringify(value);
 }
 
-const units: Readonly<Record<string, number>> = {
-  ns: 1e-6,
-  µs: 1e-3,
-  us: 1e-3,
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-};
-
-/** Converts a Go duration such as `1m2.5s` to milliseconds. A number is returned as it is. */
-export function parseDuration(value: unknown): number {
+/** Converts a Go duration such as `1m2.5s` to milliseconds, without its sign. A number is returned as it is. */
+function toMs(value: unknown): number {
   if (typeof value === "number") return value;
-  if (typeof value !== "string") return 0;
-  let ms = 0;
-  for (const [, number, unit = ""] of value.matchAll(/(?<![\d.])([\d.]+)(ns|[u\xb5]s|ms|s|m|h)/g))
-    ms += Number(number) * (units[unit] ?? 0);
-  return ms;
+  return parseDurationMs(textOf(value).trim().replace(/^-/, "")) ?? 0;
 }

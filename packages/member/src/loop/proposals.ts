@@ -9,7 +9,7 @@
  * prove that it can never be committed.
  */
 
-import { RisingMap } from "@quorate/bytes";
+import { RisingMap } from "@quorate/foundation";
 import { type ConfChangeV2, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import { definiteError, indeterminateError, MemberError } from "../member-error.ts";

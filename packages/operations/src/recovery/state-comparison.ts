@@ -2,7 +2,7 @@
  * Verifies that all members hold the same data. Each returns a SHA-256 of its keys at a revision that all of them have.
  */
 
-import { compareHashes, encodeText } from "@quorate/bytes";
+import { encodeText } from "@quorate/bytes";
 import {
   clusterService,
   kvService,
@@ -11,6 +11,7 @@ import {
   RangeRequest,
   StatusRequest,
 } from "@quorate/etcd-api";
+import { compareHashes } from "@quorate/foundation";
 import {
   accessOf,
   bodyOf,

@@ -7,8 +7,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import { RisingMap } from "@quorate/bytes";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, RisingMap } from "@quorate/foundation";
 import { TokenBucket } from "../rate-limit.ts";
 import { FrameFlag, windowBytesDefault } from "./frame.ts";
 import type { DataSink } from "./frame-reader.ts";

@@ -10,6 +10,7 @@ import {
   dashboardPage,
   type FindingView,
   type LimitView,
+  lazyPage,
   type Page,
 } from "@quorate/dashboard";
 import type { SourcedEvent } from "@quorate/member";
@@ -59,24 +60,19 @@ type RequestScope = Attached & {
   readonly viewer: Viewer;
 };
 
+const playgroundPage = lazyPage(() => import("./playground-asset.ts"));
+
 /** The dashboard of one member. */
 export class Dashboard {
   private readonly metricSet: MetricSet;
   private readonly credentialsOf: CredentialsReader;
-  private readonly playground: () => Promise<Page>;
   private readonly history: MemberHistory;
   private attached: Attached | null = null;
   private findings: { readonly atMs: number; readonly found: Promise<readonly FindingView[]> } | null = null;
 
   /** `credentialsOf` reads the caller's credentials from the `authorization` header. */
-  constructor(
-    metricSet: MetricSet,
-    instruments: Instruments,
-    credentialsOf: CredentialsReader,
-    playground: () => Promise<Page>,
-  ) {
+  constructor(metricSet: MetricSet, instruments: Instruments, credentialsOf: CredentialsReader) {
     this.history = new MemberHistory(instruments);
-    this.playground = playground;
     this.metricSet = metricSet;
     this.credentialsOf = credentialsOf;
   }
@@ -125,7 +121,7 @@ export class Dashboard {
     }
     const served =
       answer === undefined
-        ? servePage(response, name === "" ? dashboardPage : this.playground)
+        ? servePage(response, name === "" ? dashboardPage : playgroundPage)
         : this.serveJson(answer, query, request, response, origins);
     rejectOnFailure(response, served);
     return true;

@@ -2,7 +2,6 @@
  * Assembles a server's HTTP handlers and metrics from its settings.
  */
 
-import type { Page } from "@quorate/dashboard";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
 import { originGuardOf } from "../auth/origin-guard.ts";
@@ -55,7 +54,6 @@ export class ServerHttp {
     instruments: Instruments,
     health: MemberHealth,
     emit: RpcEventSink,
-    playground: () => Promise<Page>,
     recentLog: () => readonly string[] = () => [],
   ) {
     this.recentLog = recentLog;
@@ -64,7 +62,7 @@ export class ServerHttp {
     this.health = health;
     this.member = new MemberMetrics(this.metricSet, instruments, () => this.rpc?.certificateEnds ?? []);
     this.registry = new RegistryMetrics(this.metricSet, instruments.clock);
-    this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf, playground);
+    this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf);
     this.backups = new BackupMetrics(this.metricSet);
     this.calls = new CallMetrics({
       metricSet: this.metricSet,

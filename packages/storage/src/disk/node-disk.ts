@@ -6,7 +6,7 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { nodeVersionProblem } from "@quorate/bytes";
+import { nodeVersionProblem } from "@quorate/foundation";
 import {
   DiskError,
   type DiskFault,

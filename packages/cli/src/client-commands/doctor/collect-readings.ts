@@ -5,7 +5,6 @@
 
 import {
   blankReading,
-  connectionErrorOf,
   type ListedMember,
   type MemberStatus,
   type Reading,
@@ -21,6 +20,7 @@ import {
   StatusRequest,
   type StatusResponse,
 } from "@quorate/etcd-api";
+import { connectionErrorOf } from "@quorate/foundation";
 import type { MemberResponse } from "@quorate/operations";
 import type { CommandContext } from "../command-context.ts";
 import { messageOf } from "../command-failure.ts";

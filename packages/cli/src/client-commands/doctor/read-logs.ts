@@ -4,8 +4,8 @@
 
 import { statSync } from "node:fs";
 import { setFlagsFromString } from "node:v8";
-import { parseDurationMs } from "@quorate/bytes";
 import { LogReader, type ReadLogs } from "@quorate/doctor";
+import { parseDurationMs } from "@quorate/foundation";
 import { ProgressBar } from "../../terminal/progress.ts";
 import { badArguments, badInput } from "../command-failure.ts";
 import type { CommandIo } from "../command-io.ts";

@@ -3,7 +3,7 @@
  */
 
 import { randomBytes } from "node:crypto";
-import { readMetrics, shellWord, sumOf } from "@quorate/doctor";
+import { readMetrics, sumOf } from "@quorate/doctor";
 import {
   CompactionRequest,
   DefragmentRequest,
@@ -13,6 +13,7 @@ import {
   PutRequest,
   RangeRequest,
 } from "@quorate/etcd-api";
+import { shellWord } from "@quorate/foundation";
 import { type LoadReport, runLoad } from "@quorate/operations/load";
 import type { Command } from "commander";
 import { ProgressBar } from "../../terminal/progress.ts";

@@ -2,7 +2,6 @@
  * `endpoint status|health|hashkv`: queries each endpoint separately.
  */
 
-import { formatDuration } from "@quorate/bytes";
 import {
   HashKVRequest,
   HashKVResponse,
@@ -12,6 +11,7 @@ import {
   StatusRequest,
   StatusResponse,
 } from "@quorate/etcd-api";
+import { formatDuration } from "@quorate/foundation";
 import type { Command } from "commander";
 import { defineCommand, defineGroup, rejectExtraArguments } from "../command-definition.ts";
 import { CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";

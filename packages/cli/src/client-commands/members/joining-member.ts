@@ -3,7 +3,7 @@
  */
 
 import { normalizeUrl } from "@quorate/daemon/config";
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import { badArguments, CommandFailure, clientExitCode } from "../command-failure.ts";
 
 /** A member of a list; the ID is in hex. */

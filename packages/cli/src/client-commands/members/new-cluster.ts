@@ -3,7 +3,7 @@
  */
 
 import { once } from "node:events";
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import type { RescueOptions } from "@quorate/operations";
 import type { NewClusterSettings, StoreRescueReport, StoreSurvey } from "@quorate/store-member/node";
 import { badArguments } from "../command-failure.ts";

@@ -2,7 +2,7 @@
  * `member isolate|reinstate` and `step-down`: take a member out of service or transfer leadership, after safety checks.
  */
 
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import {
   nameOf,
   planIsolation,

@@ -3,7 +3,7 @@
  */
 
 import { gunzipSync } from "node:zlib";
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import { checkWritable, writeOutput } from "@quorate/operations/files";
 import type { Command } from "commander";
 import { Profile } from "pprof-format";

@@ -2,7 +2,7 @@
  * `member replace`: replaces a member with a new one.
  */
 
-import { shellWord } from "@quorate/doctor";
+import { shellWord } from "@quorate/foundation";
 import type { ReplaceOptions, ReplaceResult } from "@quorate/operations";
 import { nameOf } from "@quorate/operations/operator-requests";
 import type { Command } from "commander";

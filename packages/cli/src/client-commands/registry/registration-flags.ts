@@ -3,8 +3,8 @@
  */
 
 import { connect } from "node:net";
-import { parseDurationMs } from "@quorate/bytes";
 import { Registration, RegistryCheck, registryService } from "@quorate/etcd-api";
+import { parseDurationMs } from "@quorate/foundation";
 import { badFeature, CommandFailure, clientExitCode, messageOf } from "../command-failure.ts";
 import type { Connection } from "../connection.ts";
 import { duration, type Flags, type FlagValues, integer, text } from "../flags.ts";

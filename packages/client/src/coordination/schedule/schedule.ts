@@ -7,7 +7,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/options";
+import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkChoice, checkFunction, checkInteger } from "../../arguments.ts";
 import { backOffMs } from "../../backoff.ts";
 import { ClientError } from "../../client-error.ts";

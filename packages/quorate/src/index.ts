@@ -5,12 +5,12 @@
 
 import type { Client, ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
-import type { JoinedCluster, JoinOptions } from "@quorate/daemon/join";
 import type { MachineMember, Member } from "@quorate/member";
 import type { StartMachineSettings, StartSettings } from "@quorate/member/node";
 import type { Server, ServerOptions } from "@quorate/server";
 import type { StoreMember } from "@quorate/store-member";
 import type { StartStoreSettings } from "@quorate/store-member/node";
+import type { JoinedCluster, JoinOptions } from "./join/join.ts";
 
 export type {
   Client,
@@ -25,7 +25,7 @@ export type {
   SharedMap,
   Singleton,
 } from "@quorate/client";
-export type { JoinError, JoinErrorCode, JoinedCluster, JoinOptions } from "@quorate/daemon/join";
+export { ClientError, type ClientErrorCode } from "@quorate/client/error";
 export type {
   Command,
   CommandContext,
@@ -38,10 +38,13 @@ export type {
   StateMachine,
 } from "@quorate/member";
 export { defineMachine } from "@quorate/member/define-machine";
+export { MemberError, type MemberErrorCode } from "@quorate/member/error";
 export type { StartMachineSettings, StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
+export type { JoinErrorCode, JoinedCluster, JoinOptions } from "./join/join.ts";
+export { JoinError } from "./join/join-error.ts";
 export type { StartServerSettings };
 
 /**
@@ -52,8 +55,8 @@ export type { StartServerSettings };
  * @throws JoinError that names the input and the remedy; ClientError for the client's options. Nothing is running then
  */
 export async function join(options: JoinOptions = {}): Promise<JoinedCluster> {
-  const daemon = await import("@quorate/daemon/join");
-  return daemon.joinCluster(options);
+  const { joinCluster } = await import("./join/join.ts");
+  return joinCluster(options);
 }
 
 /**

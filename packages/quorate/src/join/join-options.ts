@@ -5,9 +5,9 @@
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
-import { describeUnknownOptions, type OptionNames } from "@quorate/options";
+import type { StartServerSettings } from "@quorate/daemon/embedded";
+import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
-import type { StartServerSettings } from "../embedded.ts";
 import { JoinError } from "./join-error.ts";
 
 type GivenClientOptions = Pick<

@@ -5,16 +5,18 @@
 
 import { join } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
+import {
+  EventLog,
+  failureReasonOf,
+  prepareDirectories,
+  RecentLines,
+  RemovalWatch,
+  untilCurrent,
+} from "@quorate/daemon";
+import { startEmbeddedServer } from "@quorate/daemon/embedded";
 import { clusterIdOf } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
 import { loggerFor, type Server, type ServerLog } from "@quorate/server";
-import { startEmbeddedServer } from "../embedded.ts";
-import { failureReasonOf } from "../failure-reason.ts";
-import { EventLog } from "../log/event-log.ts";
-import { RecentLines } from "../log/recent-lines.ts";
-import { untilCurrent } from "../readiness.ts";
-import { RemovalWatch } from "../removal-watch.ts";
-import { prepareDirectories } from "../settings/data-directory.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
 import { ThreadCalls } from "./thread-calls.ts";
 

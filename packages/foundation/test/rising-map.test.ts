@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { RisingMap } from "@quorate/foundation";
 import fc from "fast-check";
-import { RisingMap } from "../src/rising-map.ts";
 
 /** Mostly the next number, or the one behind it; now and then an earlier one. Taken: the oldest, or any. */
 const step = fc.oneof(

@@ -2,7 +2,7 @@
  * The error of `join`.
  */
 
-import type { FailureReason } from "@quorate/doctor";
+import type { FailureReason } from "@quorate/foundation/log-events";
 
 /** `timeout` and `aborted` end a start. `crashed`: the member's thread has died. The rest are the reasons in docs/logs.md. */
 export type JoinErrorCode = FailureReason | "timeout" | "aborted" | "crashed";

@@ -1,9 +1,8 @@
 /**
- * Keeps `startServer` importable from this package. The code is in `@quorate/daemon`, one layer above, and is loaded on first use.
+ * `startServer` of `quorate/server`. It loads the composition root on first use, so that importing the subpath does not.
  */
 
-import type { Server, ServerOptions } from "./server.ts";
-import type { ServerSettings } from "./settings.ts";
+import type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 
 /**
  * Starts a server, and resolves when it serves clients. The members of a new cluster wait for each other, and a joining member waits
@@ -11,5 +10,5 @@ import type { ServerSettings } from "./settings.ts";
  * @throws Error that names the input and the remedy; nothing is left running
  */
 export async function startServer(settings: ServerSettings, options: ServerOptions = {}): Promise<Server> {
-  return (await import("@quorate/daemon/embedded")).startNodeServer(settings, options);
+  return (await import("./assembly/node-server.ts")).startNodeServer(settings, options);
 }

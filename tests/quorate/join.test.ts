@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
 import { after, before, suite, test } from "node:test";
 import type { Worker } from "node:worker_threads";
-import { connect, type JoinError, type JoinedCluster, type JoinOptions, join } from "@quorate/cli";
 import type { Client, ClientError, Hold } from "@quorate/client";
+import { connect, type JoinError, type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
 import { abortCode, coordinationSuite } from "@quorate/testkit/fixtures/client/coordination-suite";
 

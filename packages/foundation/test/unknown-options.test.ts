@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { optionWarnings } from "@quorate/testkit/fixtures/warnings";
-import { warnOfUnknownOptions } from "../src/index.ts";
 
 const names = { dataDir: true, clientTls: { certFile: true }, peerTls: true } as const;
 const warningsOf = (options: object): Promise<readonly string[]> =>

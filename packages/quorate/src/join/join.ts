@@ -11,7 +11,7 @@ import { type JoinOptions, keptRevisions, serverSettingsOf } from "./join-option
 import { MemberHandle } from "./member-handle.ts";
 import type { ThreadChannel } from "./thread-channel.ts";
 
-export type { JoinError, JoinErrorCode } from "./join-error.ts";
+export type { JoinErrorCode } from "./join-error.ts";
 export type { JoinOptions } from "./join-options.ts";
 
 /** A client of the member that runs in this process. Closing it also stops the member. */

@@ -3,9 +3,9 @@
  */
 
 import type { MessagePort, Worker } from "node:worker_threads";
-import type { FailureReason } from "@quorate/doctor";
+import type { StartServerSettings } from "@quorate/daemon/embedded";
+import type { FailureReason } from "@quorate/foundation/log-events";
 import type { LogLevel } from "@quorate/server";
-import type { StartServerSettings } from "../embedded.ts";
 
 /** What the thread is started with. */
 export type ThreadData = { readonly settings: StartServerSettings & { readonly dataDir: string } };

@@ -9,8 +9,8 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { startMember, startServer, startStoreMember } from "@quorate/cli";
 import type { Member, StateMachine } from "@quorate/member";
+import { startMember, startServer, startStoreMember } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-any-port-"));

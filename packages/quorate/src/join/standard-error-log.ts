@@ -2,9 +2,9 @@
  * The default log of an embedded member, which shares standard error with the application.
  */
 
+import type { LogFields } from "@quorate/daemon";
+import { escapeText, valueText } from "@quorate/daemon/escape-text";
 import type { ServerLog } from "@quorate/server";
-import { escapeText, valueText } from "../log/escape-text.ts";
-import type { LogFields } from "../log/log.ts";
 
 const repeatAfterMs = 60_000;
 const recentLinesMax = 100;
