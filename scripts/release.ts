@@ -97,7 +97,7 @@ run("npm", ["pack", "--pack-destination", outputDir]);
 run("npm", ["pack", "./dist-client", "--pack-destination", outputDir]);
 
 console.log("testing the installation methods");
-run("npm", ["run", "test:drills", "--", "scripts/test/package.test.ts"]);
+run("npm", ["run", "test:drills", "--", "tests/packaging/package.test.ts"]);
 
 const checksums = packageNames.map((packageName) => {
   const tarball = tarballOf(packageName);

@@ -6,7 +6,7 @@ import { execFile, execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { programPath } from "@quorate/testkit/fixtures/server/go-client";
+import { programPath } from "../../tests/server/go-client.ts";
 import { isInstalled } from "../../tests/support/process-cluster.ts";
 import type { LoadResult } from "./load.ts";
 

@@ -6,7 +6,6 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "n
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePorts } from "@quorate/testkit";
-import { onlyInDrills } from "../support/drill.ts";
 import { program } from "../support/program.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { type QuorateProcess, quorate, scratch } from "../support/serve-process.ts";
@@ -126,8 +125,6 @@ class Site {
   }
 }
 
-const skip = onlyInDrills("the commands have tests of their own");
-
 test("every section of the page has its place in its table", () => {
   const sections = [...page.matchAll(/^## (.*)$/gm)].map(([, title = ""]) => title);
   const linked = [...page.matchAll(/^\| .* \| \[(.*?)\]\(#(.*?)\) \|$/gm)];
@@ -172,7 +169,7 @@ test("a running cluster: looked at, a member isolated, leadership handed over, s
   assert.match(await site.works("quorate get greeting"), /again/);
 });
 
-test("a lost member is replaced, and the cluster is fit afterwards", { skip }, async (context) => {
+test("a lost member is replaced, and the cluster is fit afterwards", async (context) => {
   const site = await Site.start(context);
   await site.works("quorate put greeting hello");
   await site.end("SIGKILL", "n3");
@@ -235,7 +232,7 @@ test("two of three disks are lost: the cluster is back with all keys, and the lo
   await site.finallyWorks("quorate verify");
 });
 
-test("a backup becomes a new cluster", { skip }, async (context) => {
+test("a backup becomes a new cluster", async (context) => {
   const site = await Site.start(context);
   await site.works("quorate put greeting hello");
   const [save, restore = ""] = commandsOf("Restore a backup");

@@ -3,6 +3,7 @@
  */
 
 import type { Registration } from "@quorate/registry";
+import { clockOf } from "@quorate/testkit/fixtures/consul/api-kit";
 import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { bare, RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
@@ -11,7 +12,6 @@ import { type AnswerSettings, DnsResolver, type DnsSource } from "../src/dns/res
 import { ServiceCatalog } from "../src/services/catalog.ts";
 import type { MemberNode } from "../src/services/nodes.ts";
 import { nodeNamespace, nodeRegistration } from "../src/services/nodes.ts";
-import { clockOf } from "./api-kit.ts";
 
 /** A host by name and address. */
 function host(Node: string, Address: string, Meta: Readonly<Record<string, string>> = {}) {

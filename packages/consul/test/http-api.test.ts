@@ -6,12 +6,12 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { definiteError, indeterminateError } from "@quorate/member";
 import { StoreError } from "@quorate/store";
+import { ApiKit, type Extras } from "@quorate/testkit/fixtures/consul/api-kit";
 import { Fields, parseBody } from "../src/http/fields.ts";
 import { jsonNumber } from "../src/http/json.ts";
 import type { ConsulRequest } from "../src/http/request.ts";
 import { emptyResponse, jsonResponse } from "../src/http/response.ts";
 import type { Route } from "../src/http/routes.ts";
-import { ApiKit, type Extras } from "./api-kit.ts";
 
 const name: Route["handle"] = (request) => jsonResponse(request.name, request.isPretty);
 

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { ApiKit, type Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import { jsonResponse } from "../src/http/response.ts";
-import { ApiKit, type Seen } from "./api-kit.ts";
 
 /** A value with an index, at `/v1/thing`. */
 class Thing {

@@ -4,9 +4,9 @@
  */
 
 import assert from "node:assert/strict";
+import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
-import { ConsulCluster } from "./consul-cluster.ts";
 import { ServiceCluster } from "./services-kit.ts";
 
 const checks = [

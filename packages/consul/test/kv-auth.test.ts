@@ -6,13 +6,13 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { Callers } from "@quorate/server";
 import { PermissionType } from "@quorate/store";
+import { ApiKit, clockOf } from "@quorate/testkit/fixtures/consul/api-kit";
 import { authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
 import type { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { kvRoutes } from "../src/routes/kv-routes.ts";
 import { sessionRoutes } from "../src/routes/session-routes.ts";
 import { txnRoutes } from "../src/routes/txn-routes.ts";
 import { ConsulKeys } from "../src/store/consul-keys.ts";
-import { ApiKit, clockOf } from "./api-kit.ts";
 
 /** A member with users, and what somebody is answered there: rita may use the keys below `app/`. */
 async function start(): Promise<{

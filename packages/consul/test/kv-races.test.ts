@@ -5,10 +5,10 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AlarmAction, AlarmType, deleteRangeRequest } from "@quorate/store";
+import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 import { EntryReader } from "../src/store/entry.ts";
 import { type KvOperation, KvTrial } from "../src/store/kv-trial.ts";
 import { sessionAt } from "../src/store/layout.ts";
-import { ConsulCluster } from "./consul-cluster.ts";
 
 const blank = { verb: "", key: "", value: Uint8Array.of(1), flags: 0n, index: 0n, session: "" };
 

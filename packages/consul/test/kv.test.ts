@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import { ConsulCluster } from "./consul-cluster.ts";
+import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 
 const one = { names: ["a"] };
 

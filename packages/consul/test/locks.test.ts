@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { AlarmAction, AlarmType } from "@quorate/store";
+import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 import { type Entry, seenEntry } from "../src/store/entry.ts";
-import { ConsulCluster } from "./consul-cluster.ts";
 
 type Host = ConsulCluster["hosts"][0];
 

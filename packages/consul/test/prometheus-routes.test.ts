@@ -4,9 +4,9 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { ApiKit } from "@quorate/testkit/fixtures/consul/api-kit";
 import { bare } from "@quorate/testkit/fixtures/registry-cluster";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
-import { ApiKit } from "./api-kit.ts";
 import { ServiceCluster } from "./services-kit.ts";
 
 type Group = { readonly targets: readonly string[]; readonly labels: Readonly<Record<string, string>> };

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import type { HealthCheck } from "../src/services/description.ts";
-import type { Seen } from "./api-kit.ts";
 import { ServiceCluster, type ServiceMember } from "./services-kit.ts";
 
 type Values = Readonly<Record<string, unknown>>;

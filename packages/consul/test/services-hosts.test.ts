@@ -5,13 +5,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { hostMemberOf } from "@quorate/registry";
+import { ApiKit, clockOf } from "@quorate/testkit/fixtures/consul/api-kit";
 import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { alive, bare, dead } from "@quorate/testkit/fixtures/registry-cluster";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { DnsResolver } from "../src/dns/resolver.ts";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
 import { CatalogHealth } from "../src/services/session-health.ts";
-import { ApiKit, clockOf } from "./api-kit.ts";
 import { Hosts, hostA, hostB, local, ttl } from "./hosts-kit.ts";
 import { callerFrom } from "./services-kit.ts";
 

@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import type { Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
-import type { Seen } from "./api-kit.ts";
 import { ServiceCluster } from "./services-kit.ts";
 
 const register = "PUT /v1/agent/service/register";

@@ -10,11 +10,11 @@ import {
   registeredAtAttribute,
 } from "@quorate/registry";
 import { hostOf, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
+import { ApiKit, clockOf, type Extras, type Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import { RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import type { ClusterView, MemberNode } from "../src/services/nodes.ts";
 import type { RegistryAccess } from "../src/services/registrar.ts";
 import { openServices, type Services } from "../src/services/services.ts";
-import { ApiKit, clockOf, type Extras, type Seen } from "./api-kit.ts";
 
 /** A member with its front. */
 export class ServiceMember {

@@ -13,11 +13,11 @@ import { makeNodeClock } from "@quorate/member/node";
 import { healthOf, hostMemberOf } from "@quorate/registry";
 import { type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
 import { until } from "@quorate/testkit";
+import { ApiKit } from "@quorate/testkit/fixtures/consul/api-kit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { Agent } from "../src/agent.ts";
 import { openServices } from "../src/services/services.ts";
-import { ApiKit } from "./api-kit.ts";
 import { callerFrom } from "./services-kit.ts";
 
 const options = {

@@ -7,8 +7,8 @@ import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { Registration, RegistryCheck, registryService } from "@quorate/etcd-api";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { unary } from "@quorate/testkit/fixtures/server/grpc-js-calls";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import { unary } from "./grpc-js-calls.ts";
 
 const { methods } = registryService;
 

@@ -17,13 +17,13 @@ import {
 } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { codecs, unary } from "@quorate/testkit/fixtures/server/grpc-js-calls";
 import {
   clusterSettings,
   singleSettings,
   startTestServer,
 } from "@quorate/testkit/fixtures/server/server-fixture";
 import type { Server } from "../src/index.ts";
-import { codecs, unary } from "./grpc-js-calls.ts";
 
 const { methods } = registryService;
 

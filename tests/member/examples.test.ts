@@ -12,7 +12,7 @@ import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/testkit";
 import { type RealStatus, untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 
-const root = resolve(import.meta.dirname, "../../..");
+const root = resolve(import.meta.dirname, "../..");
 /** Programs that run until they are stopped. */
 const servers = /npm run example:counter|cluster\.ts|main\.ts/;
 /** A request that had no effect because the leader changed, as it may on a busy machine. A reader repeats it. */

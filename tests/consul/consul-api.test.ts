@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
-import { buildWithGo, programPath } from "@quorate/testkit/fixtures/server/go-client";
+import { buildWithGo, programPath } from "../server/go-client.ts";
 import { hostAgents } from "./go/agent-host.ts";
 
 type Expected = {

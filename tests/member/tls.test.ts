@@ -9,7 +9,7 @@ import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { RealCluster } from "@quorate/testkit/fixtures/member/real-process";
 
-const makeCertificates = resolve(import.meta.dirname, "../../../examples/tls/make-certificates.ts");
+const makeCertificates = resolve(import.meta.dirname, "../../examples/tls/make-certificates.ts");
 
 /** The options of a member whose certificate is of this authority. */
 function tlsArgs(directory: string, name: string): readonly string[] {

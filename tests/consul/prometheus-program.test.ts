@@ -17,7 +17,7 @@ import {
   startTestServer,
   temporaryDirectory,
 } from "@quorate/testkit/fixtures/server/server-fixture";
-import { ConsulServer } from "../src/consul-server.ts";
+import { ConsulServer } from "../../packages/consul/src/consul-server.ts";
 
 /** What is scraped: so many instances, so that an answer of DNS is cut and asked for again over TCP. */
 const instanceCount = 5;

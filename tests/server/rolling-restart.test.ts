@@ -8,11 +8,11 @@ import { once } from "node:events";
 import { describe, test } from "node:test";
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
 import { kvService } from "@quorate/etcd-api";
-import { beginScene, buildGoClient } from "@quorate/testkit/fixtures/server/go-client";
+import type { Server } from "@quorate/server";
+import { unary } from "@quorate/testkit/fixtures/server/grpc-js-calls";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import type { Server } from "../src/index.ts";
-import type { ServerSettings } from "../src/settings.ts";
-import { unary } from "./grpc-js-calls.ts";
+import type { ServerSettings } from "../../packages/server/src/settings.ts";
+import { beginScene, buildGoClient } from "./go-client.ts";
 
 const reason = await buildGoClient();
 

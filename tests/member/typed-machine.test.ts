@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { type CallOptions, defineMachine, type Machine, type Member } from "@quorate/member";
+import { makeNodeHost, startMember } from "@quorate/member/node";
 import { freePorts, until } from "@quorate/testkit";
-import { type CallOptions, defineMachine, type Machine, type Member } from "../src/index.ts";
-import { CommandGate } from "../src/machine/command-gate.ts";
-import { makeNodeHost, startMember } from "../src/node.ts";
+import { CommandGate } from "../../packages/member/src/machine/command-gate.ts";
 
 const version1 = defineMachine({
   initial: { total: 0 },

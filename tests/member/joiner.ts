@@ -3,8 +3,8 @@
  * parent in lines of JSON, and ends when the parent does.
  */
 
+import { lookUpMember, readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
-import { lookUpMember, readMemberIdentity, startMember, type TlsFiles } from "../src/node.ts";
 
 /** What the parent says on the command line, in JSON. */
 export type JoinerOrder = {

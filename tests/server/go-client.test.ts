@@ -4,8 +4,8 @@
 
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
-import { buildGoClient, playScene } from "@quorate/testkit/fixtures/server/go-client";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
+import { buildGoClient, playScene } from "./go-client.ts";
 
 const reason = await buildGoClient();
 

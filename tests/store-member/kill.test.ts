@@ -12,12 +12,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { freePort, until } from "@quorate/testkit";
 import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
-import type { StoreAnswer, StoreQuestion } from "./real-member.ts";
+import type { StoreAnswer, StoreQuestion } from "./member-program.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
 const seed = Number(process.env["QUORATE_SEED"] ?? 1);
 const names = ["a", "b", "c"];
-const program = join(import.meta.dirname, "real-member.ts");
+const program = join(import.meta.dirname, "member-program.ts");
 /** How long anything may take on a slow, busy machine. */
 
 type Fate = "acknowledged" | "refused" | "unknown";

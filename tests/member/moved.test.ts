@@ -5,10 +5,10 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { type Member, MemberError, type SourcedEvent } from "@quorate/member";
+import { startMember } from "@quorate/member/node";
 import { freePort, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
-import { type Member, MemberError, type SourcedEvent } from "../src/index.ts";
-import { startMember } from "../src/node.ts";
 
 /** Starts members in this process, under a folder that goes with the test. */
 class Members {

@@ -9,8 +9,8 @@ import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
-import { buildWithGo, programPath } from "@quorate/testkit/fixtures/server/go-client";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
+import { buildWithGo, programPath } from "../server/go-client.ts";
 
 type Found = {
   readonly service: string;

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { runPlan } from "../src/campaign/campaign.ts";
-import { compareWithExpected } from "../src/campaign/expectation.ts";
-import { allCheckers } from "../src/invariants/all-checkers.ts";
-import { findScenarios, scenarioNames } from "../src/scenario/built-in-scenarios.ts";
+import { runPlan } from "../../packages/sim/src/campaign/campaign.ts";
+import { compareWithExpected } from "../../packages/sim/src/campaign/expectation.ts";
+import { allCheckers } from "../../packages/sim/src/invariants/all-checkers.ts";
+import { findScenarios, scenarioNames } from "../../packages/sim/src/scenario/built-in-scenarios.ts";
 
 const plansMax = 6;
 

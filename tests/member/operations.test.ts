@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { rescueMember, startMember } from "@quorate/member/node";
 import { freePort } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
-import { rescueMember, startMember } from "../src/node.ts";
 
 test("a member starts from the rescued directory with all that the survivor had", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-rescue-"));

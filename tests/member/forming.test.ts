@@ -5,11 +5,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import type { Member } from "@quorate/member";
+import { type StartSettings, startMember } from "@quorate/member/node";
 import { freePorts } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import type { Member } from "../src/index.ts";
-import { type StartSettings, startMember } from "../src/node.ts";
 
 async function nodesFor(context: TestContext) {
   const folder = mkdtempSync(join(tmpdir(), "quorate-forming-"));

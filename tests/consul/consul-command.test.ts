@@ -9,11 +9,11 @@ import { promisify } from "node:util";
 import { ConsulServer } from "@quorate/consul";
 import type { Server } from "@quorate/server";
 import { until } from "@quorate/testkit";
+import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { startGuardedServer } from "@quorate/testkit/fixtures/server/guarded-server";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import { ConsulCluster } from "./consul-cluster.ts";
 import { consulEnv, consulProgram, skipWithoutConsul } from "./real-consul.ts";
 
 /** Opens Consul's API in front of a member; returns its URL. */

@@ -9,7 +9,7 @@ import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs
 import { join } from "node:path";
 import { test } from "node:test";
 import { RealCluster, type RealMember } from "@quorate/testkit/fixtures/member/real-process";
-import { breakSyncVariable } from "./real-broken-sync.ts";
+import { breakSyncVariable } from "./broken-sync.ts";
 
 const segmentBytes = 1024 * 1024;
 
@@ -78,7 +78,7 @@ function fill(file: string, directory: string): void {
 test("a failed fsync ends the member with one line and 70; on a good disk it goes on", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b", "c"]);
   const trigger = join(cluster.directory, "break");
-  const preload = join(import.meta.dirname, "real-broken-sync.ts");
+  const preload = join(import.meta.dirname, "broken-sync.ts");
   process.env[breakSyncVariable] = trigger;
   t.after(() => void delete process.env[breakSyncVariable]);
   const member = await cluster.add("c", ["a", "b", "c"], { nodeArgs: ["--import", preload] });

@@ -12,8 +12,8 @@ import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { build } from "esbuild";
-import { readApiList } from "../package/api-list.ts";
-import { clientPackageName, clientSubpaths } from "../package/client-package.ts";
+import { readApiList } from "../../scripts/package/api-list.ts";
+import { clientPackageName, clientSubpaths } from "../../scripts/package/client-package.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);

@@ -10,15 +10,15 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
+import { clusterIdOf, type Member, newMemberId } from "@quorate/member";
+import { readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";
 import { freePort } from "@quorate/testkit";
 import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 import { Tally } from "@quorate/testkit/fixtures/member/tally";
-import { clusterIdOf, type Member, newMemberId } from "../src/index.ts";
-import { readMemberIdentity, startMember, type TlsFiles } from "../src/node.ts";
-import type { JoinerOrder, JoinerReport } from "./real-joiner.ts";
+import type { JoinerOrder, JoinerReport } from "./joiner.ts";
 
-const joinerMain = resolve(import.meta.dirname, "real-joiner.ts");
-const makeCertificates = resolve(import.meta.dirname, "../../../examples/tls/make-certificates.ts");
+const joinerMain = resolve(import.meta.dirname, "joiner.ts");
+const makeCertificates = resolve(import.meta.dirname, "../../examples/tls/make-certificates.ts");
 const token = "real-identity";
 
 /** A joining process and what it reported. */

@@ -5,10 +5,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import type { Member } from "@quorate/member";
+import { startMember } from "@quorate/member/node";
 import { freePorts, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
-import type { Member } from "../src/index.ts";
-import { startMember } from "../src/node.ts";
 
 test("a member that has lost its snapshots, and with them its cluster's incarnation, follows the leader", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-repair-"));
