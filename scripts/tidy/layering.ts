@@ -56,7 +56,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   ["bytes", layer([], { isPure: true, isSeamed: true })],
   ["raft", { ...layer([], { isPure: true, isSeamed: true }), imports: [] }],
   ["options", layer([])],
-  ["testkit", layer(["member", "store-member", "client"])],
+  ["testkit", layer(["store", "member", "store-member", "client"])],
   ["store", layer(["bytes"], { testImports: ["member"], isSeamed: true })],
   ["etcd-api", layer([])],
   ["storage", layer(["bytes", "raft"])],
@@ -134,6 +134,7 @@ export const house: ReadonlyMap<string, Layer> = new Map([
   [
     "sim",
     layer([
+      "testkit",
       "bytes",
       "raft",
       "store",

@@ -2,6 +2,11 @@
  * The public interface of `@quorate/sim`. See README.md.
  */
 
+export { type Change, type Due, differenceOf, isInRange, StoreModel } from "@quorate/testkit/models";
+export { type RandomStream, RandomStreams } from "@quorate/testkit/random";
+export { bytesOf, textOf } from "@quorate/testkit/text";
+export type { VirtualTime } from "@quorate/testkit/virtual-time";
+export { Priority } from "@quorate/testkit/virtual-time";
 export { type CampaignOptions, type CampaignRun, runPlan, runSeed } from "./campaign/campaign.ts";
 export { compareWithExpected } from "./campaign/expectation.ts";
 export { type Experiment, type ExperimentOptions, makeExperiment } from "./campaign/experiment.ts";
@@ -57,13 +62,9 @@ export {
   type ThresholdResult,
   type Thresholds,
 } from "./measure/thresholds.ts";
-export { differenceOf } from "./model/difference.ts";
-export { type Change, isInRange } from "./model/key-history.ts";
-export { type Due, StoreModel } from "./model/store-model.ts";
 export { type CoverageCounts, expectedMarks, registryMarks } from "./observe/coverage.ts";
 export type { Ghost } from "./observe/ghost.ts";
 export type { Observation, Seen } from "./observe/observation.ts";
-export { bytesOf, textOf } from "./observe/texts.ts";
 export { allFlavours, flavourNames } from "./plan/flavours/all-flavours.ts";
 export { isPairMark, type Pair, pairMark, pairNamed } from "./plan/pairs.ts";
 export { type Fault, type FaultKind, memberName, type Plan, type Selector } from "./plan/plan.ts";
@@ -87,7 +88,6 @@ export {
   type SimulatedWorkload,
 } from "./plugin/simulated-machine.ts";
 export { defineMachineWorkload, type MachineCall } from "./plugin/typed-machine.ts";
-export { type RandomStream, RandomStreams } from "./random-streams.ts";
 export { historyPage } from "./report/history-page.ts";
 export { junitText, reportFormat, reportJson } from "./report/report-data.ts";
 export { framePage, reportPage } from "./report/report-page.ts";
@@ -125,6 +125,4 @@ export { MachineDisk } from "./world/machine-disk.ts";
 export { type LinkFault, noLinkFault } from "./world/network.ts";
 export { ProcessGate } from "./world/process-gate.ts";
 export type { Running } from "./world/subject.ts";
-export type { VirtualTime } from "./world/virtual-time.ts";
-export { Priority } from "./world/virtual-time.ts";
 export { World } from "./world/world.ts";

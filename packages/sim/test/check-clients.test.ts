@@ -14,13 +14,14 @@ import {
   rangeRequest,
   txnRequest,
 } from "@quorate/store";
+import type { RowSeen } from "@quorate/testkit/models";
 import type { MakeChecker } from "../src/invariants/checker.ts";
 import { makeK1 } from "../src/invariants/commands.ts";
 import { makeK2, makeL1, makeL2 } from "../src/invariants/leases.ts";
 import { makeR1, makeR2, makeR3 } from "../src/invariants/reads.ts";
 import { makeM1, makeM2 } from "../src/invariants/revisions.ts";
 import { makeK3 } from "../src/invariants/sessions.ts";
-import type { ReadKind, RowSeen } from "../src/observe/observation.ts";
+import type { ReadKind } from "../src/observe/observation.ts";
 import { bytes, entry, hard, Stage } from "./check-stage.ts";
 
 const put = (key: string, value: string, lease = 0n) =>

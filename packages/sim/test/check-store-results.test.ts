@@ -14,10 +14,10 @@ import {
   rangeRequest,
   txnRequest,
 } from "@quorate/store";
+import type { EventSeen, RowSeen } from "@quorate/testkit/models";
 import { makeL3 } from "../src/invariants/leases.ts";
 import { makeM3, makeM4 } from "../src/invariants/store-results.ts";
 import { makeW8 } from "../src/invariants/watches.ts";
-import type { EventSeen, RowSeen } from "../src/observe/observation.ts";
 import { bytes, Stage } from "./check-stage.ts";
 
 const put = (key: string, value: string, lease = 0n) =>

@@ -19,10 +19,11 @@ import {
   Store,
   systemPrincipal,
 } from "@quorate/store";
+import type { UsersQuery } from "@quorate/testkit/models";
+import { PermissionModel, spanOf } from "@quorate/testkit/models";
 import fc from "fast-check";
-import { PermissionModel, spanOf } from "../src/invariants/permission-model.ts";
 import { makeA1, makeA2 } from "../src/invariants/permissions.ts";
-import type { ReadKind, UsersQuery } from "../src/observe/observation.ts";
+import type { ReadKind } from "../src/observe/observation.ts";
 import { bytes, entry, hard, Stage } from "./check-stage.ts";
 
 const put = (key: string, lease = 0n): Command => putRequest({ key: bytes(key), value: bytes("v"), lease });

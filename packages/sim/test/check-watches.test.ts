@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { deleteRangeRequest, putRequest, txnRequest } from "@quorate/store";
+import type { EventSeen, GroupSeen } from "@quorate/testkit/models";
 import type { MakeChecker } from "../src/invariants/checker.ts";
 import { makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7 } from "../src/invariants/watches.ts";
-import type { EventSeen, GroupSeen } from "../src/observe/observation.ts";
 import { bytes, Stage } from "./check-stage.ts";
 
 const put = (key: string, value: string) => putRequest({ key: bytes(key), value: bytes(value) });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { RandomStreams } from "@quorate/testkit/random";
 import { runPlan } from "../src/campaign/campaign.ts";
 import { allCheckers, checkerTitles } from "../src/invariants/all-checkers.ts";
 import type { MakeChecker } from "../src/invariants/checker.ts";
@@ -9,7 +10,6 @@ import type { Verdict } from "../src/invariants/verdict.ts";
 import { beyondKinds, driftPpmOf, isBeyond, owedBy } from "../src/plan/contract.ts";
 import type { Fault, Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
-import { RandomStreams } from "../src/random-streams.ts";
 import { findScenarios } from "../src/scenario/built-in-scenarios.ts";
 import { usesDurableWrites } from "../src/world/machine.ts";
 

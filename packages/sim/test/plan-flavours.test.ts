@@ -4,10 +4,10 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { RandomStreams } from "@quorate/testkit/random";
 import { allFlavours, flavourNamed, flavourNames, pickFlavour } from "../src/plan/flavours/all-flavours.ts";
 import { inOrder, moments } from "../src/plan/flavours/flavour.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
-import { RandomStreams } from "../src/random-streams.ts";
 
 const seeds = Array.from({ length: 20 }, (_, position) => position + 1);
 

@@ -11,6 +11,7 @@ import {
   Store,
   StoreMachine,
 } from "@quorate/store";
+import { bytesOf } from "@quorate/testkit/text";
 import { CommittedOrder, checkCalls } from "../src/clients/call-check.ts";
 import {
   type KvCall,
@@ -21,7 +22,6 @@ import {
   kvModel,
 } from "../src/clients/kv-call.ts";
 import { checkHistory } from "../src/linearizability/check-history.ts";
-import { bytesOf } from "../src/observe/texts.ts";
 
 /** A committed order of puts of `1.1`, `1.2`, … to one key, at revisions 2, 3, …; and a deletion at the end. */
 function orderOf(puts: number, deletes: boolean): CommittedOrder {

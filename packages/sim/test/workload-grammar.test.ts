@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { Operation, RangeRequest, TxnRequest } from "@quorate/store";
+import { faultOf } from "@quorate/testkit/models";
+import { RandomStreams } from "@quorate/testkit/random";
+import { textOf } from "@quorate/testkit/text";
 import { runPlan } from "../src/campaign/campaign.ts";
 import { Grammar, SharedKnowledge } from "../src/clients/grammar.ts";
 import { allCheckers } from "../src/invariants/all-checkers.ts";
-import { faultOf } from "../src/model/request-rules.ts";
-import { textOf } from "../src/observe/texts.ts";
 import type { Fault, Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
-import { RandomStreams } from "../src/random-streams.ts";
 
 /** All that one client draws in a long life. */
 function drawn<Item>(count: number, draw: (grammar: Grammar) => Item): readonly Item[] {

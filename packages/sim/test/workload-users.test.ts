@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeAttributed, putRequest } from "@quorate/store";
+import { bytesOf } from "@quorate/testkit/text";
 import { runPlan } from "../src/campaign/campaign.ts";
 import { AuthUser } from "../src/clients/auth-user.ts";
 import { Client } from "../src/clients/client.ts";
 import { storeSubject } from "../src/clients/store-subject.ts";
 import { allCheckers } from "../src/invariants/all-checkers.ts";
 import type { Checker } from "../src/invariants/checker.ts";
-import { bytesOf } from "../src/observe/texts.ts";
 import type { Fault, Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
 import { World } from "../src/world/world.ts";

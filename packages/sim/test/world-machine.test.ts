@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RandomStreams } from "../src/random-streams.ts";
+import { RandomStreams } from "@quorate/testkit/random";
+import { VirtualTime } from "@quorate/testkit/virtual-time";
 import { MachineClock } from "../src/world/machine-clock.ts";
 import { MachineDisk } from "../src/world/machine-disk.ts";
 import { ProcessGate } from "../src/world/process-gate.ts";
-import { VirtualTime } from "../src/world/virtual-time.ts";
 
 const never = (): boolean => false;
 const streams = new RandomStreams(1);

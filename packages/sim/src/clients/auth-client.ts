@@ -12,7 +12,7 @@ import {
   rootName,
 } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
-import { bytesOf, textOf } from "../observe/texts.ts";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { World } from "../world/world.ts";
 import { roleNames, userNames } from "./auth-user.ts";
 import { Client } from "./client.ts";

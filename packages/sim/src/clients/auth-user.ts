@@ -8,9 +8,10 @@
 
 import type { Outcome, Principal, Result } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
-import type { ReadKind, UsersQuery } from "../observe/observation.ts";
-import { bytesOf, textOf } from "../observe/texts.ts";
-import type { RandomStream } from "../random-streams.ts";
+import type { UsersQuery } from "@quorate/testkit/models";
+import type { RandomStream } from "@quorate/testkit/random";
+import { bytesOf, textOf } from "@quorate/testkit/text";
+import type { ReadKind } from "../observe/observation.ts";
 import type { World } from "../world/world.ts";
 import type { Client } from "./client.ts";
 

@@ -3,8 +3,9 @@
  * after another had returned must come later in it.
  */
 
+import type { EventSeen, GroupSeen } from "@quorate/testkit/models";
 import { RevisionHistory } from "../invariants/revision-history.ts";
-import type { EventSeen, GroupSeen, Observation } from "../observe/observation.ts";
+import type { Observation } from "../observe/observation.ts";
 import { type KvCall, type KvVersion, keyPrefix } from "./kv-call.ts";
 import type { ResultProblem } from "./workload.ts";
 

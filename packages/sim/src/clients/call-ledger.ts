@@ -4,7 +4,8 @@
 
 import type { Session } from "@quorate/member";
 import { type Command, encodeCommand, type Outcome, type RangeResponse, type Result } from "@quorate/store";
-import type { ReadKind, RowSeen, Seen } from "../observe/observation.ts";
+import type { RowSeen } from "@quorate/testkit/models";
+import type { ReadKind, Seen } from "../observe/observation.ts";
 import type { Machine } from "../world/machine.ts";
 import type { Running } from "../world/subject.ts";
 import { type AuthUser, recordRead } from "./auth-user.ts";

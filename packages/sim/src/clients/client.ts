@@ -4,10 +4,10 @@
  */
 
 import type { StoreMember } from "@quorate/store-member";
-import type { RandomStream } from "../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
+import { Priority } from "@quorate/testkit/virtual-time";
 import type { Machine } from "../world/machine.ts";
 import type { Running } from "../world/subject.ts";
-import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 
 /** When a client gives a call up whose answer got lost. */

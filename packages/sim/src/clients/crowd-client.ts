@@ -5,7 +5,7 @@
 
 import type { Session } from "@quorate/member";
 import { type Outcome, putRequest } from "@quorate/store";
-import { bytesOf } from "../observe/texts.ts";
+import { bytesOf } from "@quorate/testkit/text";
 import type { Process } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import type { AuthUser } from "./auth-user.ts";

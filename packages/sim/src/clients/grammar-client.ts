@@ -17,8 +17,8 @@ import {
   type TxnResponse,
 } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
+import { textOf } from "@quorate/testkit/text";
 import type { ReadKind, Seen } from "../observe/observation.ts";
-import { textOf } from "../observe/texts.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { type AuthUser, recordRead } from "./auth-user.ts";

@@ -20,9 +20,9 @@ import {
   txnRequest,
   type WatchRequest,
 } from "@quorate/store";
-import { faultOf } from "../model/request-rules.ts";
-import { bytesOf } from "../observe/texts.ts";
-import type { RandomStream } from "../random-streams.ts";
+import { faultOf } from "@quorate/testkit/models";
+import type { RandomStream } from "@quorate/testkit/random";
+import { bytesOf } from "@quorate/testkit/text";
 import { keyPrefix, type TextRange } from "./kv-call.ts";
 
 /** Keys that are written begin so. They stand right behind those of the clients of keys. */

@@ -22,9 +22,9 @@ import {
   txnRequest,
 } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
+import type { RandomStream } from "@quorate/testkit/random";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { Model, Operation } from "../linearizability/history.ts";
-import { bytesOf, textOf } from "../observe/texts.ts";
-import type { RandomStream } from "../random-streams.ts";
 import type { CallFate } from "./workload.ts";
 
 /** A client's request. Values are unique in a run, so a value identifies its writer. */

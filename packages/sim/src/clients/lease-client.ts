@@ -5,8 +5,8 @@
 
 import { putRequest } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
+import { bytesOf } from "@quorate/testkit/text";
 import type { Observation } from "../observe/observation.ts";
-import { bytesOf } from "../observe/texts.ts";
 import { driftPpmOf } from "../plan/contract.ts";
 import type { World } from "../world/world.ts";
 import type { AuthUser } from "./auth-user.ts";

@@ -6,8 +6,8 @@
 
 import type { WatchRequest } from "@quorate/store";
 import type { OpenWatch, StoreMember } from "@quorate/store-member";
+import { textOf } from "@quorate/testkit/text";
 import type { Seen } from "../observe/observation.ts";
-import { textOf } from "../observe/texts.ts";
 import type { World } from "../world/world.ts";
 import { Client } from "./client.ts";
 import { Grammar, type SharedKnowledge } from "./grammar.ts";

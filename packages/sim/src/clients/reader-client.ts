@@ -19,7 +19,7 @@ import {
   txnRequest,
 } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
-import { bytesOf } from "../observe/texts.ts";
+import { bytesOf } from "@quorate/testkit/text";
 import type { World } from "../world/world.ts";
 import { AuthUser, recordRead, recordUsers, roleNames, userNames } from "./auth-user.ts";
 import { Client } from "./client.ts";

@@ -4,8 +4,8 @@
 
 import { putRequest, systemPrincipal } from "@quorate/store";
 import { assembleStoreMember } from "@quorate/store-member";
+import { bytesOf } from "@quorate/testkit/text";
 import { historyOf } from "../invariants/revision-history.ts";
-import { bytesOf } from "../observe/texts.ts";
 import { watchMachine } from "../observe/watched-member.ts";
 import type { WorkloadPlan } from "../plan/plan.ts";
 import type { World } from "../world/world.ts";

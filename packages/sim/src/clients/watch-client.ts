@@ -5,8 +5,9 @@
 
 import { EventType, type KeyValue, type RevisionChanges, type WatchEvent } from "@quorate/store";
 import type { OpenWatch, StoreMember } from "@quorate/store-member";
-import type { EventSeen, GroupSeen, RowSeen, Seen } from "../observe/observation.ts";
-import { bytesOf, textOf } from "../observe/texts.ts";
+import type { EventSeen, GroupSeen, RowSeen } from "@quorate/testkit/models";
+import { bytesOf, textOf } from "@quorate/testkit/text";
+import type { Seen } from "../observe/observation.ts";
 import type { Process } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import type { CommittedOrder } from "./call-check.ts";

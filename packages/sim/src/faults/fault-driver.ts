@@ -3,10 +3,10 @@
  */
 
 import type { NodeId } from "@quorate/raft";
+import type { RandomStream } from "@quorate/testkit/random";
+import { Priority } from "@quorate/testkit/virtual-time";
 import type { Fault, Selector } from "../plan/plan.ts";
-import type { RandomStream } from "../random-streams.ts";
 import type { Machine } from "../world/machine.ts";
-import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 import { beginMachineFault } from "./machine-faults.ts";
 import { beginMembershipFault } from "./membership-faults.ts";

@@ -3,11 +3,11 @@
  * it.
  */
 
+import type { RandomStream } from "@quorate/testkit/random";
+import { Priority } from "@quorate/testkit/virtual-time";
 import type { Fault } from "../plan/plan.ts";
-import type { RandomStream } from "../random-streams.ts";
 import type { Machine } from "../world/machine.ts";
 import type { DiskTrouble } from "../world/machine-disk.ts";
-import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 import type { Undo } from "./network-faults.ts";
 

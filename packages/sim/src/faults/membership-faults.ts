@@ -3,8 +3,8 @@
  * while the workload continues.
  */
 
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Fault } from "../plan/plan.ts";
-import type { RandomStream } from "../random-streams.ts";
 import type { Machine } from "../world/machine.ts";
 import { addressOf, type World } from "../world/world.ts";
 import { candidates } from "./selection.ts";

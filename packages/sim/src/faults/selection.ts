@@ -3,8 +3,8 @@
  */
 
 import { type ConfState, type CoreView, type NodeId, Role } from "@quorate/raft";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Selector } from "../plan/plan.ts";
-import type { RandomStream } from "../random-streams.ts";
 
 /** What a selector goes by: of a simulated machine, or of a real member. */
 export type Selectable = {

@@ -11,11 +11,6 @@ import {
   encodeCommand,
   type Principal,
 } from "@quorate/store";
-import type { Ghost } from "../observe/ghost.ts";
-import { textKeyOf } from "../observe/log-chain.ts";
-import { MemberMap } from "../observe/member-map.ts";
-import type { Observation } from "../observe/observation.ts";
-import type { Checker } from "./checker.ts";
 import {
   type AccessRequest,
   accessRequestsOf,
@@ -23,7 +18,12 @@ import {
   LeasedKeys,
   PermissionModel,
   spanOf,
-} from "./permission-model.ts";
+} from "@quorate/testkit/models";
+import type { Ghost } from "../observe/ghost.ts";
+import { textKeyOf } from "../observe/log-chain.ts";
+import { MemberMap } from "../observe/member-map.ts";
+import type { Observation } from "../observe/observation.ts";
+import type { Checker } from "./checker.ts";
 import { historyOf, type Step } from "./revision-history.ts";
 
 /** Two clocks that drift apart by twice this stay within the margin of lease reads (10 %). */

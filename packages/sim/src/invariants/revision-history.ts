@@ -11,11 +11,11 @@ import {
   type Outcome,
   type Principal,
 } from "@quorate/store";
-import { type Due, type ModelLease, StoreModel } from "../model/store-model.ts";
+import type { EventSeen, GroupSeen } from "@quorate/testkit/models";
+import { type Due, denials, type ModelLease, StoreModel } from "@quorate/testkit/models";
 import { hashOfBytes } from "../observe/log-chain.ts";
-import type { EventSeen, GroupSeen, Observation } from "../observe/observation.ts";
+import type { Observation } from "../observe/observation.ts";
 import { onePerRun, type SharedMemory } from "./checker.ts";
-import { denials } from "./permission-model.ts";
 
 /** From when to when a lease was there. */
 export type LeaseSpan = {

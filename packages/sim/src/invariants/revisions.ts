@@ -2,7 +2,7 @@
  * Revisions of the store, and versions of its keys (M1, M2).
  */
 
-import type { RowSeen } from "../observe/observation.ts";
+import type { RowSeen } from "@quorate/testkit/models";
 import type { Checker } from "./checker.ts";
 import { historyMemory, historyOf, type RevisionHistory } from "./revision-history.ts";
 

@@ -3,12 +3,10 @@
  */
 
 import type { Command, Outcome } from "@quorate/store";
-import { differenceOf, differenceOfAll } from "../model/difference.ts";
-import { faultOf } from "../model/request-rules.ts";
-import type { Due } from "../model/store-model.ts";
+import type { Due } from "@quorate/testkit/models";
+import { denials, differenceOf, differenceOfAll, faultOf } from "@quorate/testkit/models";
 import { hashOfBytes } from "../observe/log-chain.ts";
 import type { Checker } from "./checker.ts";
-import { denials } from "./permission-model.ts";
 import { historyMemory, historyOf, type Step } from "./revision-history.ts";
 
 /** Identical commands that clients are waiting for, and the expected results of their entries. */

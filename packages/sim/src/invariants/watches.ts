@@ -3,9 +3,10 @@
  * deliveries.
  */
 
-import { isInRange } from "../model/key-history.ts";
+import type { EventSeen, GroupSeen, RowSeen } from "@quorate/testkit/models";
+import { isInRange } from "@quorate/testkit/models";
 import type { Ghost } from "../observe/ghost.ts";
-import type { EventSeen, GroupSeen, Observation, RowSeen } from "../observe/observation.ts";
+import type { Observation } from "../observe/observation.ts";
 import { type Checker, onePerRun, type SharedMemory } from "./checker.ts";
 import { historyMemory, historyOf } from "./revision-history.ts";
 

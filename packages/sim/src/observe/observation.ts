@@ -23,6 +23,7 @@ import type {
   TxnRequest,
   TxnResponse,
 } from "@quorate/store";
+import type { GroupSeen, RowSeen, UsersQuery } from "@quorate/testkit/models";
 
 /** What a member writes to its log in one go. */
 export type LogWriteSeen = { readonly hardState: HardState | null; readonly entries: readonly Entry[] };
@@ -150,35 +151,8 @@ export type Observation = { readonly atUs: number; readonly node: NodeId } & See
 /** Takes observations; must neither change anything nor throw. */
 export type Observer = (observation: Observation) => void;
 
-/** A version of a key, as a client read it. */
-export type RowSeen = {
-  readonly key: string;
-  readonly value: string;
-  readonly createRevision: number;
-  readonly modRevision: number;
-  readonly version: number;
-  /** The key's lease, if the client reports it. */
-  readonly lease?: bigint;
-};
-
-/** A change of a key, as a watch delivered it; of a deletion only key and modRevision count. */
-export type EventSeen = RowSeen & {
-  readonly type: "put" | "delete";
-  /** The previous version, or null if there is none; present if the client reports it. */
-  readonly before?: RowSeen | null;
-};
-
-/** All changes of one revision that a watch delivered. */
-export type GroupSeen = { readonly revision: number; readonly events: readonly EventSeen[] };
-
 /** The consistency that a read requested. With lease reads, linearizable reads are served from the lease. */
 export type ReadKind = "linearizable" | "lease" | "serializable";
-
-/**
- * The auth queries and the formats of their results: whether authentication is enabled, with the auth revision (`on 7`); a
- * user's roles (`r1 r2`); a role's permissions, in order (`0 k/1..k/2, 2 k/4..`).
- */
-export type UsersQuery = "status" | "user" | "role";
 
 /**
  * Observations of the clients and the runner, used by the invariants of reads, commands, watches, leases and liveness. They

@@ -2,7 +2,7 @@
  * How many of a plan's clients draw their requests from the store's whole request grammar.
  */
 
-import { RandomStreams } from "../random-streams.ts";
+import { RandomStreams } from "@quorate/testkit/random";
 
 /** The clients that use every operation of the store, in every form. */
 export type GrammarLoad = {

@@ -8,7 +8,7 @@
  */
 
 import type { StorageTuning } from "@quorate/store";
-import type { RandomStream } from "../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Plan } from "./plan.ts";
 
 type Values = Readonly<Record<string, readonly unknown[]>>;

@@ -3,7 +3,7 @@
  * parameter is drawn from its range, so that seeds differ in kind and not only in detail (Groce et al. 2012).
  */
 
-import { type RandomStream, RandomStreams } from "../random-streams.ts";
+import { type RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { allFlavours, flavourNamed, pickFlavour, storeFlavours } from "./flavours/all-flavours.ts";
 import type { Flavour } from "./flavours/flavour.ts";
 import { drawGrammar } from "./grammar-load.ts";

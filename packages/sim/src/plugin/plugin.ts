@@ -2,12 +2,12 @@
  * Plugins add custom faults, invariants and clients to the simulator.
  */
 
+import { type RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Client } from "../clients/client.ts";
 import type { User } from "../clients/workload.ts";
 import type { CustomFault } from "../faults/fault-driver.ts";
 import type { MakeChecker } from "../invariants/checker.ts";
 import type { Fault, Plan, Selector, WorkloadPlan } from "../plan/plan.ts";
-import { type RandomStream, RandomStreams } from "../random-streams.ts";
 import type { World } from "../world/world.ts";
 
 /** A custom client that runs in addition to the workload. */

@@ -4,8 +4,8 @@
  */
 
 import type { MachineVersion, StateMachine } from "@quorate/member";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Model } from "../linearizability/history.ts";
-import type { RandomStream } from "../random-streams.ts";
 
 /** The context in which a client chooses its next call. */
 export type ClientContext = {

@@ -10,8 +10,8 @@ import {
   type MachineVersion,
   versionsOf,
 } from "@quorate/member";
+import { Priority } from "@quorate/testkit/virtual-time";
 import type { User } from "../clients/workload.ts";
-import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 import type { ClientContext, SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
 

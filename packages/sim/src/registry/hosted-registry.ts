@@ -19,8 +19,8 @@ import {
 } from "@quorate/rpc";
 import { type BaseServices, makeBaseServices, toRpcError } from "@quorate/server/base-services";
 import type { StoreMember } from "@quorate/store-member";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { See } from "../observe/witness.ts";
-import type { RandomStream } from "../random-streams.ts";
 import type { Machine } from "../world/machine.ts";
 import type { ProcessGate } from "../world/process-gate.ts";
 import { apNamespace, processAt } from "./names.ts";

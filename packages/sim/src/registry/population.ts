@@ -3,9 +3,9 @@
  */
 
 import { type Check, type Instance, keyOf, type ProbeResult } from "@quorate/registry";
-import type { RandomStream } from "../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
+import { Priority } from "@quorate/testkit/virtual-time";
 import type { Machine } from "../world/machine.ts";
-import { Priority } from "../world/virtual-time.ts";
 import { ClientProcess, type Cluster } from "./client-process.ts";
 import { type CallPlan, discoveryClient, plainClient } from "./instance-clients.ts";
 import { InstanceProcess } from "./instance-process.ts";

@@ -3,13 +3,13 @@
  */
 
 import { AlarmAction, AlarmType, systemPrincipal } from "@quorate/store";
+import type { RandomStream } from "@quorate/testkit/random";
+import { Priority } from "@quorate/testkit/virtual-time";
 import { Client } from "../clients/client.ts";
 import type { CustomFault, CustomFaults } from "../faults/fault-driver.ts";
 import type { Undo } from "../faults/network-faults.ts";
 import { manualAlarmMemberId } from "../invariants/maintenance.ts";
-import type { RandomStream } from "../random-streams.ts";
 import type { Machine } from "../world/machine.ts";
-import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 import type { ClientProcess } from "./client-process.ts";
 import { eraseJournal } from "./hosted-registry.ts";

@@ -4,13 +4,13 @@
  */
 
 import { type Directory, type Instance, registryLimitsDefault } from "@quorate/registry";
+import { Priority } from "@quorate/testkit/virtual-time";
 import { storeMemberOf } from "../clients/client.ts";
 import { storeSubject } from "../clients/store-subject.ts";
 import type { RunSubject, RunWorkload, User } from "../clients/workload.ts";
 import type { WorkloadPlan } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
 import type { Running } from "../world/subject.ts";
-import { Priority } from "../world/virtual-time.ts";
 import type { World } from "../world/world.ts";
 import { makeApiCaller } from "./api-caller.ts";
 import { ClientProcess, type Cluster } from "./client-process.ts";

@@ -6,8 +6,8 @@
  * *Omni-Paxos*, EuroSys 2023).
  */
 
+import { RandomStreams } from "@quorate/testkit/random";
 import { memberName } from "../plan/plan.ts";
-import { RandomStreams } from "../random-streams.ts";
 
 /** Names of the members that a plan begins with. */
 function namesOf(members: number): readonly string[] {

@@ -8,13 +8,13 @@
  */
 
 import { Role } from "@quorate/raft";
+import { RandomStreams } from "@quorate/testkit/random";
 import { Simulation } from "../campaign/simulation.ts";
 import type { MakeChecker } from "../invariants/checker.ts";
 import { describeVerdict, type Verdict } from "../invariants/verdict.ts";
 import { percentile } from "../measure/measurement.ts";
 import type { Observation } from "../observe/observation.ts";
 import type { Fault, Plan } from "../plan/plan.ts";
-import { RandomStreams } from "../random-streams.ts";
 
 /** What is studied. */
 export type ElectionStudyOptions = {

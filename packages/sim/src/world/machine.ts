@@ -13,13 +13,14 @@ import {
 } from "@quorate/member";
 import type { CoreView, NodeId, Random } from "@quorate/raft";
 import { LogStore, StorageError } from "@quorate/storage";
+import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
+import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import type { MemoryTransport } from "@quorate/transport";
 import type { LifecycleEvent, Seen } from "../observe/observation.ts";
 import { viewMember, watchEvents, watchLog, watchTransport } from "../observe/watched-member.ts";
 import type { Witness } from "../observe/witness.ts";
 import type { Plan } from "../plan/plan.ts";
 import { drawStorageTuning } from "../plan/settings.ts";
-import type { RandomStream, RandomStreams } from "../random-streams.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
 import { MachineClock } from "./machine-clock.ts";
 import { MachineDisk } from "./machine-disk.ts";
@@ -35,7 +36,6 @@ import type {
   Subject,
   SubjectSettings,
 } from "./subject.ts";
-import { Priority, type VirtualTime } from "./virtual-time.ts";
 
 const logDirectory = "log";
 const token = "quorate";

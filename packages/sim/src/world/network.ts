@@ -3,6 +3,8 @@
  */
 
 import type { NodeId } from "@quorate/raft";
+import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
+import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import {
   type Envelope,
   Lane,
@@ -12,9 +14,7 @@ import {
   type MemoryTransportOptions,
 } from "@quorate/transport";
 import type { Topology } from "../plan/plan.ts";
-import type { RandomStream, RandomStreams } from "../random-streams.ts";
 import type { ProcessGate } from "./process-gate.ts";
-import { Priority, type VirtualTime } from "./virtual-time.ts";
 
 type SimNetworkOptions = {
   readonly topology: Topology;

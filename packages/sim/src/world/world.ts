@@ -3,17 +3,17 @@
  */
 
 import type { NodeId } from "@quorate/raft";
+import { type RandomStream, RandomStreams } from "@quorate/testkit/random";
+import { Priority, VirtualTime } from "@quorate/testkit/virtual-time";
 import { Ghost } from "../observe/ghost.ts";
 import { Situations } from "../observe/situations.ts";
 import { Witness } from "../observe/witness.ts";
 import { isBeyond } from "../plan/contract.ts";
 import { memberName, type Plan } from "../plan/plan.ts";
-import { type RandomStream, RandomStreams } from "../random-streams.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
 import { type ListenToProcess, Machine } from "./machine.ts";
 import { SimNetwork } from "./network.ts";
 import type { LogSettings, MachineOwnSettings, MachineSettings, ServerSubject, Subject } from "./subject.ts";
-import { Priority, VirtualTime } from "./virtual-time.ts";
 
 const segmentBytesDefault = 64 * 1024;
 const sessionsMaxDefault = 10_000;

@@ -2,7 +2,7 @@
  * All flavours. A new flavour takes over a few seeds and leaves the other seeds unchanged.
  */
 
-import type { RandomStreams } from "../../random-streams.ts";
+import type { RandomStreams } from "@quorate/testkit/random";
 import { changingPermissions, leaseUnderDelay, leaseUnderDrift, unheardClients } from "./client-flavours.ts";
 import { fullTables, repeatedCommands, untimelyEnds } from "./client-state-flavours.ts";
 import {

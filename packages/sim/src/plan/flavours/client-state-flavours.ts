@@ -2,7 +2,7 @@
  * Flavours about the state that members keep for clients: sessions, leases and watches.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Plan, Selector } from "../plan.ts";
 import { joinSettings } from "../settings.ts";
 import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";

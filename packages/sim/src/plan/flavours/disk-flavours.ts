@@ -2,7 +2,7 @@
  * Flavours about disks that fail.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Plan, PowerLossMoment, Selector } from "../plan.ts";
 import { type Flavour, inOrder, moments, nearby, type Timed, withCalls, withLimits } from "./flavour.ts";
 

@@ -5,7 +5,7 @@
  * A flavour is not a fixed script: it draws from its own random stream, so its seeds differ too.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import { type Fault, type FaultKind, memberName, type Plan, type Selector } from "../plan.ts";
 import { joinSettings } from "../settings.ts";
 

@@ -2,7 +2,7 @@
  * Flavours about diverging logs and their repair.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Selector } from "../plan.ts";
 import { type Flavour, inOrder, moments, nearby, type Timed, withCalls, withLimits } from "./flavour.ts";
 

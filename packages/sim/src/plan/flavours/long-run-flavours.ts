@@ -4,7 +4,7 @@
  * heartbeats are rare, and a paused cluster has no entry in the event queue.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { FaultKind, Plan, Selector } from "../plan.ts";
 import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";
 

@@ -2,7 +2,7 @@
  * Flavours that direct a plan at a pair: faults that repeatedly produce a state, and a fault that waits for that state.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import { type MemberEvent, type MemberState, memberStates, pairNamed, possiblePairs } from "../pairs.ts";
 import type { FaultKind, Plan, Selector } from "../plan.ts";
 import { joinSettings } from "../settings.ts";

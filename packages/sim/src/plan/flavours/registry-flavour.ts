@@ -5,7 +5,7 @@
  * several concurrent faults and calm periods in which the registry must recover.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import { type FaultKind, memberName, type Plan, type Selector } from "../plan.ts";
 import { type Flavour, inOrder, type Timed } from "./flavour.ts";
 

@@ -3,7 +3,7 @@
  * updated, primaries change, and members crash just after an acknowledgement, on slow links and slow disks.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { Plan } from "../plan.ts";
 import { type Flavour, inOrder, moments, someOf, type Timed } from "./flavour.ts";
 import { drawClocks, instances, ofMembers } from "./registry-flavour.ts";

@@ -7,7 +7,7 @@
  * returns while the others are receiving heartbeats.
  */
 
-import type { RandomStream } from "../../random-streams.ts";
+import type { RandomStream } from "@quorate/testkit/random";
 import { memberName, type Selector } from "../plan.ts";
 import { type Flavour, inOrder, type Timed } from "./flavour.ts";
 import { instances } from "./registry-flavour.ts";

@@ -13,9 +13,9 @@ import {
   rangeRequest,
   txnRequest,
 } from "@quorate/store";
-import { faultOf } from "../src/model/request-rules.ts";
-import { type Due, type ModelResult, StoreModel } from "../src/model/store-model.ts";
-import { bytesOf as b } from "../src/observe/texts.ts";
+import { faultOf } from "../src/models/request-rules.ts";
+import { type Due, type ModelResult, StoreModel } from "../src/models/store-model.ts";
+import { bytesOf as b } from "../src/text.ts";
 
 const put = (key: string, value = "", more: Partial<PutRequest> = {}): PutRequest =>
   putRequest({ ...more, key: b(key), value: b(value) });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RandomStreams } from "../src/random-streams.ts";
+import { RandomStreams } from "../src/random.ts";
 
 function draw(seed: number, name: string, count: number): number[] {
   const stream = new RandomStreams(seed).stream(name);

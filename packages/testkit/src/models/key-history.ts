@@ -2,7 +2,26 @@
  * Every version of every key, never compacted, from which the model serves reads at any revision.
  */
 
-import type { EventSeen } from "../observe/observation.ts";
+/** A version of a key, as a client read it. */
+export type RowSeen = {
+  readonly key: string;
+  readonly value: string;
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  /** The key's lease, if the client reports it. */
+  readonly lease?: bigint;
+};
+
+/** A change of a key, as a watch delivered it; of a deletion only key and modRevision count. */
+export type EventSeen = RowSeen & {
+  readonly type: "put" | "delete";
+  /** The previous version, or null if there is none; present if the client reports it. */
+  readonly before?: RowSeen | null;
+};
+
+/** All changes of one revision that a watch delivered. */
+export type GroupSeen = { readonly revision: number; readonly events: readonly EventSeen[] };
 
 /** A put, which made a version of a key, or a deletion. */
 export type Change = EventSeen & {

@@ -3,7 +3,7 @@
  */
 
 import type { KeyValue, OperationResponse, Outcome, Response, Result } from "@quorate/store";
-import { isText, textOf } from "../observe/texts.ts";
+import { isText, textOf } from "../text.ts";
 import type { Change } from "./key-history.ts";
 import type { Due, ModelResult } from "./store-model.ts";
 

@@ -13,7 +13,12 @@ import type {
   Principal,
   PutRequest,
 } from "@quorate/store";
-import type { UsersQuery } from "../observe/observation.ts";
+
+/**
+ * The auth queries and the formats of their results: whether authentication is enabled, with the auth revision (`on 7`); a
+ * user's roles (`r1 r2`); a role's permissions, in order (`0 k/1..k/2, 2 k/4..`).
+ */
+export type UsersQuery = "status" | "user" | "role";
 
 const decoder = new TextDecoder();
 

@@ -4,7 +4,7 @@
  */
 
 import type { Command, Compare, Operation, PutRequest, RangeRequest, TxnRequest } from "@quorate/store";
-import { textOf } from "../observe/texts.ts";
+import { textOf } from "../text.ts";
 import { isInRange } from "./key-history.ts";
 
 /** Operations of a transaction: the default of `--max-txn-ops`. */

@@ -16,9 +16,8 @@ import type {
   RangeRequest,
   TxnRequest,
 } from "@quorate/store";
-import type { GroupSeen } from "../observe/observation.ts";
-import { textOf } from "../observe/texts.ts";
-import { type Change, KeyHistory } from "./key-history.ts";
+import { textOf } from "../text.ts";
+import { type Change, type GroupSeen, KeyHistory } from "./key-history.ts";
 import { faultOf, operationsMaxDefault } from "./request-rules.ts";
 
 /** What is answered, field by field as the API has it; `revision` is that of the header. */

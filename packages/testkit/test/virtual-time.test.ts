@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Priority, VirtualTime } from "../src/world/virtual-time.ts";
+import { Priority, VirtualTime } from "../src/time/virtual-time.ts";
 
 const never = (): boolean => false;
 

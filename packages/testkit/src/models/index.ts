@@ -1,0 +1,17 @@
+/**
+ * The reference models of the store and of authentication. They share only types with the production code.
+ */
+
+export { differenceOf, differenceOfAll } from "./difference.ts";
+export { type Change, type EventSeen, type GroupSeen, isInRange, type RowSeen } from "./key-history.ts";
+export {
+  type AccessRequest,
+  accessRequestsOf,
+  denials,
+  LeasedKeys,
+  PermissionModel,
+  spanOf,
+  type UsersQuery,
+} from "./permission-model.ts";
+export { faultOf, operationsMaxDefault } from "./request-rules.ts";
+export { type Due, type ModelLease, type ModelResult, StoreModel } from "./store-model.ts";
