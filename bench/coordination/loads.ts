@@ -4,6 +4,7 @@
 
 import { randomUUID } from "node:crypto";
 import type { Client } from "@quorate/client";
+import { percentilesOf } from "../percentiles.ts";
 
 /** What the loads use of an express-rate-limit store. */
 type Store = {
@@ -78,9 +79,8 @@ export async function measureLoad(
     }
   };
   await Promise.all(Array.from({ length: callers }, run));
-  const sorted = Float64Array.from(latencies).sort();
-  const at = (share: number): number => sorted[Math.floor(share * sorted.length)] ?? Number.NaN;
-  return { calls: count, p50Ms: at(0.5), p99Ms: at(0.99) };
+  const { p50, p99 } = percentilesOf(latencies);
+  return { calls: count, p50Ms: p50, p99Ms: p99 };
 }
 
 /** `adapterUrl` is the built `quorate/express-rate-limit`. */

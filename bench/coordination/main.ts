@@ -1,6 +1,6 @@
 /**
  * Measures the start of `join()`, singleton failover, and the cost of locks and rate limits beside Redis:
- * `npm run bench:coordination [-- --only start|failover|cost] [--rounds N] [--ttl-seconds N]`.
+ * `npm run bench -- coordination [--only start|failover|cost] [--rounds N] [--ttl-seconds N]`.
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 

@@ -1,5 +1,5 @@
 /**
- * `npm run drill:doctor`: causes incidents and ordinary operations on real clusters, and grades what the doctor makes of
+ * `npm run bench -- doctor-drill`: causes incidents and ordinary operations on real clusters, and grades what the doctor makes of
  * their logs. See README.md.
  */
 
@@ -13,7 +13,7 @@ import { defaultProducts, findProduct, type Product, productNames } from "./prod
 import { type Job, recordAll, recordInSandbox, sandboxObstacle } from "./record.ts";
 import type { Scenario } from "./scenario.ts";
 
-const usage = `Usage: npm run drill:doctor -- [record | score | pack] [FLAG…]
+const usage = `Usage: npm run bench -- doctor-drill [record | score | pack] [FLAG…]
 
 Without a command it records and then scores. pack stores the recordings for the tests.
 

@@ -1,6 +1,6 @@
 /**
  * Measures how often the doctor identifies an injected fault, and how often it raises a false alarm:
- * `npm run bench:doctor [-- --healthy N] [--only SCENARIO] [--markdown]`.
+ * `npm run bench -- doctor [--healthy N] [--only SCENARIO] [--markdown]`.
  *
  * The inputs are the simulator's scenarios and healthy runs. The doctor receives only the members' logs.
  */

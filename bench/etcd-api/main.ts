@@ -1,15 +1,15 @@
 /**
- * `npm run bench:etcd-api`: messages encoded and decoded per second, beside protobufjs on the same bytes.
+ * `npm run bench -- etcd-api`: messages encoded and decoded per second, beside protobufjs on the same bytes.
  *
  * Rates are per second of processor time, helper threads included, so that other work on the machine disturbs little.
  * All samples warm up first, ours and theirs, so that the code under measurement has seen more than one type: what a
  * server's code looks like after an hour.
  */
 
-import { cpus } from "node:os";
 import { resolve } from "node:path";
 import { decode, encode } from "@quorate/etcd-api";
 import protobuf from "protobufjs";
+import { describeMachine } from "../environment.ts";
 import { createSamples, type Sample } from "./messages.ts";
 
 const warmUpCalls = 20_000;
@@ -30,9 +30,7 @@ const rows = createSamples().map(prepare);
 for (const { actions } of rows) {
   for (const { call } of actions) for (let index = 0; index < warmUpCalls; index++) kept = call();
 }
-console.log(
-  `${cpus()[0]?.model ?? "unknown processor"}, Node ${process.version}; 1000 calls per processor second, best of ${runs}\n`,
-);
+console.log(`${describeMachine()}; 1000 calls per CPU second, best of ${runs}\n`);
 console.log(
   ["message".padEnd(24), "bytes", ...(rows[0]?.actions ?? []).map(({ name }) => name.padStart(10))].join(" "),
 );

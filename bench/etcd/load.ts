@@ -5,6 +5,7 @@
  */
 
 import { connect } from "node:net";
+import { percentilesOf } from "../percentiles.ts";
 
 /** What is sent. */
 export type Load = {
@@ -40,10 +41,9 @@ export async function runLoad(url: string, load: Load): Promise<LoadResult> {
   const beganMs = performance.now();
   const share = { ...load, inFlight: load.inFlight / connections };
   await Promise.all(Array.from({ length: connections }, () => drive(new URL(url), share, tally)));
-  const sorted = Float64Array.from(tally.latenciesMs).sort();
-  const at = (part: number): number => sorted[Math.floor((sorted.length - 1) * part)] ?? Number.NaN;
-  const perSecond = (1000 * sorted.length) / (performance.now() - beganMs);
-  return { perSecond, failed: tally.failed, p50Ms: at(0.5), p99Ms: at(0.99) };
+  const { p50, p99 } = percentilesOf(tally.latenciesMs);
+  const perSecond = (1000 * tally.latenciesMs.length) / (performance.now() - beganMs);
+  return { perSecond, failed: tally.failed, p50Ms: p50, p99Ms: p99 };
 }
 
 /** The headers of the first call, which enter them into the server's table, and of all others (RFC 7541 §6.2.1, §6.1). */

@@ -1,5 +1,5 @@
 /**
- * Compares Quorate with etcd: `npm run bench:etcd [-- --part standard|scale|other] [--rounds N] [--only TEXT] [--kind etcd|quorate]`.
+ * Compares Quorate with etcd: `npm run bench -- etcd [--part standard|scale|other] [--rounds N] [--only TEXT] [--kind etcd|quorate]`.
  * `options.ts` lists all options.
  *
  * Runs three members of each system. With Go, it builds etcd 3.7 and its load generator; otherwise it uses the etcd on the PATH and
@@ -7,9 +7,9 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { cpus } from "node:os";
-import { commit } from "../../packages/cli/src/sim/commit.ts";
 import { isInstalled, ProcessCluster, type ServerKind } from "../../tests/support/process-cluster.ts";
+import { UsageError } from "../command-line.ts";
+import { describeMachine } from "../environment.ts";
 import { buildEtcdProgram } from "./etcd-programs.ts";
 import type { Side } from "./measure.ts";
 import { keys, options, rounds } from "./options.ts";
@@ -42,14 +42,14 @@ function etcdServer(etcd: string): Server {
 }
 
 if (!["standard", "scale", "other"].includes(options.part))
-  throw new Error(`--part is ${options.part}; use standard, scale or other`);
+  throw new UsageError(`--part is ${options.part}; use standard, scale or other`);
 const servers: Server[] = [];
 if (options.kind !== "etcd") servers.push({ name: "Quorate", kind: "quorate", etcd: "" });
 if (options.kind !== "quorate")
   servers.push(etcdServer(process.env["ETCD"] ?? buildEtcdProgram("etcd") ?? "etcd"));
 const generator = options.part === "standard" ? buildEtcdProgram("benchmark") : null;
 
-process.stdout.write(`${cpus().length} × ${cpus()[0]?.model}, Node ${process.versions.node}, commit ${commit()}; three members and the load on this machine, fsync on.
+process.stdout.write(`${describeMachine()}; three members and the load on this machine, fsync on.
 Load from ${generator === null ? "the built-in generator" : "etcd's benchmark tool"}. Medians of ${rounds} rounds: calls, latency p50 / p99, CPU time per call of all members. Ratios below 1 favour the first column.
 
 | | ${servers.map(({ name }) => name).join(" | ")} | ratio |

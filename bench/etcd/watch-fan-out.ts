@@ -13,6 +13,7 @@ import {
   WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
+import { percentilesOf } from "../percentiles.ts";
 import type { LoadResult } from "./load.ts";
 
 const watchersPerStream = 25;
@@ -80,7 +81,6 @@ export async function measureWatchFanOut(
   await Promise.all(Array.from({ length: writersInFlight }, write));
   for (const stream of streams) stream.cancel();
   client.close();
-  latencies.sort((one, other) => one - other);
-  const at = (share: number): number => latencies[Math.floor((latencies.length - 1) * share)] ?? Number.NaN;
-  return { perSecond: events / seconds, failed: 0, p50Ms: at(0.5), p99Ms: at(0.99) };
+  const { p50, p99 } = percentilesOf(latencies);
+  return { perSecond: events / seconds, failed: 0, p50Ms: p50, p99Ms: p99 };
 }

@@ -1,5 +1,5 @@
 /**
- * Preloaded into every member of `bench:event-loop` (`--import`), to write a line for each long event-loop iteration. A
+ * Preloaded into every member of this benchmark (`--import`), to write a line for each long event-loop iteration. A
  * timer fires every few milliseconds; if it is late, something blocked the loop. The line has the end of the delay
  * (Unix time), its length, and the CPU time that the loop's thread used meanwhile, which excludes other processes.
  */

@@ -1,6 +1,6 @@
 /**
  * Measures the members' longest event-loop iterations:
- * `npm run bench:event-loop [-- --short] [--keys N] [--only TEXT,TEXT] [--profile DIR]`.
+ * `npm run bench -- event-loop [--short] [--keys N] [--only TEXT,TEXT] [--profile DIR]`.
  *
  * Runs three members as real processes with a million keys of 256 bytes (`--short`: 100,000) and a light write load,
  * and then one kind of heavy work after another. For each kind it prints each member's longest iteration in

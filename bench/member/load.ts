@@ -3,9 +3,9 @@
  */
 
 import type { Member } from "@quorate/member";
+import { DurationSample } from "../percentiles.ts";
 import type { CountingMachine } from "./counting-machine.ts";
 import type { Observer } from "./observer.ts";
-import { DurationSample } from "./percentiles.ts";
 import type { FirstWrite, Load, LoadStatistics } from "./protocol.ts";
 
 /** Stale reads are answered without waiting; after so many the event loop gets its turn, as in a real program. */

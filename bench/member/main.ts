@@ -1,12 +1,14 @@
 /**
- * `npm run bench:member`: proposals, reads and failover of three member processes on loopback, fsync on.
+ * `npm run bench -- member`: proposals, reads and failover of three member processes on loopback, fsync on.
  */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { describeDisk, describeMachine, diskDirectory } from "../environment.ts";
+import { printProfile } from "../profile.ts";
+import { formatCount, formatNumber, startTable, textHistogram } from "../table.ts";
 import { Cluster } from "./cluster.ts";
-import { help, type Options, readOptions, UsageError } from "./command-line.ts";
-import { describeEnvironment, diskDirectory, type Environment } from "./environment.ts";
+import { help, type Options, readOptions } from "./command-line.ts";
 import {
   type FailoverReport,
   type Measurement,
@@ -16,46 +18,27 @@ import {
   type Scenario,
   type Where,
 } from "./measure.ts";
-import { type Column, formatCount, formatNumber, tableHead, tableRow, textHistogram } from "./table.ts";
 
-const loadColumns: readonly Column[] = [
-  { head: "what", width: 12, align: "left" },
-  { head: "at", width: 8, align: "left" },
-  { head: "in flight", width: 9, align: "right" },
-  { head: "per second", width: 10, align: "right" },
-  { head: "p50 ms", width: 7, align: "right" },
-  { head: "p99 ms", width: 7, align: "right" },
-  { head: "max ms", width: 7, align: "right" },
-  { head: "entries/fsync", width: 13, align: "right" },
-  { head: "fsync/s", width: 7, align: "right" },
-  { head: "CPU leader", width: 10, align: "right" },
-  { head: "CPU all", width: 7, align: "right" },
-  { head: "CPU µs/call", width: 11, align: "right" },
-];
+const loadColumns = {
+  what: -12,
+  at: -8,
+  "in flight": 9,
+  "per second": 10,
+  "p50 ms": 7,
+  "p99 ms": 7,
+  "max ms": 7,
+  "entries/fsync": 13,
+  "fsync/s": 7,
+  "CPU leader": 10,
+  "CPU all": 7,
+  "CPU µs/call": 11,
+};
 
 const footnotes = `latency: from the call until its promise resolved, in the process that called. fsync: of the leader's log.
 CPU: 100 % is one core; the clients' own work is in it. lease reads at a follower ask the leader, which needs no round.
 `;
 
-const profileColumns: readonly Column[] = [
-  { head: "self", width: 6, align: "right" },
-  { head: "function", width: 28, align: "left" },
-  { head: "where", width: 36, align: "left" },
-];
-const profileRowsMax = 40;
 const histogramBucketMs = 25;
-
-function printHeader(surroundings: Environment, options: Options): void {
-  const { cpu, cores, load, node, commit, isDirty, fileSystem, rawSyncMs } = surroundings;
-  const { p50, p99 } = rawSyncMs;
-  console.log(`${cpu}, ${cores} cores, load ${load.toFixed(2)}; Node ${node}`);
-  console.log(
-    `commit ${commit}${isDirty ? " with changes" : ""}; payload ${options.payloadBytes} B; fsync on`,
-  );
-  console.log(
-    `${fileSystem}: write of 4 KiB + fdatasync p50 ${formatNumber(p50)} ms, p99 ${formatNumber(p99)} ms\n`,
-  );
-}
 
 function scenariosOf({ parts, inFlight, payloadBytes }: Options): readonly Scenario[] {
   const places: readonly Where[] = ["leader", "follower"];
@@ -93,11 +76,11 @@ async function runLoads(cluster: Cluster, options: Options): Promise<readonly Me
   const results: Measurement[] = [];
   const scenarios = scenariosOf(options);
   if (scenarios.length === 0) return results;
-  console.log(tableHead(loadColumns));
+  const printRow = startTable(loadColumns);
   for (const scenario of scenarios) {
     const result = await measure(cluster, scenario, options.effort);
     results.push(result);
-    console.log(tableRow(loadColumns, cellsOf(result)));
+    printRow(cellsOf(result));
     if (result.failures > 0) console.log(`  ${result.failures} calls failed, the last: ${result.failure}`);
   }
   console.log(`\n${footnotes}`);
@@ -115,7 +98,7 @@ async function runFailover(cluster: Cluster, options: Options): Promise<Failover
   const { p50, p90, p99, max } = report.downMs;
   console.log(`failover: ${kills} kills of the leader; from SIGKILL to the first accepted write, in ms`);
   console.log(
-    `p50 ${formatNumber(p50)}   p90 ${formatNumber(p90)}   p99 ${formatNumber(p99)}   max ${formatNumber(max)}   (aim: p99 ≤ 500)`,
+    `p50 ${formatNumber(p50)}   p90 ${formatNumber(p90)}   p99 ${formatNumber(p99)}   max ${formatNumber(max)}`,
   );
   const rounds = report.kills.filter(({ terms }) => terms > 1).length;
   const widened = report.kills.filter(({ windowHighMs }) => windowHighMs > 300).length;
@@ -125,7 +108,7 @@ async function runFailover(cluster: Cluster, options: Options): Promise<Failover
     `until a new leader was known: p50 ${formatNumber(leaderlessMs.p50)}, max ${formatNumber(leaderlessMs.max)}`,
   );
   console.log(
-    `of ${kills}: ${rounds} took more than one election; ${widened} had a window above 300 ms (slow disk or link); in ${paused} a survivor was held up\n`,
+    `of ${kills}: ${rounds} took more than one election; ${widened} had a window above 300 ms (slow disk or link); in ${paused} a survivor stalled\n`,
   );
   const values = report.kills.map(({ downMs }) => downMs);
   console.log(`${textHistogram(values, histogramBucketMs, "ms")}\n`);
@@ -141,15 +124,12 @@ async function runProfile(cluster: Cluster, options: Options, file: string): Pro
   console.log(
     `the leader's process, ${kind} at the ${where}, ${inFlight} in flight: ${formatCount(perSecond)}/s, p50 ${formatNumber(latencyMs.p50)} ms\n`,
   );
-  console.log(tableHead(profileColumns));
-  for (const { name, place, percent } of selfTimes.slice(0, profileRowsMax)) {
-    console.log(tableRow(profileColumns, [`${percent.toFixed(1)} %`, name, place]));
-  }
+  printProfile(selfTimes);
 }
 
 async function run(options: Options, directory: string): Promise<void> {
-  const surroundings = describeEnvironment(directory);
-  printHeader(surroundings, options);
+  const environment = `${describeMachine()}\n${describeDisk(directory)}`;
+  console.log(`${environment}\npayload ${options.payloadBytes} B; fsync on\n`);
   const cluster = await Cluster.start(directory);
   try {
     if (options.profileFile !== null) {
@@ -160,7 +140,7 @@ async function run(options: Options, directory: string): Promise<void> {
     const failover = await runFailover(cluster, options);
     if (options.jsonFile === null) return;
     const { payloadBytes, effort } = options;
-    const report = { surroundings, payloadBytes, fsync: true, effort, loads, failover };
+    const report = { environment, payloadBytes, fsync: true, effort, loads, failover };
     writeFileSync(options.jsonFile, `${JSON.stringify(report, null, 2)}\n`);
   } finally {
     await cluster.end();
@@ -175,7 +155,7 @@ async function main(): Promise<void> {
   }
   const directory = mkdtempSync(join(options.directory ?? diskDirectory(), "quorate-bench-"));
   const clean = (): void => rmSync(directory, { recursive: true, force: true });
-  // The member processes end when their channel to this one does.
+  // The member processes exit when their channel to this process closes.
   for (const signal of ["SIGINT", "SIGTERM"]) {
     process.once(signal, () => {
       clean();
@@ -189,10 +169,4 @@ async function main(): Promise<void> {
   }
 }
 
-try {
-  await main();
-} catch (error) {
-  if (!(error instanceof UsageError)) throw error;
-  process.stderr.write(`${error.message}\nSee --help.\n`);
-  process.exitCode = 2;
-}
+await main();

@@ -2,9 +2,9 @@
  * The measurements: what is asked of which member, and what is noted around it.
  */
 
+import { type Percentiles, percentilesOf } from "../percentiles.ts";
+import type { SelfTime } from "../profile.ts";
 import type { Cluster, Roles } from "./cluster.ts";
-import { type Percentiles, percentilesOf } from "./percentiles.ts";
-import type { SelfTime } from "./profile.ts";
 import type { Load, LoadKind, LoadStatistics, Usage } from "./protocol.ts";
 
 /** Who is asked. */

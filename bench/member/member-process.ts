@@ -4,10 +4,10 @@
 
 import type { Member } from "@quorate/member";
 import { startMember } from "@quorate/member/node";
+import { type SelfTime, startProfile } from "../profile.ts";
 import { CountingMachine } from "./counting-machine.ts";
 import { runLoad, seekFirstWrite } from "./load.ts";
 import { Observer } from "./observer.ts";
-import { type SelfTime, startProfile } from "./profile.ts";
 import type { Answer, AnswerOf, ArgumentOf, Call, Placing, Procedure, View } from "./protocol.ts";
 
 const machine = new CountingMachine();

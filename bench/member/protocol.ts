@@ -3,8 +3,8 @@
  */
 
 import type { Consistency } from "@quorate/member";
-import type { Percentiles } from "./percentiles.ts";
-import type { SelfTime } from "./profile.ts";
+import type { Percentiles } from "../percentiles.ts";
+import type { SelfTime } from "../profile.ts";
 
 /** Which member to run, and where. */
 export type Placing = {

@@ -1,5 +1,5 @@
 /**
- * A million keys of 256 bytes in a three-member cluster: `npm run bench:million [-- --keys N]`. Prints how long it
+ * A million keys of 256 bytes in a three-member cluster: `npm run bench -- million [--keys N]`. Prints how long it
  * took, the members' memory use, and how fast a member recovers after `kill -9`.
  */
 

@@ -4,6 +4,7 @@
 
 import { performance } from "node:perf_hooks";
 import { GCProfiler, getHeapStatistics } from "node:v8";
+import { percentilesOf } from "../percentiles.ts";
 import { InMemoryGroup } from "./in-memory-group.ts";
 
 /** How proposals reach the leader. */
@@ -108,17 +109,12 @@ export function measure(scenario: Scenario, effort: Effort): Measurement {
     globalThis.gc?.();
     commitsPerSecond.push(workload.runFor(effort.runMs));
   }
-  commitsPerSecond.sort(ascending);
+  commitsPerSecond.sort((one, other) => one - other);
   const bytesPerCommit = measureAllocation(workload);
   globalThis.gc?.();
   const latencyMicros = measureLatency(workload, effort.latencyMs);
   const { members, payloadBytes, mode } = scenario;
   return { members, payloadBytes, mode: mode.name, commitsPerSecond, bytesPerCommit, latencyMicros };
-}
-
-/** The middle of a rising list (the lower of two middles). */
-export function median(sorted: readonly number[]): number {
-  return percentile(sorted, 50);
 }
 
 /**
@@ -146,16 +142,5 @@ function measureLatency(workload: Workload, durationMs: number): Measurement["la
   const end = performance.now() + durationMs;
   do micros.push(workload.timeTurn());
   while (performance.now() < end);
-  micros.sort(ascending);
-  return { p50: percentile(micros, 50), p99: percentile(micros, 99), samples: micros.length };
-}
-
-/** Nearest rank in a rising list. */
-function percentile(sorted: readonly number[], percent: number): number {
-  const rank = Math.max(1, Math.ceil((percent / 100) * sorted.length));
-  return sorted[rank - 1] ?? Number.NaN;
-}
-
-function ascending(one: number, other: number): number {
-  return one - other;
+  return percentilesOf(micros);
 }

@@ -1,13 +1,14 @@
 /**
  * What the service registry costs, and whether ten times as many instances cost more than ten times as much:
- * `npm run bench:registry [-- --instances 10000,100000] [--watchers 200] [--per-service 100] [--seconds 10]`.
+ * `npm run bench -- registry [--instances 10000,100000] [--watchers 200] [--per-service 100] [--seconds 10]`.
  *
  * Each measurement has a process of its own: first three members' maps without sockets, then three servers over gRPC.
  */
 
 import { spawnSync } from "node:child_process";
-import { availableParallelism, cpus } from "node:os";
 import { parseArgs } from "node:util";
+import { describeMachine } from "../environment.ts";
+import { percentilesOf } from "../percentiles.ts";
 import { measureCore, type RegistrySize } from "./core.ts";
 import { measureService } from "./service.ts";
 
@@ -17,14 +18,14 @@ const { values } = parseArgs({
     watchers: { type: "string", default: "200" },
     "per-service": { type: "string", default: "100" },
     seconds: { type: "string", default: "10" },
-    /** Of the processes that measure. */
+    /** Internal: selects the measurement of a child process. */
     part: { type: "string" },
   },
 });
 const sizes = values.instances.split(",").map(Number);
 
 if (values.part === undefined) {
-  console.log(`${cpus()[0]?.model ?? "?"}, ${availableParallelism()} cores, Node ${process.version}`);
+  console.log(describeMachine());
   console.log(`${values.watchers} watchers of a service of ${values["per-service"]}, three members`);
   for (const part of ["core", "service"]) for (const instances of sizes) run(part, instances);
 } else {
@@ -49,8 +50,6 @@ function run(part: string, instances: number): void {
 
 function shown(value: number | readonly number[]): string {
   if (typeof value === "number") return value.toFixed(2);
-  const sorted = value.toSorted((one, other) => one - other);
-  const at = (share: number): string =>
-    (sorted[Math.floor((sorted.length - 1) * share)] ?? Number.NaN).toFixed(1);
-  return `p50 ${at(0.5)}, p99 ${at(0.99)} (${sorted.length} samples)`;
+  const { p50, p99, samples } = percentilesOf(value);
+  return `p50 ${p50.toFixed(1)}, p99 ${p99.toFixed(1)} (${samples} samples)`;
 }

@@ -1,20 +1,22 @@
 /**
- * Measures the throughput of unary calls: `npm run bench:server [CALLS]`. The server runs in its own process with an
+ * Measures the throughput of unary calls: `npm run bench -- rpc [CALLS]`. The server runs in its own process with an
  * empty handler, and h2load generates the load.
  */
 
 import { fork, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { availableParallelism, cpus, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { encode, kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
 import { Router } from "../../packages/rpc/src/calls/router.ts";
 import { RpcServer } from "../../packages/rpc/src/listen/rpc-server.ts";
+import { readNumber } from "../command-line.ts";
+import { describeMachine } from "../environment.ts";
 
 const callsDefault = 200_000;
 const rounds = 3;
 
-if (process.send === undefined) await measure(Number(process.argv[2] ?? callsDefault));
+if (process.send === undefined) await measure(readNumber("CALLS", process.argv[2] ?? `${callsDefault}`, 1));
 else await answer();
 
 /** The server's process. */
@@ -34,7 +36,7 @@ async function measure(calls: number): Promise<void> {
   });
   const directory = mkdtempSync(join(tmpdir(), "quorate-bench-"));
   try {
-    console.log(`${cpus()[0]?.model ?? "?"}, ${availableParallelism()} cores, Node ${process.version}`);
+    console.log(describeMachine());
     for (let round = 1; round <= rounds; round++)
       console.log(`round ${round}: ${load(url, calls, directory)}`);
   } finally {

@@ -1,5 +1,5 @@
 /**
- * The CPU time that the background scan for damage costs: `npm run bench:scrub`. Two clusters run side by side, one without the scan
+ * The CPU time that the background scan for damage costs: `npm run bench -- scrub`. Two clusters run side by side, one without the scan
  * and one that starts a new round as soon as the last has ended, so that both meet the same noise. Needs Linux.
  */
 

@@ -1,18 +1,18 @@
 /**
- * `npm run bench:sim`: the seconds of virtual time that the simulator runs per second of CPU time.
+ * `npm run bench -- sim`: the seconds of virtual time that the simulator runs per second of CPU time.
  *
  * It measures CPU time rather than wall time because the machine may have other load. All checkers are on, as in a
  * campaign.
  */
 
-import { execFileSync } from "node:child_process";
-import { cpus } from "node:os";
 import { parseArgs } from "node:util";
+import { describeMachine } from "../environment.ts";
+import { startTable } from "../table.ts";
 import { loadPlan, type Measurement, measurePlans, median, swarmPlans } from "./measure.ts";
 
 const help = `Measures the simulator on one core: virtual seconds per second of CPU time, all checkers on.
 
-  npm run bench:sim -- [options]
+  npm run bench -- sim [options]
 
   --loads LIST     calls per second without faults, three members (default: 5,20,30,40)
   --seconds N      virtual seconds per run (default: 300)
@@ -22,6 +22,16 @@ const help = `Measures the simulator on one core: virtual seconds per second of 
   --json           prints the results as JSON instead
   --help           this text
 `;
+
+const columns = {
+  load: -18,
+  "x real time": 11,
+  "min - max": 13,
+  "virtual s": 9,
+  calls: 7,
+  "µs/step": 8,
+  "seeds/h": 8,
+};
 
 type Row = {
   readonly what: string;
@@ -47,14 +57,16 @@ async function main(): Promise<void> {
   const rounds = Number(values.rounds);
   const warmUp = Number(values["warm-up"]);
   const rows: Row[] = [];
-  if (!values.json) printHead();
+  const machine = describeMachine();
+  if (!values.json) console.log(`${machine}; one core, all checkers on\n`);
+  const printRow = values.json ? null : startTable(columns);
   const measure = async (what: string, round: () => Promise<Measurement>): Promise<void> => {
     for (let count = 0; count < warmUp; count++) await round();
     const measured: Measurement[] = [];
     for (let count = 0; count < rounds; count++) measured.push(await round());
     const row = { what, rounds: measured };
     rows.push(row);
-    if (!values.json) printRow(row);
+    printRow?.(cellsOf(row));
   };
   for (const load of values.loads.split(",").filter((text) => text !== "")) {
     const plan = loadPlan(Number(load), Number(values.seconds) * 1000);
@@ -62,24 +74,14 @@ async function main(): Promise<void> {
   }
   const seeds = Number(values.seeds);
   if (seeds > 0) await measure(`swarm, ${seeds} seeds`, () => measurePlans(swarmPlans(seeds)));
-  if (values.json) process.stdout.write(`${JSON.stringify({ ...surroundings(), rows }, null, 2)}\n`);
+  if (values.json) process.stdout.write(`${JSON.stringify({ machine, rows }, null, 2)}\n`);
 }
 
-function surroundings(): { readonly cpu: string; readonly node: string; readonly commit: string } {
-  return { cpu: cpus()[0]?.model ?? "unknown", node: process.version, commit: commit() };
-}
-
-function printHead(): void {
-  const { cpu, node, commit: at } = surroundings();
-  process.stdout.write(`${cpu}; Node ${node}; commit ${at}; one core, all checkers on\n\n`);
-  printCells("", "x real time", "min - max", "virtual s", "calls", "µs/step", "seeds/h");
-}
-
-function printRow({ what, rounds }: Row): void {
+function cellsOf({ what, rounds }: Row): readonly string[] {
   const speeds = rounds.map(({ virtualUs, cpuUs }) => virtualUs / cpuUs).sort((one, other) => one - other);
   const first = rounds[0] as Measurement;
   const cpuUs = median(rounds.map((round) => round.cpuUs));
-  printCells(
+  return [
     what,
     median(speeds).toFixed(0),
     `${speeds[0]?.toFixed(0)} - ${speeds.at(-1)?.toFixed(0)}`,
@@ -87,23 +89,7 @@ function printRow({ what, rounds }: Row): void {
     String(first.calls),
     (cpuUs / first.steps).toFixed(2),
     first.runs > 1 ? ((first.runs * 3600e6) / cpuUs).toFixed(0) : "",
-  );
-}
-
-function printCells(...cells: readonly string[]): void {
-  const widths = [18, 12, 14, 10, 8, 9, 9];
-  const texts = cells.map((cell, at) =>
-    at === 0 ? cell.padEnd(widths[at] ?? 0) : cell.padStart(widths[at] ?? 0),
-  );
-  process.stdout.write(`${texts.join(" ")}\n`);
-}
-
-function commit(): string {
-  try {
-    return execFileSync("git", ["describe", "--always", "--dirty"], { encoding: "utf8" }).trim();
-  } catch {
-    return "unknown";
-  }
+  ];
 }
 
 await main();

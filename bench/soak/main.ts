@@ -1,5 +1,5 @@
 /**
- * Whether the members' memory stays level under a mixed load with automatic compaction. Run it with `node scripts/launch.js bench/soak/main.ts`.
+ * Whether the members' memory stays level under a mixed load with automatic compaction.
  *
  *     --minutes N   how long (default 60); the first ten are for warming up and are not judged
  *     --rate N      operations a second (default 300)

@@ -1,5 +1,5 @@
 /**
- * Measures start-up cost: `npm run bench:start [-- --rounds N]`. Prints medians for the command run from its sources
+ * Measures start-up cost: `npm run bench -- start [--rounds N]`. Prints medians for the command run from its sources
  * and, after `npm run build`, from the package: the CPU time of commands and of a member until it serves clients, and
  * the time until three members have a leader. Everything is started through the launcher with Node's compile cache, as
  * users start it. The first start, which fills the cache, is reported separately, and Node's own start-up is the

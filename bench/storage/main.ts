@@ -1,15 +1,15 @@
 /**
- * How fast the log is: batches of 1000 entries of 256 bytes, with and without the fdatasync, against the bare write and
- * fdatasync of as many bytes. Prints figures; judges nothing.
- *
- * Usage: node bench/storage/main.ts [directory]
+ * Measures the log: batches of 1000 entries of 256 bytes, with and without the fdatasync, against the bare write and
+ * fdatasync of as many bytes.
  */
 
 import { mkdtemp, rm } from "node:fs/promises";
-import { cpus, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Entry, EntryType, makeEntry } from "@quorate/raft";
 import { type Disk, type DiskFile, LogStore, NodeDisk } from "@quorate/storage";
+import { describeMachine } from "../environment.ts";
+import { percentilesOf } from "../percentiles.ts";
 
 const identity = { clusterId: 1n, memberId: 1 };
 const entriesPerBatch = 1000;
@@ -43,14 +43,10 @@ function unsynced(file: DiskFile): DiskFile {
   };
 }
 
-function percentile(sorted: readonly number[], share: number): string {
-  return (sorted[Math.floor(sorted.length * share)] ?? 0).toFixed(2);
-}
-
 function report(name: string, totalMs: number, durations: number[], perRound: number): void {
-  durations.sort((one, other) => one - other);
+  const { p50, p99 } = percentilesOf(durations);
   const rate = Math.round((durations.length * perRound) / (totalMs / 1000));
-  const latency = `p50 ${percentile(durations, 0.5)} ms, p99 ${percentile(durations, 0.99)} ms`;
+  const latency = `p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
   console.log(`${name.padEnd(46)} ${rate.toLocaleString("en").padStart(10)} entries/s   ${latency}`);
 }
 
@@ -113,9 +109,7 @@ async function measureBare(name: string, disk: Disk, root: string): Promise<void
 
 const root = await mkdtemp(join(process.argv[2] ?? tmpdir(), "quorate-bench-"));
 try {
-  console.log(
-    `node ${process.version}, ${cpus().length} × ${cpus()[0]?.model ?? "?"}, ${entryBytes}-byte entries, ${root}`,
-  );
+  console.log(`${describeMachine()}; ${entryBytes}-byte entries, ${root}`);
   await measureBare("bare write + fdatasync, 1000 entries' bytes", new NodeDisk(), root);
   await measureLog("log, 1000 per batch, fdatasync", new NodeDisk(), root, entriesPerBatch, batches);
   await measureLog(

@@ -1,16 +1,15 @@
 /**
- * Benchmarks of the store.
+ * Benchmarks of the store, on both backends by default.
  *
- *     node --expose-gc bench/store/main.ts             both backends
- *     node --expose-gc bench/store/main.ts --million   a million 256-byte keys on LMDB: heap, restart
- *     node bench/store/main.ts --churn 10              ten minutes of churn on one LMDB file, killed again and again
+ *     --million     a million 256-byte keys on LMDB: heap, restart
+ *     --churn 10    ten minutes of churn on one LMDB file, killed again and again
  *     --keys N      number of keys (default 100,000; with --million 1,000,000)
  *     --dir PATH    where the LMDB file is put (default: the system's temporary folder)
  */
 
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, statSync } from "node:fs";
-import { cpus, tmpdir } from "node:os";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { performance } from "node:perf_hooks";
 import { fileURLToPath } from "node:url";
@@ -18,6 +17,7 @@ import { parseArgs } from "node:util";
 import { type Backend, type Command, MemoryBackend, putRequest, rangeRequest, Store } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 import { churnAndKill } from "@quorate/testkit/fixtures/store/lmdb-churn";
+import { describeMachine } from "../environment.ts";
 
 const { values: settings } = parseArgs({
   options: {
@@ -269,7 +269,7 @@ if (settings.reopen !== undefined) {
 } else {
   const folder = mkdtempSync(join(settings.dir, "quorate-store-bench-"));
   process.stdout.write(
-    `${cpus()[0]?.model ?? "unknown"}, ${cpus().length} cores, Node ${process.version}; ${keyCount.toLocaleString("en")} ` +
+    `${describeMachine()}; ${keyCount.toLocaleString("en")} ` +
       `keys, values of ${valueBytes} bytes, batches of ${batchSize}; fsync on\n`,
   );
   try {

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:tracing`: processor time of a write with tracing off, with a tracer that samples nothing, and with every write traced.
+ * `npm run bench -- tracing`: CPU time of a write with tracing off, with a tracer that samples nothing, and with every write traced.
  * Three members in one process, on disks and links in memory and in virtual time, so that nothing is waited for.
  */
 
@@ -12,6 +12,7 @@ import {
 } from "@opentelemetry/sdk-trace";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { tracingWith } from "@quorate/tracing";
+import { percentilesOf } from "../percentiles.ts";
 
 const modes = ["off", "sampled out", "all traced"] as const;
 const rounds = 8;
@@ -22,7 +23,7 @@ const [mode] = process.argv.slice(2);
 if (mode === undefined) compare();
 else console.log(await measure(mode));
 
-/** Runs the modes by turns, each in a process of its own: a neighbour's noise then meets all of them. */
+/** Alternates the modes, each in its own process, so that other load on the machine affects them equally. */
 function compare(): void {
   const times = modes.map((): number[] => []);
   for (let round = 0; round < rounds; round++) {
@@ -31,7 +32,7 @@ function compare(): void {
       times[at]?.push(Number(stdout));
     }
   }
-  const medians = times.map((all) => all.toSorted((one, other) => one - other)[rounds >> 1] ?? 0);
+  const medians = times.map((all) => percentilesOf(all).p50);
   for (const [at, each] of modes.entries()) {
     const ratio = (medians[at] ?? 0) / (medians[0] ?? 1);
     console.log(
@@ -40,7 +41,7 @@ function compare(): void {
   }
 }
 
-/** Microseconds of processor time for one write, of all three members. */
+/** Microseconds of CPU time for one write, of all three members. */
 async function measure(name: string): Promise<number> {
   const cluster = new VirtualCluster({ keepsEvents: false, settings: { messageEvents: false } });
   for (const host of name === "off" ? [] : cluster.hosts.values()) {

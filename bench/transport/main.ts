@@ -1,11 +1,7 @@
 /**
- * Throughput of the codec and of a TCP link on the local machine. Prints figures, judges nothing.
- *
- *     node bench/transport/main.ts [seconds per figure]
+ * Throughput of the codec and of a TCP link on the local machine.
  */
 
-import { execFileSync } from "node:child_process";
-import { cpus } from "node:os";
 import { EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
 import {
   ByteWriter,
@@ -16,8 +12,11 @@ import {
   TcpTransport,
   type TransportHandlers,
 } from "@quorate/transport";
+import { UsageError } from "../command-line.ts";
+import { describeMachine } from "../environment.ts";
 
 const seconds = Number(process.argv[2] ?? 2);
+if (!(seconds > 0)) throw new UsageError(`SECONDS must be a positive number, not "${process.argv[2]}"`);
 const clock = makeNodeClock();
 
 type Figure = { readonly what: string; readonly messagesPerSecond: number; readonly bytesPerSecond: number };
@@ -178,17 +177,7 @@ async function requestFigure(concurrency: number): Promise<void> {
   await two.transport.close();
 }
 
-function commit(): string {
-  try {
-    return execFileSync("git", ["rev-parse", "--short", "HEAD"], { stdio: ["ignore", "pipe", "ignore"] })
-      .toString()
-      .trim();
-  } catch {
-    return "no commit";
-  }
-}
-
-console.log(`${cpus().length} x ${cpus()[0]?.model ?? "?"}, node ${process.version}, ${commit()}`);
+console.log(describeMachine());
 codecFigures("MsgAppResp", acknowledgement(1_000_000), 1000);
 codecFigures("MsgApp of 1 entry of 64 B", append(1_000_000, 1, 64), 1000);
 codecFigures("MsgApp of 64 entries of 256 B", append(1_000_000, 64, 256), 100);

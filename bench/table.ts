@@ -4,36 +4,28 @@
 
 import { styleText } from "node:util";
 
-/** A column: its head, the width of its widest cell, and the side that its cells lean on. */
-export type Column = { readonly head: string; readonly width: number; readonly align: "left" | "right" };
-
-/** The head and the rule below it; bold on a terminal that wants colours. */
-export function tableHead(columns: readonly Column[]): string {
-  const heads = tableRow(
-    columns,
-    columns.map(({ head }) => head),
-  );
-  const rule = columns.map(({ width }) => "─".repeat(width)).join("  ");
-  return `${styleText("bold", heads)}\n${styleText("dim", rule)}`;
+/**
+ * Prints a table's header, and returns a function that prints one row. `columns` maps each heading to its width. As in
+ * printf, a negative width aligns the column to the left.
+ */
+export function startTable(columns: Readonly<Record<string, number>>): (cells: readonly string[]) => void {
+  const widths = Object.values(columns);
+  const pad = (cell: string, width = 0): string => (width < 0 ? cell.padEnd(-width) : cell.padStart(width));
+  const line = (cells: readonly string[]): string =>
+    cells.map((cell, at) => pad(cell, widths[at])).join("  ");
+  console.log(styleText("bold", line(Object.keys(columns))));
+  console.log(styleText("dim", line(widths.map((width) => "─".repeat(Math.abs(width))))));
+  return (cells) => console.log(line(cells).trimEnd());
 }
 
-/** One line of cells. */
-export function tableRow(columns: readonly Column[], cells: readonly string[]): string {
-  const padded = columns.map(({ width, align }, position) => {
-    const cell = cells[position] ?? "";
-    return align === "left" ? cell.padEnd(width) : cell.padStart(width);
-  });
-  return padded.join("  ").trimEnd();
-}
-
-/** A number with three digits that matter, or all of its whole digits: `812 k`, `1.24 M` above a thousand. */
+/** Like `formatNumber`, with a suffix from 10,000 on: `812 k`, `1.24 M`. */
 export function formatCount(value: number): string {
   if (value >= 1e6) return `${formatNumber(value / 1e6)} M`;
   if (value >= 1e4) return `${formatNumber(value / 1e3)} k`;
   return formatNumber(value);
 }
 
-/** A number with three digits that matter, or all of its whole digits. */
+/** Rounds to three significant digits, but keeps all digits before the decimal point. */
 export function formatNumber(value: number): string {
   if (value >= 100) return value.toFixed(0);
   return value >= 10 ? value.toFixed(1) : value.toFixed(2);

@@ -2,7 +2,7 @@
  * Percentiles of a sample.
  */
 
-/** What is told of a sample, in its own unit. */
+/** The summary of a sample, in the unit of its values. */
 export type Percentiles = {
   readonly samples: number;
   readonly p50: number;
@@ -11,7 +11,7 @@ export type Percentiles = {
   readonly max: number;
 };
 
-/** Sums a small sample up exactly; NaN everywhere if it is empty. */
+/** Exact nearest-rank percentiles, which are NaN for an empty sample. */
 export function percentilesOf(values: Iterable<number>): Percentiles {
   const sorted = Float64Array.from(values).sort();
   const at = (percent: number): number =>
@@ -21,13 +21,13 @@ export function percentilesOf(values: Iterable<number>): Percentiles {
 
 /** Buckets per factor e: each is 1 % wide. */
 const bucketsPerE = 100;
-/** Smallest value that is told from 0, in milliseconds: 100 ns. */
+/** Smallest value that is distinguished from 0, in milliseconds: 100 ns. */
 const lowestMs = 1e-4;
 const bucketCount = 2_500;
 
 /**
- * Counts durations in logarithmic buckets, 1 % wide. Memory and time to sum up do not grow with the sample: sorting
- * millions of values would stop the member that runs in the same process for longer than an election timeout.
+ * Counts durations in logarithmic buckets, 1 % wide. Memory and CPU time do not grow with the sample: sorting
+ * millions of values would stall the member that runs in the same process for longer than an election timeout.
  */
 export class DurationSample {
   private readonly counts = new Uint32Array(bucketCount);
@@ -38,7 +38,6 @@ export class DurationSample {
     return this.count;
   }
 
-  /** Takes a duration. */
   add(durationMs: number): void {
     this.count++;
     if (durationMs > this.maxMs) this.maxMs = durationMs;

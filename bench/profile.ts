@@ -1,17 +1,18 @@
 /**
- * Where the time goes: V8's sampling profiler in the process under load.
+ * CPU profiles of the current process, from V8's sampling profiler.
  */
 
 import { writeFileSync } from "node:fs";
 import { type Profiler, Session } from "node:inspector/promises";
 import { basename } from "node:path";
+import { startTable } from "./table.ts";
 
 const sampleMicros = 200;
 
 /** A function's own time, without its callees', as a share of the time that was not idle. */
 export type SelfTime = { readonly name: string; readonly place: string; readonly percent: number };
 
-/** Begins to profile this process; the returned function ends it and writes the profile for a viewer. */
+/** Starts the profiler. The returned function stops it and writes the profile for a viewer. */
 export async function startProfile(): Promise<(file: string) => Promise<readonly SelfTime[]>> {
   const session = new Session();
   session.connect();
@@ -24,6 +25,13 @@ export async function startProfile(): Promise<(file: string) => Promise<readonly
     writeFileSync(file, JSON.stringify(profile));
     return selfTimes(profile);
   };
+}
+
+/** Prints the 40 functions with the most self time. */
+export function printProfile(times: readonly SelfTime[]): void {
+  const printRow = startTable({ self: 6, function: -28, where: -36 });
+  for (const { name, place, percent } of times.slice(0, 40))
+    printRow([`${percent.toFixed(1)} %`, name, place]);
 }
 
 function selfTimes(profile: Profiler.Profile): readonly SelfTime[] {

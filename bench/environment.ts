@@ -2,41 +2,24 @@
  * Describes the machine and source that a benchmark ran on, without which its results cannot be compared.
  */
 
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { closeSync, fdatasyncSync, openSync, statfsSync, unlinkSync, writeSync } from "node:fs";
-import { cpus, loadavg, tmpdir } from "node:os";
+import { availableParallelism, cpus, loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Percentiles, percentilesOf } from "./percentiles.ts";
 
-/** Machine, source and disk. */
-export type Environment = {
-  readonly cpu: string;
-  readonly cores: number;
-  /** Load average of the last minute, before the benchmark began. */
-  readonly load: number;
-  readonly node: string;
-  /** Short hash, or why there is none. */
-  readonly commit: string;
-  /** Whether files differ from the commit. */
-  readonly isDirty: boolean;
-  readonly fileSystem: string;
-  /** Milliseconds for a 4 KiB write plus fdatasync to a preallocated file on an otherwise idle machine. */
-  readonly rawSyncMs: Percentiles;
-};
+/** One line with the CPU, the load average, the Node version and the commit. */
+export function describeMachine(): string {
+  const cpu = `${cpus()[0]?.model.trim() ?? "unknown CPU"}, ${availableParallelism()} cores`;
+  const git = spawnSync("git", ["describe", "--always", "--dirty"], { cwd: import.meta.dirname });
+  const commit = git.status === 0 ? git.stdout.toString().trim() : "unknown";
+  return `${cpu}, load ${loadavg()[0]?.toFixed(2)}; Node ${process.version}; commit ${commit}`;
+}
 
-/** Inspects the machine, queries git for the commit, and measures the disk that holds `directory`. */
-export function describeEnvironment(directory: string): Environment {
-  const processors = cpus();
-  return {
-    cpu: processors[0]?.model.trim() ?? "unknown CPU",
-    cores: processors.length,
-    load: loadavg()[0] ?? 0,
-    node: process.version,
-    commit: git("rev-parse", "--short=12", "--verify", "--quiet", "HEAD") ?? "no commit",
-    isDirty: (git("status", "--porcelain") ?? "") !== "",
-    fileSystem: fileSystemOf(directory),
-    rawSyncMs: measureRawSync(join(directory, "raw-sync")),
-  };
+/** One line with the file system of `directory`, and the measured time of a synced write to a preallocated file. */
+export function describeDisk(directory: string): string {
+  const { p50, p99 } = measureRawSync(join(directory, "raw-sync"));
+  return `${fileSystemOf(directory)}: write of 4 KiB + fdatasync p50 ${p50.toFixed(2)} ms, p99 ${p99.toFixed(2)} ms`;
 }
 
 /** The first common temporary directory that is on a disk, because fsync is free on a memory file system. */
@@ -90,14 +73,4 @@ function measureRawSync(path: string): Percentiles {
     unlinkSync(path);
   }
   return percentilesOf(millis);
-}
-
-/** The output of git, or null if it fails (no repository, no git, no commit yet). */
-function git(...args: readonly string[]): string | null {
-  try {
-    const stdio: ["ignore", "pipe", "ignore"] = ["ignore", "pipe", "ignore"];
-    return execFileSync("git", args, { cwd: import.meta.dirname, encoding: "utf8", stdio }).trim();
-  } catch {
-    return null;
-  }
 }

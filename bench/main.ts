@@ -1,0 +1,67 @@
+/**
+ * `npm run bench -- NAME [options]` runs the benchmark in the folder NAME. Without a name, it lists the benchmarks.
+ */
+
+import { join } from "node:path";
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { isUsageError } from "./command-line.ts";
+
+/** What each benchmark measures, and its options. Null means that the benchmark has its own `--help`. */
+const benchmarks = new Map<string, readonly [summary: string, options: string | null]>(
+  Object.entries({
+    coordination: [
+      "join(), singleton failover and locks",
+      "[--only start|failover|cost] [--rounds N] [--ttl-seconds N]",
+    ],
+    doctor: ["the doctor's accuracy on simulated faults", "[--healthy N] [--only SCENARIO] [--markdown]"],
+    "doctor-drill": ["the doctor's accuracy on incidents in real clusters", null],
+    etcd: [
+      "Quorate beside etcd under the same loads",
+      "[--part standard|scale|other] [--kind etcd|quorate] [--only TEXT] [--rounds N] [--size FACTOR] [--seconds N] [--keys N] [--without-compaction]",
+    ],
+    "etcd-api": ["the protobuf codecs beside protobufjs", ""],
+    "event-loop": ["the longest event-loop iterations", "[--short] [--keys N] [--only LIST] [--profile DIR]"],
+    member: ["proposals, reads and failover of three embedded members", null],
+    million: ["memory and restart time with a million keys", "[--keys N]"],
+    raft: ["the Raft core without I/O", null],
+    registry: ["the service registry", "[--instances LIST] [--watchers N] [--per-service N] [--seconds N]"],
+    rpc: ["the throughput of unary gRPC calls", "[CALLS]"],
+    scrub: ["the CPU time of the background scan for damage", ""],
+    sim: ["the simulator's speed", null],
+    soak: ["memory growth in an hour", "[--minutes N] [--rate N] [--bytes N] [--members N] [--slope N]"],
+    start: ["start-up time, from the sources and from the build", "[--rounds N]"],
+    storage: ["the write-ahead log", "[DIRECTORY]"],
+    store: ["the key-value store on both backends", "[--keys N] [--dir PATH] [--million | --churn MINUTES]"],
+    tracing: ["the CPU time of a write with and without tracing", ""],
+    transport: ["the peer codec and a TCP link", "[SECONDS]"],
+  } as const),
+);
+
+function fail(message: string): never {
+  console.error(message);
+  process.exit(2);
+}
+
+const [name = "--help", ...args] = process.argv.slice(2);
+if (name === "--help") {
+  console.log("Usage: npm run bench -- NAME [options]\nNAME --help lists the options of a benchmark.\n");
+  for (const [each, [summary]] of benchmarks) console.log(`  ${each.padEnd(14)}${summary}`);
+} else {
+  const [summary, options] =
+    benchmarks.get(name) ??
+    fail(`There is no benchmark "${name}". Use one of: ${[...benchmarks.keys()].join(", ")}.`);
+  if (options !== null && args.includes("--help")) {
+    console.log(`Measures ${summary}.\n\n  npm run bench -- ${name} ${options}`);
+  } else {
+    if (options === "" && args.length > 0) fail(`${name} has no options. Remove "${args.join(" ")}".`);
+    // Benchmarks that measure the heap collect garbage first.
+    setFlagsFromString("--expose-gc");
+    globalThis.gc ??= runInNewContext("gc") as NodeJS.GCFunction;
+    process.argv.splice(1, 2, join(import.meta.dirname, name, "main.ts"));
+    await import(`./${name}/main.ts`).catch((error: unknown) => {
+      if (!isUsageError(error)) throw error;
+      fail(`${error.message}\nSee npm run bench -- ${name} --help.`);
+    });
+  }
+}
