@@ -1,7 +1,8 @@
 /**
- * Checks everything that can be told without running the code: `npm run check`.
+ * Runs the static checks: `npm run check`.
  *
- * Types, lint, format and the tree's own rules, one line each; what a step printed is shown only when it failed.
+ * It prints one line for each step, and a step's output only if it failed. Type checks are incremental: their state is in
+ * node_modules/.cache/check. The other tools have no cache.
  */
 
 import { spawn } from "node:child_process";
@@ -11,25 +12,28 @@ import { basename, dirname, join, resolve } from "node:path";
 /** One step; `command` is looked up in node_modules/.bin. */
 type Step = { readonly name: string; readonly command: string; readonly args: readonly string[] };
 
-/** How a step ended. */
 type Result = { readonly ok: boolean; readonly output: string };
 
 const root = resolve(import.meta.dirname, "..");
 const isColoured = process.stdout.isTTY && (process.env["NO_COLOR"] ?? "") === "";
 
+function typeCheck(name: string, project: string): Step {
+  const state = `node_modules/.cache/check/${name.replaceAll(" ", "-")}.tsbuildinfo`;
+  return { name, command: "tsc", args: ["-p", project, "--incremental", "--tsBuildInfoFile", state] };
+}
+
+/** The slowest steps come first. */
 const steps: readonly Step[] = [
-  { name: "types", command: "tsc", args: ["-p", "tsconfig.json"] },
-  // A package that must run without Node has a stricter project of its own, without Node's types.
+  { name: "lint", command: "oxlint", args: ["--type-aware", "--deny-warnings"] },
+  { name: "tidy", command: "node", args: ["scripts/tidy.ts"] },
+  typeCheck("types", "tsconfig.json"),
+  // Code that must run without Node has its own project, which lacks Node's types.
   ...globSync("packages/*/src/**/tsconfig.json", { cwd: root })
     .toSorted()
-    .map((project) => ({
-      name: `types of ${basename(dirname(project).replace(/.src$/, ""))} alone`,
-      command: "tsc",
-      args: ["-p", project],
-    })),
-  { name: "lint", command: "oxlint", args: ["--type-aware", "--deny-warnings"] },
+    .map((project) =>
+      typeCheck(`types of ${basename(dirname(project).replace(/.src$/, ""))} alone`, project),
+    ),
   { name: "format", command: "biome", args: ["check", "--linter-enabled=false", "."] },
-  { name: "tidy", command: "node", args: ["scripts/tidy.ts"] },
   { name: "API list", command: "node", args: ["scripts/api.ts"] },
 ];
 
@@ -51,16 +55,23 @@ function paint(text: string, colour: 31 | 32): string {
 }
 
 let failed = 0;
-for (const step of steps) {
-  const started = performance.now();
-  const { ok, output } = await run(step);
-  const seconds = ((performance.now() - started) / 1000).toFixed(1);
-  console.log(
-    `${ok ? paint("ok    ", 32) : paint("FAILED", 31)} ${step.name.padEnd(26)} ${seconds.padStart(5)} s`,
-  );
-  if (ok) continue;
-  failed++;
-  console.log(output);
+const pending = steps.values();
+
+async function runPending(): Promise<void> {
+  for (const step of pending) {
+    const started = performance.now();
+    const { ok, output } = await run(step);
+    const seconds = ((performance.now() - started) / 1000).toFixed(1);
+    console.log(
+      `${ok ? paint("ok    ", 32) : paint("FAILED", 31)} ${step.name.padEnd(26)} ${seconds.padStart(5)} s`,
+    );
+    if (ok) continue;
+    failed++;
+    console.log(output);
+  }
 }
-console.log(failed === 0 ? "everything is in order" : `${failed} of ${steps.length} checks failed`);
+
+// Two at a time, because several steps use only one core.
+await Promise.all([runPending(), runPending()]);
+console.log(failed === 0 ? "all checks passed" : `${failed} of ${steps.length} checks failed`);
 if (failed > 0) process.exitCode = 1;

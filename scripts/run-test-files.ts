@@ -3,16 +3,26 @@
  */
 
 import asyncHooks, { type AsyncHook, AsyncResource } from "node:async_hooks";
+import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
+import type { TestContext } from "node:test";
 import { pathToFileURL } from "node:url";
 
+/** What one file took, including its loading and clean-up. */
+export type FileTime = { readonly file: string; readonly wallMs: number; readonly cpuMs: number };
+
+/** Marks the placeholder tests between files, and their {@link FileTime} messages, for `test-reporter.ts`. */
+export const placeholderPrefix = "test runner: ";
+/** A placeholder lasts while the next file loads, which may include building a third-party program. */
+const placeholderOptions = { timeout: 900_000 };
 const root = resolve(import.meta.dirname, "..");
 /**
- * Packages whose tests are mostly simulations. Node's test runner tracks every promise to find the test that it belongs to, which
+ * Files whose tests are mostly simulations. Node's test runner tracks every promise to find the test that it belongs to, which
  * takes up to a quarter of their CPU time, so tracking is off while their tests run. An uncaught error still fails the run. These
  * tests must use `context.after` rather than the global `after` once they are running, and no asynchronous `describe`.
  */
-const untrackedPattern = /^packages\/(?:sim|member|store-member|registry|raft|store|storage|playground)\//;
+const untrackedPattern =
+  /^packages\/(?:sim|member|store-member|registry|raft|store|storage|playground)\/|^tests\/sim\/(?:built-in-scenarios|long-runs)/;
 
 /** Loads Node's test runner, and captures the async hooks that it creates for the first test, which lasts until `loaded`. */
 function startRunner(loaded: Promise<void>) {
@@ -24,9 +34,19 @@ function startRunner(loaded: Promise<void>) {
     return hook;
   };
   const { test } = process.getBuiltinModule("node:test");
-  void test("the first test file is loaded", () => loaded);
+  void test(`${placeholderPrefix}loading the first file`, placeholderOptions, () => loaded);
   asyncHooks.createHook = createHook;
   return { test, hooks };
+}
+
+/** CPU time of this process and, on Linux, of its children that have exited. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  const ownMs = (user + system) / 1000;
+  if (process.platform !== "linux") return ownMs;
+  // proc_pid_stat(5): cutime and cstime, in hundredths of a second.
+  const fields = readFileSync("/proc/self/stat", "utf8").split(") ").at(-1)?.split(" ") ?? [];
+  return ownMs + 10 * (Number(fields[13]) + Number(fields[14]));
 }
 
 /** Lets fixtures stop what a file has left running: idle members would use CPU time until the process exits. */
@@ -39,7 +59,7 @@ async function releaseFixtures(): Promise<void> {
 
 /**
  * Loads each file when the tests of the previous one have finished. A file that cannot be loaded is a failed test, and the others
- * still run. Node runs the final hooks as soon as no test is left, so one test is always pending while a file is being loaded.
+ * still run. Node runs the final hooks as soon as no test is left, so a placeholder test is pending while a file loads.
  * @param files paths from the repository's root
  */
 export async function runTestFiles(files: readonly string[]): Promise<void> {
@@ -47,25 +67,28 @@ export async function runTestFiles(files: readonly string[]): Promise<void> {
   const topLevel = new AsyncResource("test-files");
   let loading = Promise.withResolvers<void>();
   const { test, hooks } = startRunner(loading.promise);
-  const declare = (name: string, run: () => Promise<void>): void =>
-    void topLevel.runInAsyncScope(() => test(name, run));
+  const declare = (name: string, run: (context: TestContext) => Promise<void>): void =>
+    void topLevel.runInAsyncScope(() => test(placeholderPrefix + name, placeholderOptions, run));
   // Node reports an uncaught error that belongs to no test without its stack.
   process.on("uncaughtExceptionMonitor", (error) => console.error(error));
   for (const file of files) {
+    const [startMs, startCpuMs] = [performance.now(), cpuMs()];
     for (const hook of hooks) hook.enable();
     try {
       await topLevel.runInAsyncScope(() => import(pathToFileURL(resolve(root, file)).href));
     } catch (error) {
-      declare(`${file} is loaded`, () => {
+      declare(`loading ${file}`, () => {
         throw error;
       });
     }
     const finished = Promise.withResolvers<void>();
     const next = Promise.withResolvers<void>();
-    declare(`${file} has finished`, async () => {
+    declare(`cleaning up after ${file}, and loading the next file`, async (context) => {
       try {
         await releaseFixtures();
       } finally {
+        const time: FileTime = { file, wallMs: performance.now() - startMs, cpuMs: cpuMs() - startCpuMs };
+        context.diagnostic(placeholderPrefix + JSON.stringify(time));
         finished.resolve();
         await next.promise;
       }

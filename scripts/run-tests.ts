@@ -1,112 +1,57 @@
 /**
- * Runs the tests: `npm test -- [--update] [PACKAGE | PATH]…`, or the long ones: `npm run test:drills -- [PACKAGE | PATH]…`.
+ * Runs tests with Node's test runner: `npm test -- [OPTION]… [NAME | PATH]…`.
  *
- * Without names, everything. A package's name or folder runs that package, a file just that file, `scripts` the
- * tests of the tooling. `--update` lets golden tests write what happens as the new expectation.
- * `npm run coverage -- [PACKAGE | PATH]…` also reports which lines of the packages' sources ran, and writes coverage/lcov.info.
+ * Without arguments it runs the packages' tests. A name selects `packages/NAME` and `tests/NAME`.
  *
- * A drill is a test that can take longer than everyday work bears: more seeds, more rounds, other people's programs built
- * first. It reads how much from one of the variables of {@link drillSizes}, and without them does a little.
- *
- * A package's test files share processes, one after the other, for it takes longer to load the packages than to run most of the
- * tests. A file whose hooks would be those of all has a process of its own.
+ * - `--integration` runs only files in `tests/`.
+ * - `--drills` runs the files of both suites that have long variants, with those variants enabled.
+ * - `--coverage` also reports line coverage, and writes coverage/lcov.info.
+ * - `--update` makes golden tests record their actual output as the expected output.
+ * - `--jobs N` sets the number of concurrent test processes.
  */
 
 import { spawnSync } from "node:child_process";
-import {
-  existsSync,
-  globSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { getCompileCacheDir } from "node:module";
-import { tmpdir } from "node:os";
-import { dirname, join, relative, resolve, sep } from "node:path";
+import { availableParallelism, tmpdir } from "node:os";
+import { dirname, join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import {
+  batchesOf,
+  drillVariables,
+  findTests,
+  hasDrills,
+  isIntegrationTest,
+  suites,
+  testsAt,
+} from "./test-selection.ts";
 
-/** Processes at a time: one more than the reference machine has cores, for tests of clusters wait for much of their time. */
-const concurrency = 3;
-/** Test files of a process: more of them load less, fewer leave less to wait for in the end. */
-const filesMax = 12;
-/** Hooks outside of any suite, and variables that whoever comes later would see. */
-const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
-/** A test that sets no timeout of its own fails after this; in drills after an hour. */
+const root = resolve(import.meta.dirname, "..");
+const usage =
+  "usage: npm test -- [--integration] [--drills] [--coverage] [--update] [--jobs N] [NAME | PATH]…";
+/** One more than the number of cores, because tests of clusters often wait. The upper limit bounds memory use. */
+const jobsDefault = Math.min(availableParallelism() + 1, 6);
+/** The timeout of a test that sets none. */
 const timeoutMs = 180_000;
 const drillTimeoutMs = 3_600_000;
-const root = resolve(import.meta.dirname, "..");
-/** What drills do, unless the variable says something else. */
-const drillSizes = {
-  QUORATE_LONG_TESTS: "1",
-  QUORATE_SEEDS: "60",
-  QUORATE_ROUNDS: "30",
-  QUORATE_SCHEDULES: "3000",
-} as const;
-/** Those that take longest begin, so that no process is left alone in the end. */
-const everything = [
-  ...["tests", "scripts/test", "packages/sim", "packages/member", "packages/store-member"],
-  "packages",
-];
-/** They start the command hundreds of times. */
-const commandTests = join(root, "tests/");
-/** Node names the folder of its own version in it. */
+/** Node adds a subfolder for its version. */
 const compileCache = dirname(getCompileCacheDir() ?? join(tmpdir(), "node-compile-cache", "any"));
 
-function findTests(target: string): string[] {
-  const named = [resolve(target), resolve(root, "packages", target), resolve(root, target)].find(existsSync);
-  if (named === undefined) throw new Error(`no package, folder or file "${target}"`);
-  if (!statSync(named).isDirectory()) return [named];
-  const found = globSync("**/*.test.ts", { cwd: named, exclude: ["**/node_modules/**"] });
-  if (found.length === 0) throw new Error(`no *.test.ts under "${target}"`);
-  return found.map((file) => resolve(named, file));
-}
-
-/** Whether a test, or a module of tests that it uses, asks how much it should do. */
-function isDrillFile(file: string): boolean {
-  // The pattern below also matches imports in the text of a fixture.
-  if (!existsSync(file)) return false;
-  const source = readFileSync(file, "utf8");
-  if (Object.keys(drillSizes).some((name) => source.includes(name))) return true;
-  return [...source.matchAll(/ from "(\.\.?\/[\w-]+\.ts)";$/gm)].some(([, module = ""]) =>
-    isDrillFile(resolve(dirname(file), module)),
-  );
-}
-
-/** Files that share a process. Neighbours are alike, and take as long: they are dealt out. */
-function shareProcesses(files: readonly string[]): readonly (readonly string[])[] {
-  const packages = Map.groupBy(files, (file) => relative(root, file).split(sep).slice(0, 2).join("-"));
-  return [...packages.values()].flatMap((all) => {
-    const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
-      ownProcessPattern.test(readFileSync(file, "utf8")) ? "alone" : "shared",
-    );
-    const count = Math.ceil(shared.length / filesMax);
-    return [
-      ...alone.map((file) => [file]),
-      ...Array.from({ length: count }, (_, at) => shared.filter((_file, place) => place % count === at)),
-    ];
-  });
-}
-
-/**
- * Spreads the command's tests, which wait for much of their time, among the next processes, which mostly compute. Two of them
- * start first, and the last one early enough not to finish alone.
- */
-function interleave(processes: readonly (readonly string[])[]): readonly (readonly string[])[] {
-  const { waiting = [], computing = [] } = Object.groupBy(processes, ([file = ""]) =>
-    file.startsWith(commandTests) ? "waiting" : "computing",
-  );
-  const order = waiting.splice(0, concurrency - 1);
-  for (const next of waiting) order.push(...computing.splice(0, 2), next);
-  return [...order, ...computing];
+function selectFiles(targets: readonly string[], isIntegration: boolean, isDrill: boolean): string[] {
+  const folders = isIntegration || isDrill ? Object.values(suites).flat() : suites.packages;
+  const files = [...new Set(targets.length > 0 ? targets.flatMap(findTests) : folders.flatMap(testsAt))]
+    .filter((file) => !isIntegration || isIntegrationTest(file))
+    .filter((file) => !isDrill || hasDrills(file));
+  if (files.length === 0)
+    throw new Error(`no ${isDrill ? "drill" : "integration test"} under ${targets.join(" ")}`);
+  return files;
 }
 
 /** The source of a module that runs the test files of one process. */
 function moduleOf(files: readonly string[]): string {
   const runner = new URL("./run-test-files.ts", import.meta.url).href;
   return `import { runTestFiles } from ${JSON.stringify(runner)};
-await runTestFiles(${JSON.stringify(files.map((file) => relative(root, file)))});
+await runTestFiles(${JSON.stringify(files)});
 `;
 }
 
@@ -127,31 +72,29 @@ function prepareCoverage(): string[] {
   ];
 }
 
-async function run(args: readonly string[]): Promise<number> {
-  const targets = args.filter((arg) => !arg.startsWith("--"));
-  const unknown = args.find(
-    (arg) => arg.startsWith("--") && !["--update", "--drills", "--coverage"].includes(arg),
-  );
-  if (unknown !== undefined) throw new Error(`no option ${unknown}`);
-  const found = (targets.length === 0 ? everything : targets).flatMap(findTests);
-  const isDrill = args.includes("--drills");
-  const hasCoverage = args.includes("--coverage");
-  const files = isDrill ? found.filter(isDrillFile) : found;
-  if (files.length === 0) throw new Error(`no drill under ${targets.join(" ")}`);
+async function run(): Promise<number> {
+  const flag = { type: "boolean", default: false } as const;
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
+    options: { integration: flag, drills: flag, coverage: flag, update: flag, jobs: { type: "string" } },
+  });
+  const { drills: isDrill, coverage: hasCoverage, jobs = String(jobsDefault) } = values;
+  if (!/^[1-9]\d?$/.test(jobs)) throw new Error(`--jobs ${jobs} is not a number from 1 to 99`);
+  const files = selectFiles(positionals, values.integration, isDrill);
   const folder = mkdtempSync(join(tmpdir(), "quorate-tests-"));
   try {
-    const modules = interleave(shareProcesses([...new Set(files)])).map((shared, at) => {
-      // They are run in the order of their names.
+    const modules = batchesOf(files).map((batch, at) => {
+      // Node starts the modules in the order of their names.
       const path = join(folder, `${String(at).padStart(3, "0")}.test.mjs`);
-      writeFileSync(path, moduleOf(shared));
+      writeFileSync(path, moduleOf(batch));
       return path;
     });
     const options = [
       // Most objects of a simulation are short-lived, and a larger young generation copies fewer of them.
       "--min-semi-space-size=64",
       "--test",
-      "--test-reporter=spec",
-      `--test-concurrency=${concurrency}`,
+      `--test-reporter=${new URL("./test-reporter.ts", import.meta.url).href}`,
+      `--test-concurrency=${jobs}`,
       `--test-timeout=${isDrill ? drillTimeoutMs : timeoutMs}`,
       ...(hasCoverage ? prepareCoverage() : []),
     ];
@@ -159,14 +102,14 @@ async function run(args: readonly string[]): Promise<number> {
       cwd: root,
       stdio: "inherit",
       env: {
-        ...(isDrill ? drillSizes : {}),
+        ...(isDrill ? drillVariables : {}),
         ...process.env,
         // Tests start hundreds of processes, which all compile the same files.
         NODE_COMPILE_CACHE: compileCache,
         // V8 reports less precise coverage for code from the compile cache.
         ...(hasCoverage ? { NODE_DISABLE_COMPILE_CACHE: "1" } : {}),
-        ...(files.some((file) => file.startsWith(commandTests)) ? await testedProgram() : {}),
-        ...(args.includes("--update") ? { QUORATE_UPDATE: "1" } : {}),
+        ...(files.some(isIntegrationTest) ? await testedProgram() : {}),
+        ...(values.update ? { QUORATE_UPDATE: "1" } : {}),
       },
     });
     return status ?? 1;
@@ -176,8 +119,8 @@ async function run(args: readonly string[]): Promise<number> {
 }
 
 try {
-  process.exitCode = await run(process.argv.slice(2));
+  process.exitCode = await run();
 } catch (error) {
-  console.error(`${(error as Error).message}; usage: npm test -- [--update] [PACKAGE | PATH]…`);
+  console.error(`${(error as Error).message}\n${usage}`);
   process.exitCode = 2;
 }

@@ -20,6 +20,11 @@ type Model = {
 
 /** What was published at one address. The last entry is the node's current state. */
 type Published = { readonly id: number; readonly vote: Vote; readonly ballotsLeft: number };
+type History = {
+  readonly key: string;
+  readonly entries: readonly number[];
+  readonly longer: Map<number, History>;
+};
 type Outcome = { readonly next: number; readonly chosen: number };
 
 function explore({ nodes, quorum, ballots, wiped }: Model): {
@@ -32,13 +37,14 @@ function explore({ nodes, quorum, ballots, wiped }: Model): {
   const intern = (one: Published): number => {
     const key = JSON.stringify(one);
     if (!numbers.has(key)) numbers.set(key, published.push(one) - 1);
+    assert.ok(published.length <= 0xffff);
     return numbers.get(key) as number;
   };
   const at = (number: number): Published => published[number] as Published;
 
   const steps = new Map<string, readonly Outcome[]>();
   function step(own: number, read: readonly number[]): readonly Outcome[] {
-    const key = `${own} ${read.join()}`;
+    const key = String.fromCharCode(own, ...read);
     const known = steps.get(key);
     if (known !== undefined) return known;
     const { id, vote, ballotsLeft } = at(own);
@@ -55,14 +61,32 @@ function explore({ nodes, quorum, ballots, wiped }: Model): {
     return outcomes;
   }
 
+  // Each distinct history exists once, so that the keys of states are short.
+  let historyCount = 0;
+  const empty: History = { key: "", entries: [], longer: new Map() };
+  function extend(history: History, entry: number): History {
+    const known = history.longer.get(entry);
+    if (known !== undefined) return known;
+    assert.ok(++historyCount <= 0xffff);
+    const longer = {
+      key: String.fromCharCode(historyCount),
+      entries: [...history.entries, entry],
+      longer: new Map(),
+    };
+    history.longer.set(entry, longer);
+    return longer;
+  }
+  const keyOf = (number: number, histories: readonly History[]): string =>
+    histories.reduce((all, { key }) => all + key, String.fromCharCode(number));
+
   const choices = new Map<string, readonly Outcome[]>();
-  function outcomesOf(own: number, histories: readonly (readonly number[])[]): readonly Outcome[] {
-    const key = `${own} ${histories.join(" ")}`;
+  function outcomesOf(own: number, histories: readonly History[]): readonly Outcome[] {
+    const key = keyOf(own, histories);
     const known = choices.get(key);
     if (known !== undefined) return known;
     let reads: (readonly number[])[] = [[]];
     for (const history of histories)
-      reads = reads.flatMap((read) => [read, ...history.map((one) => [...read, one])]);
+      reads = reads.flatMap((read) => [read, ...history.entries.map((one) => [...read, one])]);
     const distinct = new Map<number, Outcome>();
     for (const read of reads)
       for (const one of step(own, read)) distinct.set(one.next * 1000 + one.chosen, one);
@@ -71,15 +95,15 @@ function explore({ nodes, quorum, ballots, wiped }: Model): {
   }
 
   const fresh = (id: number, ballotsLeft: number): number => intern({ id, vote: noVote, ballotsLeft });
-  const first = Array.from({ length: nodes }, (_, node) => [fresh(node + 1, ballots[node] ?? 0)]);
-  const pending: { histories: readonly (readonly number[])[]; chosen: number }[] = [
-    { histories: first, chosen: 0 },
-  ];
+  const first = Array.from({ length: nodes }, (_, node) =>
+    extend(empty, fresh(node + 1, ballots[node] ?? 0)),
+  );
+  const pending: { histories: readonly History[]; chosen: number }[] = [{ histories: first, chosen: 0 }];
   const seen = new Set<string>();
   const values = new Set<number>();
   let conflicts = 0;
-  const visit = (histories: readonly (readonly number[])[], chosen: number): void => {
-    const key = `${chosen} ${histories.join(" ")}`;
+  const visit = (histories: readonly History[], chosen: number): void => {
+    const key = keyOf(chosen, histories);
     if (seen.has(key)) return;
     seen.add(key);
     pending.push({ histories, chosen });
@@ -87,14 +111,14 @@ function explore({ nodes, quorum, ballots, wiped }: Model): {
   for (let state = pending.pop(); state !== undefined && conflicts === 0; state = pending.pop()) {
     const { histories } = state;
     for (const [node, history] of histories.entries()) {
-      const own = history.at(-1) as number;
+      const own = history.entries.at(-1) as number;
       for (const { next, chosen } of outcomesOf(own, histories.toSpliced(node, 1))) {
         if (chosen !== 0) values.add(chosen);
         if (chosen !== 0 && state.chosen !== 0 && chosen !== state.chosen) conflicts++;
-        visit(next === own ? histories : histories.with(node, [...history, next]), state.chosen || chosen);
+        visit(next === own ? histories : histories.with(node, extend(history, next)), state.chosen || chosen);
       }
       if (node === wiped && at(own).id <= nodes)
-        visit(histories.with(node, [...history, fresh(nodes + 1, at(own).ballotsLeft)]), state.chosen);
+        visit(histories.with(node, extend(history, fresh(nodes + 1, at(own).ballotsLeft))), state.chosen);
     }
   }
   return { states: seen.size, chosen: values.size, conflicts };

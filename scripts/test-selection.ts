@@ -1,0 +1,98 @@
+/** Finds the test files of a run, and divides them among processes. Paths are relative to the repository's root. */
+
+import { existsSync, globSync, readFileSync, statSync } from "node:fs";
+import { dirname, relative, resolve, sep } from "node:path";
+
+const root = resolve(import.meta.dirname, "..");
+
+/** The folders of `npm test` and of `npm run test:integration`. Every test file is in exactly one of them. */
+export const suites = {
+  packages: ["packages", "scripts", "bench", "examples"],
+  integration: ["tests"],
+} as const;
+
+/** The environment of drills. A variable that is already set takes precedence. */
+export const drillVariables = {
+  QUORATE_LONG_TESTS: "1",
+  QUORATE_SEEDS: "60",
+  QUORATE_ROUNDS: "30",
+  QUORATE_SCHEDULES: "3000",
+} as const;
+
+/** Folders with long batches start first, so that no long batch runs alone at the end. */
+const slowFolders = [
+  ...["packaging", "serve", "sim", "library", "cli", "web", "recovery", "member", "deployment", "client"],
+  ...["store-member", "stack-sim", "server", "store"],
+];
+/** Top-level hooks and changes to the environment would affect the other files of a process. */
+const ownProcessPattern = /^(?:before|beforeEach|afterEach)\(|^\s*process\.env\b.* = /m;
+
+const read = (file: string): string => readFileSync(resolve(root, file), "utf8");
+
+/** Whether the file belongs to `npm run test:integration`. */
+export function isIntegrationTest(file: string): boolean {
+  return file.startsWith("tests/");
+}
+
+/** The test files below a folder, or the file itself. */
+export function testsAt(path: string): string[] {
+  const cwd = resolve(root, path);
+  const files = statSync(cwd).isDirectory()
+    ? globSync("**/*.test.ts", { cwd, exclude: ["**/node_modules/**"] })
+    : ["."];
+  return files.map((file) => relative(root, resolve(cwd, file)).replaceAll(sep, "/")).toSorted();
+}
+
+/**
+ * The test files of a path, or else of `packages/NAME` and `tests/NAME`.
+ * @throws Error if there are none
+ */
+export function findTests(target: string): string[] {
+  const named = [resolve(root, "packages", target), resolve(root, "tests", target)];
+  const paths = existsSync(target) ? [resolve(target)] : named.filter(existsSync);
+  if (paths.length === 0) throw new Error(`no package, folder or file "${target}"`);
+  const files = paths.flatMap(testsAt);
+  if (files.length === 0) throw new Error(`no *.test.ts under "${target}"`);
+  return files;
+}
+
+/** Whether a test file, or test code that it imports, reads one of {@link drillVariables}. */
+export function hasDrills(file: string): boolean {
+  const modules = new Set([resolve(root, file)]);
+  for (const module of modules) {
+    // The pattern below also matches imports in the text of a fixture.
+    if (!existsSync(module)) continue;
+    const source = read(module);
+    if (Object.keys(drillVariables).some((name) => source.includes(name))) return true;
+    for (const [, path = ""] of source.matchAll(/ from "([^"]+)";$/gm)) {
+      if (path.startsWith(".") && !path.includes("/src/")) modules.add(resolve(dirname(module), path));
+      if (path.startsWith("@quorate/testkit/"))
+        modules.add(resolve(root, `${path.replace("@quorate", "packages")}.ts`));
+    }
+  }
+  return false;
+}
+
+/**
+ * Groups the files of each folder into batches that share a process, because loading the packages takes longer than most files'
+ * tests. Integration tests are slower, so their batches are smaller.
+ * @returns the batches in starting order
+ */
+export function batchesOf(files: readonly string[]): string[][] {
+  const folders = Map.groupBy(files, (file) => file.split("/", 2).join("/"));
+  const batches = [...folders].flatMap(([folder, all]) => {
+    const { alone = [], shared = [] } = Object.groupBy(all, (file) =>
+      ownProcessPattern.test(read(file)) ? "alone" : "shared",
+    );
+    const count = Math.ceil(shared.length / (isIntegrationTest(folder) ? 4 : 12));
+    // Files with similar names take similar time, so they go to different batches.
+    const groups = [
+      ...Map.groupBy(shared, (_, index) => index % count).values(),
+      ...alone.map((file) => [file]),
+    ];
+    const rank = slowFolders.indexOf(folder.split("/")[1] ?? "");
+    // Folders take turns, which runs tests that compute beside tests that wait.
+    return groups.map((batch, index) => ({ batch, order: rank < 0 ? 1000 : rank + 2 * index }));
+  });
+  return batches.toSorted((one, other) => one.order - other.order).map(({ batch }) => batch);
+}
