@@ -104,6 +104,10 @@ describe("folder-cycle", () => {
 });
 
 describe("layering", () => {
+  /** `storage` imports `raft`, so each import in the other direction also closes a cycle. */
+  const [raftCycle, storageCycle] = ["raft", "storage"].map(
+    (name) => `packages/${name}/package.json:1 package-cycle`,
+  );
   const forbidden = [
     `import { last } from "@quorate/storage";`,
     `import type { last } from "@quorate/storage";`,
@@ -113,7 +117,7 @@ describe("layering", () => {
   ];
   for (const text of forbidden) {
     test(`forbids the core: ${text}`, () => {
-      assert.deepEqual(findIn(coreSays(text)), [`${core}:2 layering`]);
+      assert.deepEqual(findIn(coreSays(text)), [raftCycle, `${core}:2 layering`, storageCycle]);
     });
   }
 
@@ -141,7 +145,18 @@ describe("layering", () => {
   }
 }`;
     const file = "packages/raft/package.json";
-    assert.deepEqual(findIn({ [file]: manifest }), [`${file}:5 layering`, `${file}:6 layering`]);
+    assert.deepEqual(findIn({ [file]: manifest }), [
+      raftCycle,
+      `${file}:5 layering`,
+      `${file}:6 layering`,
+      storageCycle,
+    ]);
+  });
+
+  test("names the packages of a cycle that a lazy import of a subpath closes", () => {
+    const changes = coreSays('export const load = () => import("@quorate/storage/node");');
+    const texts = withTree(changes, (tree) => checkTree(tree).map(formatFinding));
+    assert.match(texts.join(""), /in a cycle: raft → storage → raft\./);
   });
 
   test("refuses a package that is not in the house", () => {

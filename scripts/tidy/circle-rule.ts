@@ -1,16 +1,18 @@
 /**
- * The rule about circles: files do not import each other in one, types included, so that each can be read after those it needs.
+ * The rules against import cycles between files and between packages. Type imports and lazy imports count.
  */
 
 import { posix } from "node:path";
 import type { Finding } from "./finding.ts";
+import { dependenciesOf } from "./import-rules.ts";
+import { scope } from "./layering.ts";
 import type { ImportFact } from "./source.ts";
-import type { Tree } from "./tree.ts";
+import { placeOf, type Tree } from "./tree.ts";
 
 const remedy =
   "give the lower file a small context instead of its owner, or move what both need into a file of its own.";
 
-/** One finding for each group of files that reach each other, with a shortest way around. */
+/** One finding for each group of files that import each other, with a shortest cycle. */
 export function checkCircles(tree: Tree): Finding[] {
   const neighbours = new Map<string, ReadonlyMap<string, number>>();
   for (const [file, { imports }] of tree.sources) neighbours.set(file, importedFiles(tree, file, imports));
@@ -18,21 +20,47 @@ export function checkCircles(tree: Tree): Finding[] {
   const seen = new Set<string>();
   for (const file of [...neighbours.keys()].toSorted()) {
     if (seen.has(file)) continue;
-    const way = wayBack(neighbours, file);
-    if (way === null) continue;
+    const path = shortestCycle(neighbours, file);
+    if (path === null) continue;
     for (const member of circleOf(neighbours, file)) seen.add(member);
-    const names = way.map((one) =>
+    const names = path.map((one) =>
       one === file ? posix.basename(one) : posix.relative(posix.dirname(file), one),
     );
     findings.push({
       file,
-      line: neighbours.get(file)?.get(way[1] as string) ?? 1,
+      line: neighbours.get(file)?.get(path[1] as string) ?? 1,
       rule: "circle",
-      message: `files import each other in a circle: ${names.join(" → ")}.`,
+      message: `files import each other in a cycle: ${names.join(" → ")}.`,
       remedy,
     });
   }
   return findings;
+}
+
+/** One finding for each package whose sources or dependencies lead back to it, whatever the layering allows. */
+export function checkPackageCycles(tree: Tree): Finding[] {
+  const neighbours = new Map(tree.packages.map(({ folder }) => [folder, new Map<string, number>()]));
+  const add = (folder: string, specifier: string): void => {
+    if (specifier.startsWith(scope)) neighbours.get(folder)?.set(specifier.split("/")[1] ?? "", 1);
+  };
+  for (const { folder, manifest } of tree.packages)
+    for (const name of Object.keys(dependenciesOf(manifest))) add(folder, name);
+  for (const [file, { imports }] of tree.sources) {
+    const { folder, area } = placeOf(file);
+    if (folder !== null && area === "src") for (const { specifier } of imports) add(folder, specifier);
+  }
+  return tree.packages.flatMap(({ folder }) => {
+    const cycle = shortestCycle(neighbours, folder);
+    if (cycle === null) return [];
+    return {
+      file: `packages/${folder}/package.json`,
+      line: 1,
+      rule: "package-cycle",
+      message: `packages depend on each other in a cycle: ${cycle.join(" → ")}.`,
+      remedy:
+        "move the shared code into the lower package. For a released name, give its new module in api/.",
+    };
+  });
 }
 
 /** The tree's own files that a file imports, each with the line. A module started by its address is not imported. */
@@ -49,16 +77,16 @@ export function importedFiles(tree: Tree, file: string, imports: readonly Import
 
 type Neighbours = ReadonlyMap<string, ReadonlyMap<string, number>>;
 
-/** The shortest way from a file back to itself, both ends included; null when there is none. */
-function wayBack(neighbours: Neighbours, start: string): readonly string[] | null {
+/** The shortest path from a file back to itself, both ends included; null when there is none. */
+function shortestCycle(neighbours: Neighbours, start: string): readonly string[] | null {
   const before = new Map<string, string>();
   const waiting = [start];
   for (const file of waiting) {
     for (const next of neighbours.get(file)?.keys() ?? []) {
       if (next === start) {
-        const way = [start];
-        for (let at = file; at !== start; at = before.get(at) as string) way.unshift(at);
-        return [start, ...way];
+        const path = [start];
+        for (let at = file; at !== start; at = before.get(at) as string) path.unshift(at);
+        return [start, ...path];
       }
       if (before.has(next)) continue;
       before.set(next, file);

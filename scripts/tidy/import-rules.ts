@@ -5,7 +5,7 @@
 import { isBuiltin } from "node:module";
 import { posix } from "node:path";
 import type { Finding } from "./finding.ts";
-import { formerNames, house, scope } from "./layering.ts";
+import { layers, scope } from "./layering.ts";
 import { type Manifest, type Package, placeOf, type Tree } from "./tree.ts";
 
 type Import = { readonly file: string; readonly line: number; readonly specifier: string };
@@ -26,9 +26,9 @@ export function checkImports(tree: Tree): Finding[] {
 export function checkManifests(tree: Tree): Finding[] {
   return tree.packages.flatMap(({ folder, manifest }) => {
     const file = `packages/${folder}/package.json`;
-    const layer = house.get(folder);
+    const layer = layers.get(folder);
     if (layer === undefined) {
-      const message = `package "${folder}" is not in the house.`;
+      const message = `package "${folder}" has no layering rules.`;
       return [{ file, line: 1, rule: "layering", message, remedy: "add it to scripts/tidy/layering.ts." }];
     }
     const names = Object.keys(dependenciesOf(manifest));
@@ -45,15 +45,14 @@ export function checkManifests(tree: Tree): Finding[] {
 }
 
 function checkDependency(folder: string, name: string): string | null {
-  const layer = house.get(folder);
-  if ([...formerNames].some(([file, target]) => placeOf(file).folder === folder && scope + target === name))
-    return null;
+  const layer = layers.get(folder);
   if (!name.startsWith(scope))
     return layer?.isPure ? `${folder} may have no dependencies, not ${name}.` : null;
   return layer?.imports.includes(name.slice(scope.length)) ? null : `${folder} may not depend on ${name}.`;
 }
 
-function dependenciesOf(manifest: Manifest): Readonly<Record<string, string>> {
+/** The run-time dependencies of every kind. */
+export function dependenciesOf(manifest: Manifest): Readonly<Record<string, string>> {
   return { ...manifest.dependencies, ...manifest.peerDependencies, ...manifest.optionalDependencies };
 }
 
@@ -95,10 +94,10 @@ function checkBuiltin(at: Import): Finding | null {
     return { ...describe(at, "node-import", "lacks its prefix."), remedy: `write "node:${at.specifier}".` };
   }
   const { folder, area } = placeOf(at.file);
-  if (area !== "src" || folder === null || !house.get(folder)?.isPure) return null;
+  if (area !== "src" || folder === null || !layers.get(folder)?.isPure) return null;
   return {
     ...describe(at, "node-import", `is forbidden: ${folder} runs in a browser.`),
-    remedy: "take it in as a value, or move the code to a package that may.",
+    remedy: "pass the value as an argument, or move the code to a package that runs only on Node.",
   };
 }
 
@@ -119,8 +118,8 @@ function checkLayer(tree: Tree, at: Import, name: string): Finding | null {
       remedy: "run the package's own entry instead.",
     };
   }
-  if ((target === folder && area !== "src") || formerNames.get(at.file) === target) return null;
-  const layer = house.get(folder);
+  if (target === folder && area !== "src") return null;
+  const layer = layers.get(folder);
   const mayImport = [...(layer?.imports ?? []), ...(area === "src" ? [] : (layer?.testImports ?? []))];
   if (!mayImport.includes(target)) {
     const allowed = mayImport.map((one) => scope + one);
@@ -130,7 +129,7 @@ function checkLayer(tree: Tree, at: Import, name: string): Finding | null {
         "layering",
         `is forbidden: ${folder} may import ${allowed.join(", ") || "no package"}.`,
       ),
-      remedy: "turn the dependency round, or pass what is needed in.",
+      remedy: "reverse the dependency, or pass the value as an argument.",
     };
   }
   return area === "src" ? checkDeclared(tree, at, folder, name) : null;

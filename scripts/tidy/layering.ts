@@ -1,207 +1,70 @@
 /**
- * The house as data: which package may import which, and what stays behind the seams.
+ * Which package may import which, and which of Node's facilities the simulated packages must get through seams.
  */
 
-/** A package's place in the house. */
+/** The import rules of one package. Packages are named by their folders. */
 export type Layer = {
-  /** The packages that it may import, by folder name; nothing else is allowed. */
+  /** The only workspace packages that its sources may import. */
   readonly imports: readonly string[];
-  /** What its tests may import besides: the simulated seams of the packages below. */
+  /** The packages that its tests may import in addition. All tests may import `testkit`. */
   readonly testImports: readonly string[];
-  /** Whether it may use `node:` modules and packages from npm. */
+  /** True if it must not import `node:` modules or npm packages. */
   readonly isPure: boolean;
-  /** Whether time, randomness, disk and network may reach it through seams only. */
+  /** True if it must get time, randomness, disk and network through seams. */
   readonly isSeamed: boolean;
 };
 
-const layer = (imports: readonly string[], rules: Partial<Layer> = {}): Layer => ({
-  testImports: [],
-  isPure: false,
-  isSeamed: false,
-  ...rules,
-  imports: ["foundation", ...imports],
-});
+/** `imports` is a list separated by spaces. `foundation` is added to it. */
+function layer(imports: string, rules: Partial<Layer> = {}): Layer {
+  const names = `foundation ${imports}`.trim().split(" ");
+  return { imports: names, testImports: [], isPure: false, isSeamed: false, ...rules };
+}
 
-const everythingBelowCli = [
-  "bytes",
-  "options",
-  "raft",
-  "store",
-  "etcd-api",
-  "storage",
-  "transport",
-  "member",
-  "store-member",
-  "registry",
-  "registry-server",
-  "rpc",
-  "server",
-  "tracing",
-  "consul",
-  "daemon",
-  "client",
-  "discovery",
-  "operations",
-  "doctor",
-  "dashboard",
-  "sim",
-  "playground",
-  "stack-sim",
-  "lab",
-];
+const memberStack = "bytes raft storage transport member store registry store-member";
+const serverStack = `${memberStack} registry-server etcd-api rpc server`;
 
-/** The house. A package that is not in it is a finding. */
-export const house: ReadonlyMap<string, Layer> = new Map([
-  ["foundation", { ...layer([], { isPure: true }), imports: [] }],
-  ["bytes", layer([], { isPure: true, isSeamed: true })],
-  ["raft", { ...layer([], { isPure: true, isSeamed: true }), imports: [] }],
-  ["options", layer([])],
-  ["testkit", layer(["store", "member", "store-member", "client"])],
-  ["store", layer(["bytes"], { testImports: ["member"], isSeamed: true })],
-  ["etcd-api", layer([])],
-  ["storage", layer(["bytes", "raft"])],
-  ["transport", layer(["bytes", "raft"])],
-  [
-    "member",
-    layer(["bytes", "options", "raft", "storage", "transport"], { testImports: ["store"], isSeamed: true }),
-  ],
-  [
-    "registry",
-    layer(["bytes", "raft", "transport"], { testImports: ["member"], isPure: true, isSeamed: true }),
-  ],
-  [
-    "store-member",
-    layer(["bytes", "options", "raft", "store", "storage", "transport", "member", "registry"], {
-      isSeamed: true,
-    }),
-  ],
-  [
-    "registry-server",
-    layer(["storage", "transport", "member", "store-member", "store", "registry", "etcd-api", "doctor"], {
-      isSeamed: true,
-    }),
-  ],
-  ["rpc", layer(["bytes", "transport", "etcd-api"], { testImports: ["member"] })],
-  [
-    "server",
-    layer(
-      [
-        "rpc",
-        "member",
-        "store-member",
-        "store",
-        "registry",
-        "registry-server",
-        "etcd-api",
-        "doctor",
-        "dashboard",
-      ],
-      {
-        testImports: ["bytes", "storage", "transport"],
-      },
-    ),
-  ],
-  ["tracing", layer(["bytes", "raft", "member", "server"])],
-  [
-    "consul",
-    layer(["bytes", "options", "store", "member", "store-member", "registry", "server"], {
-      testImports: ["rpc"],
-    }),
-  ],
-  [
-    "daemon",
-    layer(
-      [
-        "bytes",
-        "options",
-        "raft",
-        "store",
-        "storage",
-        "member",
-        "store-member",
-        "rpc",
-        "server",
-        "tracing",
-        "consul",
-        "client",
-        "doctor",
-        "playground",
-      ],
-      { testImports: ["registry"] },
-    ),
-  ],
-  ["client", layer(["bytes", "options", "etcd-api"], { testImports: ["member"] })],
-  [
-    "sim",
-    layer([
-      "testkit",
-      "bytes",
-      "raft",
-      "store",
-      "storage",
-      "transport",
-      "member",
-      "store-member",
-      "registry",
-      "registry-server",
-      "etcd-api",
-      "rpc",
-      "server",
-      "client",
-      "discovery",
-    ]),
-  ],
-  [
-    "discovery",
-    layer(["options", "etcd-api", "registry", "client"], { testImports: ["member", "rpc", "server"] }),
-  ],
-  ["adapters", layer(["options", "client"], { testImports: ["member", "daemon"] })],
-  [
-    "operations",
-    layer(["bytes", "etcd-api", "storage", "store-member", "registry", "server", "client", "doctor"], {
-      testImports: ["member"],
-    }),
-  ],
-  ["doctor", layer(["bytes"], { isPure: true })],
-  ["dashboard", layer(["doctor"])],
-  ["playground", layer(["raft", "transport", "sim", "dashboard"])],
-  [
-    "stack-sim",
-    layer([
-      "bytes",
-      "etcd-api",
-      "storage",
-      "member",
-      "store",
-      "store-member",
-      "registry",
-      "rpc",
-      "server",
-      "daemon",
-      "client",
-      "discovery",
-      "operations",
-      "dashboard",
-      "testkit",
-      "sim",
-    ]),
-  ],
-  ["lab", layer(["raft", "transport", "store-member", "client", "testkit", "sim", "stack-sim"])],
-  ["cli", layer(everythingBelowCli)],
-]);
+const libraries = {
+  foundation: layer("", { imports: [], isPure: true }),
+  raft: layer("", { imports: [], isPure: true, isSeamed: true }),
+  bytes: layer("", { isPure: true, isSeamed: true }),
+  "etcd-api": layer(""),
+  storage: layer("bytes raft"),
+  transport: layer("bytes raft"),
+  store: layer("bytes", { isSeamed: true }),
+  registry: layer("bytes raft", { isPure: true, isSeamed: true }),
+  member: layer("bytes raft storage transport", { testImports: ["store"], isSeamed: true }),
+  "store-member": layer("bytes raft storage transport member store registry", { isSeamed: true }),
+  "registry-server": layer("storage member store registry store-member etcd-api", { isSeamed: true }),
+  doctor: layer("", { isPure: true }),
+  dashboard: layer("doctor"),
+  rpc: layer("bytes transport etcd-api"),
+  server: layer("member store registry store-member registry-server etcd-api rpc doctor dashboard", {
+    testImports: ["bytes", "storage", "transport"],
+  }),
+  tracing: layer("bytes raft member server"),
+  consul: layer("bytes member store registry store-member server", { testImports: ["rpc"] }),
+  daemon: layer("bytes raft storage member store store-member rpc server tracing consul"),
+  client: layer("bytes etcd-api"),
+  discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
+  adapters: layer("client", { testImports: ["daemon"] }),
+  operations: layer("bytes storage registry store-member etcd-api server client doctor"),
+  quorate: layer("member store-member rpc server daemon client"),
+  testkit: layer("store member store-member client"),
+  sim: layer(`${serverStack} client discovery testkit`),
+  playground: layer("raft transport dashboard sim"),
+  "stack-sim": layer(`${serverStack} dashboard daemon client discovery operations testkit sim`),
+  lab: layer("raft transport store-member client testkit sim stack-sim"),
+};
 
-/** Former module names that programs use: each file hands on what another package, above its own, has now. */
-export const formerNames: ReadonlyMap<string, string> = new Map([
-  ["packages/dashboard/src/pages-by-name.ts", "playground"],
-  ["packages/daemon/src/start-server.ts", "daemon"],
-  ["packages/member/src/store.ts", "store-member"],
-  ["packages/member/src/store-node.ts", "store-member"],
-]);
+/** The rules of every package. tidy rejects a package that is not listed. */
+export const layers: ReadonlyMap<string, Layer> = new Map(
+  Object.entries({ ...libraries, cli: layer("", { imports: Object.keys(libraries) }) }),
+);
 
 /** The scope of the workspace's packages. */
 export const scope = "@quorate/";
 
-/** What a seamed package's sources may not name, and the seam that gives it instead. A star stands for any property. */
+/** Globals that a package with `isSeamed` must not use, and the seam to use instead. `*` matches any property. */
 export const seamUses: ReadonlyMap<string, string> = new Map([
   ["Date.now", "Clock"],
   ["new Date", "Clock"],
@@ -222,8 +85,9 @@ export const seamUses: ReadonlyMap<string, string> = new Map([
   ["fetch", "Transport"],
 ]);
 
-/** Modules that a seamed package's sources may not import, and the seam that gives what they do. */
+/** Modules that a package with `isSeamed` must not import, and the seam to use instead. */
 export const seamModules: ReadonlyMap<string, string> = new Map([
+  ["@quorate/foundation/system-clock", "Clock"],
   ["timers", "Clock"],
   ["timers/promises", "Clock"],
   ["perf_hooks", "Clock"],

@@ -2,7 +2,7 @@
  * All rules of the tree.
  */
 
-import { checkCircles } from "./circle-rule.ts";
+import { checkCircles, checkPackageCycles } from "./circle-rule.ts";
 import { checkContent, checkLinks, checkLockfile } from "./content-rules.ts";
 import { checkDeadFiles } from "./dead-file-rule.ts";
 import { type Finding, sortFindings } from "./finding.ts";
@@ -19,6 +19,7 @@ export function checkTree(tree: Tree): Finding[] {
     ...checkImports(tree),
     ...checkManifests(tree),
     ...checkCircles(tree),
+    ...checkPackageCycles(tree),
     ...checkFolderCycles(tree),
     ...checkSeams(tree),
     ...checkDeadFiles(tree),

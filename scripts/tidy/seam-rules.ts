@@ -4,18 +4,24 @@
  */
 
 import type { Finding } from "./finding.ts";
-import { house, seamModules, seamUses } from "./layering.ts";
+import { layers, seamModules, seamUses } from "./layering.ts";
 import { placeOf, type Tree } from "./tree.ts";
 
-/** Findings about names and modules that go past a seam. */
+/** Findings about names and modules that bypass a seam. */
 export function checkSeams(tree: Tree): Finding[] {
   const findings: Finding[] = [];
   for (const [file, facts] of tree.sources) {
     const { folder, area } = placeOf(file);
-    if (folder === null || area !== "src" || !house.get(folder)?.isSeamed) continue;
+    if (folder === null || area !== "src" || !layers.get(folder)?.isSeamed) continue;
     const add = (line: number, what: string, seam: string): void => {
-      const message = `${what} goes past the ${seam} seam.`;
-      findings.push({ file, line, rule: "seam", message, remedy: `take a ${seam} in and use that.` });
+      const message = `${what} bypasses the ${seam} seam.`;
+      findings.push({
+        file,
+        line,
+        rule: "seam",
+        message,
+        remedy: `accept a ${seam} as an argument and use it.`,
+      });
     };
     for (const { specifier, line } of facts.imports) {
       const seam = seamModules.get(specifier.replace(/^node:/, ""));

@@ -3,7 +3,6 @@
  */
 
 import type { Finding } from "./finding.ts";
-import { formerNames } from "./layering.ts";
 import type { ConstructFact } from "./source.ts";
 import { placeOf, type Tree } from "./tree.ts";
 
@@ -18,15 +17,15 @@ export function checkNames(tree: Tree): Finding[] {
       void findings.push({ file, line: 1, rule, message, remedy });
     const parts = file.replace(/(?:\.test|\.d)?\.ts$/, "").split("/");
     const vague = parts.find((part) => vagueNames.has(part));
-    if (vague !== undefined) add("name", `"${vague}" says nothing.`, "name it after what it does.");
+    if (vague !== undefined) add("name", `"${vague}" is too vague.`, "name it after what it does.");
     const odd = parts.find((part) => !kebabCase.test(part));
     if (odd !== undefined) add("name", `"${odd}" is not in kebab case.`, "use lower case and hyphens.");
     const isIndex = /^packages\/[^/]+\/src\/index\.ts$/.test(file);
-    if (facts.isBarrel && !isIndex && !formerNames.has(file)) {
+    if (facts.isBarrel && !isIndex) {
       add(
         "barrel",
         "this file only re-exports.",
-        "import from where things are; src/index.ts is the one door.",
+        "import from the declaring files; only src/index.ts may consist of re-exports.",
       );
     }
   }

@@ -4,15 +4,12 @@
 
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { RpcCode, RpcError } from "@quorate/rpc";
 
 const file = new URL("../../../../dist-page/index.html", import.meta.url);
+const notBuilt =
+  "<!doctype html><title>Quorate playground</title><p>The playground is not built. Run <code>npm run build:page</code> and restart this member.";
 
-/**
- * Returns the page as HTML.
- * @throws RpcError `notFound` if it has not been built
- */
+/** Returns the page as HTML, or a page that explains how to build it. */
 export async function readPage(): Promise<string> {
-  if (existsSync(file)) return readFile(file, "utf8");
-  throw new RpcError(RpcCode.notFound, "the playground is not built; run npm run build:page and reload");
+  return existsSync(file) ? readFile(file, "utf8") : notBuilt;
 }
