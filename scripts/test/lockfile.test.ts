@@ -1,6 +1,4 @@
-/**
- * The lockfile is completed with what its own entries say, and with nothing else.
- */
+/** The lockfile is completed only from the data in its own entries. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -16,7 +14,7 @@ test("a complete lockfile stays as it is", () => {
   assert.deepEqual(completeLockfile({ packages }), { packages });
 });
 
-test("a missing package is named with what wants it", () => {
+test("a missing package is reported with its dependent", () => {
   const missing = findMissing(wanting({ "@tool/linux-x64": "2.0.0" }));
   assert.deepEqual(missing, [
     { name: "@tool/linux-x64", version: "2.0.0", wantedBy: "node_modules/tool", dev: true },
@@ -44,7 +42,7 @@ const platforms: readonly [name: string, platform: object][] = [
   ["tool-for-all", {}],
 ];
 for (const [name, platform] of platforms) {
-  test(`the platform of ${name} stands in its name`, () => {
+  test(`the platform of ${name} is derived from its name`, () => {
     const { packages } = completeLockfile(wanting({ [name]: "2.0.0" }));
     const expected = { version: "2.0.0", dev: true, optional: true, ...platform };
     assert.deepEqual(packages[`node_modules/${name}`], expected);
@@ -58,12 +56,12 @@ test("the completed lockfile lacks nothing and keeps npm's order", () => {
   assert.deepEqual(Object.keys(lock.packages), paths);
 });
 
-test("what a program needs is not marked as development's", () => {
+test("a production dependency is not marked as dev", () => {
   const tool = { version: "2.0.0", optionalDependencies: { "tool-for-all": "2.0.0" } };
   const { packages } = completeLockfile({ packages: { "node_modules/tool": tool } });
   assert.deepEqual(packages["node_modules/tool-for-all"], { version: "2.0.0", optional: true });
 });
 
-test("a range cannot be completed", () => {
+test("a missing package with a version range is an error", () => {
   assert.throws(() => completeLockfile(wanting({ other: "^1.0.0" })), /other@\^1\.0\.0 is a range/);
 });

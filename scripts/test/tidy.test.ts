@@ -35,7 +35,7 @@ test("the tree of a worktree, whose .git is a file, breaks no rule either", () =
   assert.deepEqual(findIn({ ".git": `gitdir: ${["", "home", "me", "w"].join("/")}\n` }), []);
 });
 
-test("a finding is one line that says where, what and what to do", () => {
+test("a finding is one line with location, problem and remedy", () => {
   const texts = withTree(coreSays(`import "node:fs";`), (tree) => checkTree(tree).map(formatFinding));
   assert.equal(texts.length, 2);
   for (const text of texts) assert.match(text, /^packages\/raft\/src\/term\.ts:2 [a-z-]+ .+ Remedy: .+\.$/);
@@ -46,7 +46,7 @@ describe("circle", () => {
   const two = "packages/raft/src/two.ts";
   const three = "packages/raft/src/three.ts";
 
-  test("finds files that import each other, types included, once for each circle, with the way around", () => {
+  test("reports each import cycle once with its path, including type imports", () => {
     const changes = {
       [core]: 'import "./one.ts";\nexport const term = 1;\n',
       [one]: 'export type { Three } from "./three.ts";\nexport const one = 1;\n',
@@ -79,7 +79,7 @@ describe("folder-cycle", () => {
     [`${src}/d/leaf.ts`]: "export const leaf = 1;\n",
   };
 
-  test("finds each import on a cycle, through types and subfolders, unless it is listed; and a stale exception", () => {
+  test("reports unlisted imports on a cycle, including types and subfolders, and stale exceptions", () => {
     const exceptions = `# A comment.\n${src}: a -> b\n${src}: b -> d\n`;
     assert.deepEqual(findIn({ ...cycle, [exceptionsFile]: exceptions }), [
       `${src}/b/deep/middle.ts:1 folder-cycle`,
@@ -116,12 +116,12 @@ describe("layering", () => {
     `export const later = () => import("@quorate/storage");`,
   ];
   for (const text of forbidden) {
-    test(`forbids the core: ${text}`, () => {
+    test(`forbids in the core: ${text}`, () => {
       assert.deepEqual(findIn(coreSays(text)), [raftCycle, `${core}:2 layering`, storageCycle]);
     });
   }
 
-  test("forbids it to tests as well", () => {
+  test("applies to tests too", () => {
     const file = "packages/raft/test/term.test.ts";
     assert.deepEqual(findIn({ [file]: `import "@quorate/storage";` }), [`${file}:1 layering`]);
   });
@@ -159,18 +159,18 @@ describe("layering", () => {
     assert.match(texts.join(""), /in a cycle: raft → storage → raft\./);
   });
 
-  test("refuses a package that is not in the house", () => {
+  test("rejects a package that is not in the layer table", () => {
     const found = findIn({ "packages/cellar/package.json": "{}", "packages/cellar/README.md": "# Cellar\n" });
     assert.deepEqual(found, ["packages/cellar/package.json:1 layering"]);
   });
 
-  test("keeps packages out of scripts", () => {
+  test("forbids imports of packages in scripts", () => {
     const found = findIn({ "scripts/count.test.ts": `import "@quorate/raft";` });
     assert.deepEqual(found, ["scripts/count.test.ts:1 layering"]);
   });
 });
 
-describe("imports", () => {
+describe("the import rule reports an import", () => {
   const cases: readonly [name: string, text: string, rules: readonly string[]][] = [
     ["into another package's folder", `import "../../storage/src/index.ts";`, ["relative-import"]],
     ["from src into a test", `import "../test/term.test.ts";`, ["circle", "relative-import"]],
@@ -194,7 +194,7 @@ describe("imports", () => {
   });
 });
 
-describe("seams", () => {
+describe("the rule against direct I/O, clocks and randomness", () => {
   const past = [
     "export const now = Date.now();",
     `export const now = Date["now"]();`,
@@ -208,11 +208,11 @@ describe("seams", () => {
     "export const wait = () => setImmediate(wait);",
   ];
   for (const text of past) {
-    test(`are not passed by: ${text}`, () => assert.deepEqual(findIn(coreSays(text)), [`${core}:2 seam`]));
+    test(`rejects: ${text}`, () => assert.deepEqual(findIn(coreSays(text)), [`${core}:2 seam`]));
   }
 
   for (const module of ["fs", "fs/promises", "net", "crypto", "timers/promises"]) {
-    test(`are not passed by node:${module} in the store`, () => {
+    test(`rejects node:${module} in the store`, () => {
       const found = findIn({
         [store.manifest]: `{ "name": "@quorate/store", "exports": { ".": "./src/index.ts" } }`,
         [store.readme]: "# Store\n",
@@ -230,10 +230,10 @@ describe("seams", () => {
     "export const of = (timestampMs: number) => new Date(timestampMs).toISOString();",
   ];
   for (const text of within) {
-    test(`are kept by: ${text.split("\n").at(-1)}`, () => assert.deepEqual(findIn(coreSays(text)), []));
+    test(`accepts: ${text.split("\n").at(-1)}`, () => assert.deepEqual(findIn(coreSays(text)), []));
   }
 
-  test("bind neither tests nor the packages that implement them", () => {
+  test("exempts tests and the packages that implement those interfaces", () => {
     const text = "export const now = Date.now();\n";
     const found = findIn({
       "packages/raft/test/term.test.ts": text,
@@ -244,7 +244,7 @@ describe("seams", () => {
 });
 
 describe("dead files", () => {
-  test("are found, alone or in a ring", () => {
+  test("are reported, even if they import each other", () => {
     const found = findIn({
       "packages/raft/src/alone.ts": "export const one = 1;\n",
       "packages/raft/src/ring-one.ts": `import "./ring-two.ts";\n`,
@@ -258,7 +258,7 @@ describe("dead files", () => {
     );
   });
 
-  test("are not those that a script, an export, a test or a worker's address names", () => {
+  test("exclude files that a script, an export, a test or a worker URL refers to", () => {
     const found = findIn({
       "package.json": `{ "name": "w", "scripts": { "count": "node scripts/count.ts" } }`,
       "scripts/count.ts": "export const one = 1;\n",
@@ -285,10 +285,10 @@ describe("style", () => {
     ["// oxlint-disable-next-line no-eval", "comment"],
   ];
   for (const [text, rule] of cases) {
-    test(`does without: ${text}`, () => assert.deepEqual(findIn(coreSays(text)), [`${core}:2 ${rule}`]));
+    test(`rejects: ${text}`, () => assert.deepEqual(findIn(coreSays(text)), [`${core}:2 ${rule}`]));
   }
 
-  test("keeps errors, words in strings, and reasons", () => {
+  test("accepts Error subclasses, banned words in strings, and justified lint exceptions", () => {
     const text = [
       "export class TermError extends Error {}",
       'export const word = "TODO any enum";',
@@ -298,7 +298,7 @@ describe("style", () => {
     assert.deepEqual(findIn(coreSays(text)), []);
   });
 
-  test("names its files", () => {
+  test("rejects file names that are generic or not kebab-case", () => {
     const text = "export const one = 1;\n";
     const found = findIn({
       "packages/raft/test/utils/one.test.ts": text,
@@ -312,7 +312,7 @@ describe("style", () => {
     ]);
   });
 
-  test("has one door per package, and names what goes through it", () => {
+  test("rejects barrel files other than index.ts, and export *", () => {
     const found = findIn({
       "packages/raft/src/index.ts": `export { term } from "./door.ts";\nexport * from "./term.ts";\n`,
       "packages/raft/src/door.ts": `export { term } from "./term.ts";\n`,
@@ -323,7 +323,7 @@ describe("style", () => {
     ]);
   });
 
-  test("has a README in every package", () => {
+  test("requires a README in every package", () => {
     const found = findIn({ "packages/raft/README.md": null, "README.md": "# Quorate\n" });
     assert.deepEqual(found, ["packages/raft/package.json:1 readme"]);
   });
@@ -340,19 +340,19 @@ describe("tests that do not run", () => {
     `test("one", (t) => t.skip());`,
   ];
   for (const mark of marks) {
-    test(`are found: ${mark}`, () => {
+    test(`are reported: ${mark}`, () => {
       const found = findIn({ [file]: `import { describe, test } from "node:test";\n${mark}\n` });
       assert.deepEqual(found, [`${file}:2 test-mark`]);
     });
   }
 
-  test("may give a reason", () => {
+  test("are accepted if they give a reason", () => {
     const text = `test("one", { skip: "no disk" }, () => {});\ntest("two", (t) => t.skip("no browser"));\n`;
     assert.deepEqual(findIn({ [file]: `import { test } from "node:test";\n${text}` }), []);
   });
 });
 
-describe("content", () => {
+describe("file content", () => {
   const here = (...parts: string[]): string => ["", ...parts].join("/");
   const cases: readonly [name: string, text: string][] = [
     ["a home folder", here("home", "somebody", "quorate")],
@@ -361,30 +361,30 @@ describe("content", () => {
     ["a registry", ["https://registry", "npmjs", "org/raft"].join(".")],
   ];
   for (const [name, text] of cases) {
-    test(`does not name ${name}`, () => {
+    test(`must not contain ${name}`, () => {
       assert.deepEqual(findIn({ "docs/notes.md": `# Notes\n\n${text}\n` }), ["docs/notes.md:3 content"]);
     });
   }
 
-  test("may name relative paths and pages", () => {
+  test("may contain relative paths and web links", () => {
     const folder = "work";
     const text = `../shared/${folder}/one, https://example.org/home/two and packages/${folder}/three\n`;
     assert.deepEqual(findIn({ "docs/notes.md": text }), []);
   });
 
-  test("links to what is there", () => {
+  test("must not have broken links", () => {
     const text = "[a](../README.md#b) [c](../packages/raft/) [d](https://example.org)\n[e](gone.md)\n";
     assert.deepEqual(findIn({ "docs/notes.md": text }), ["docs/notes.md:2 link"]);
   });
 
-  test("holds a lockfile that npm ci takes", () => {
+  test("must include a lockfile that npm ci accepts", () => {
     const lock = { packages: { "node_modules/a": { optionalDependencies: { "a-linux-x64": "1.0.0" } } } };
     assert.deepEqual(findIn({ "package-lock.json": JSON.stringify(lock) }), ["package-lock.json:1 lockfile"]);
   });
 });
 
 describe("regexp", () => {
-  test("finds patterns that backtrack, or that are retried along a run", () => {
+  test("reports patterns with super-linear matching time", () => {
     for (const pattern of [/^[^]*?Bearer,\s*([^]*?)\s*$/, /\s+$/, /^(?:a+)+$/])
       assert.deepEqual(findIn(coreSays(`${String(pattern)}.test("");`)), [`${core}:2 regexp`]);
   });

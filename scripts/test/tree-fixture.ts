@@ -1,6 +1,4 @@
-/**
- * Small workspaces in a temporary folder, for the rules to look at.
- */
+/** Small temporary workspaces to run the rules on. */
 
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -42,7 +42,7 @@ async function occupy(context: TestContext): Promise<number> {
   return port;
 }
 
-test("ports are those of etcd's Procfile, or pairs from another base", () => {
+test("ports follow etcd's Procfile, or are pairs from a given base port", () => {
   assert.deepEqual(portsFrom(2379, 3), [
     [2379, 2380],
     [22379, 22380],
@@ -65,7 +65,7 @@ test("ports are those of etcd's Procfile, or pairs from another base", () => {
     );
 });
 
-test("Consul's clients find members at Consul's ports, and at free ones if those are in use", async (context) => {
+test("Consul's default ports are used, or free ones if those are taken", async (context) => {
   const planned = (...clientPorts: readonly number[]) =>
     clientPorts.map((clientPort) => ({ name: "m", clientPort, peerPort: clientPort + 1 }));
   assert.deepEqual(consulPortsOf(planned(2379, 22379)), [
@@ -81,7 +81,7 @@ test("Consul's clients find members at Consul's ports, and at free ones if those
   }
 });
 
-test("a plan is made once, and comes back", async (context) => {
+test("a cluster plan is created once and reused", async (context) => {
   const dir = join(scratch(context), "data");
   const plan = await openPlan(request(dir, { basePort: 0, members: 5 }));
   assert.deepEqual(
@@ -96,7 +96,7 @@ test("a plan is made once, and comes back", async (context) => {
   }
 });
 
-test("chosen ports are below the ephemeral range, where other sockets could get them", async (context) => {
+test("chosen ports are below the ephemeral range", async (context) => {
   const plan = await openPlan(request(join(scratch(context), "data"), { basePort: 0, members: 9 }));
   const ports = [
     ...plan.members.flatMap(({ clientPort, peerPort }) => [clientPort, peerPort]),
@@ -106,7 +106,7 @@ test("chosen ports are below the ephemeral range, where other sockets could get 
   assert.ok(Math.max(...ports) < 32_768, ports.join(" "));
 });
 
-test("what contradicts a plan is refused", async (context) => {
+test("options that contradict a saved plan are rejected", async (context) => {
   const dir = join(scratch(context), "data");
   const plan = await openPlan(request(dir, { basePort: 0 }));
   assert.equal(
@@ -119,7 +119,7 @@ test("what contradicts a plan is refused", async (context) => {
   );
 });
 
-test("ports in use are named, with what to do", async (context) => {
+test("ports in use are reported with a remedy", async (context) => {
   const taken = await occupy(context);
   const dir = join(scratch(context), "data");
   assert.equal(
@@ -136,7 +136,7 @@ test("ports in use are named, with what to do", async (context) => {
   );
 });
 
-test("a directory that holds something else is left alone", async (context) => {
+test("a directory with unrelated files is left untouched", async (context) => {
   const dir = scratch(context);
   writeFileSync(join(dir, "letter.txt"), "dear");
   assert.equal(
@@ -164,7 +164,7 @@ test("a directory that holds something else is left alone", async (context) => {
   );
 });
 
-test("numbers that cannot be are refused", async () => {
+test("invalid numeric options are rejected", async () => {
   assert.equal(
     await refusal(request("x", { members: 0 })),
     "--members 0: it must be from 1 to 9; 3 and 5 are usual",

@@ -11,7 +11,7 @@ import { quorate, run, scratch } from "../support/serve-process.ts";
 
 const leads = /^(m\d) is the leader in term (\d+)/;
 
-test("a local cluster survives the death of its leader, and its own stop and start", async (context) => {
+test("a local cluster survives a leader crash and a full restart", async (context) => {
   const dir = join(scratch(context), "data");
   const args = ["cluster", "--data-dir", dir, "--base-port", "0"];
   const first = quorate(context, args);
@@ -84,7 +84,7 @@ test("a local cluster survives the death of its leader, and its own stop and sta
   assert.deepEqual(await second.ended, { code: 0, signal: null });
 });
 
-test("members stop when the program that watches over them is killed", async (context) => {
+test("members stop when their supervisor is killed", async (context) => {
   const dir = join(scratch(context), "data");
   const cluster = quorate(context, ["cluster", "--data-dir", dir, "--base-port", "0", "--members", "1"]);
   await cluster.line(leads);
@@ -100,7 +100,7 @@ test("members stop when the program that watches over them is killed", async (co
   assert.match(readFileSync(join(dir, "m1.log"), "utf8"), /parent-exited/);
 });
 
-test("a local cluster refuses what it cannot do", async (context) => {
+test("quorate cluster rejects invalid arguments", async (context) => {
   const dir = scratch(context);
   const cases: readonly (readonly [readonly string[], string])[] = [
     [

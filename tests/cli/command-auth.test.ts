@@ -1,6 +1,4 @@
-/**
- * `user`, `role`, `auth` beside etcdctl, each at an etcd of its own.
- */
+/** Compares `user`, `role` and `auth` with etcdctl, each against its own etcd. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -121,13 +119,13 @@ describe("user, role and auth print what etcdctl prints", { skip: etcdIsAbsent }
 });
 
 describe("a new password", () => {
-  test("is asked for at a terminal only", async () => {
+  test("is prompted for only on a terminal", async () => {
     const { code, stderr } = await runCommand(["user", "add", "carl"], { stdin: "x\n" });
     assert.equal(code, 128);
     assert.match(stderr, /without a terminal for the password of carl; give --interactive=false/);
   });
 
-  test("is not empty", async () => {
+  test("must not be empty", async () => {
     for (const stdin of ["\n", ""]) {
       const { code, stderr } = await runCommand(["user", "passwd", "carl", "--interactive=false"], { stdin });
       assert.equal(code, 128);

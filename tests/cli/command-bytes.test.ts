@@ -1,6 +1,6 @@
 /**
- * Keys and values are bytes: what is typed is what is stored, whether or not it is UTF-8, and where a text is wanted anything
- * else is refused before something is done.
+ * Keys and values are stored byte for byte, whether or not they are UTF-8. Arguments that must be text are rejected up
+ * front if they are not.
  */
 
 import assert from "node:assert/strict";
@@ -14,7 +14,7 @@ import { program } from "../support/program.ts";
 import { type CommandResult, runCommand, startCommand } from "../support/run-client-command.ts";
 import { onlyMember, QuorateProcess } from "../support/serve-process.ts";
 
-/** Arguments with any bytes, one per character, as the program has them. */
+/** Converts byte strings, one character per byte, to the program's form of arguments. */
 function typed(...args: readonly string[]): string[] {
   const bytes = args.map((arg) => Buffer.from(arg, "latin1"));
   const seenByNode = bytes.map((arg) => arg.toString("utf8"));
@@ -22,7 +22,7 @@ function typed(...args: readonly string[]): string[] {
   return restoreArguments(seenByNode, Buffer.concat([Buffer.from("node\0quorate.js\0"), commandLine]));
 }
 
-describe("arguments of any bytes", () => {
+describe("binary arguments", () => {
   let member: QuorateProcess;
   let client = "";
   let dir = "";
@@ -47,7 +47,7 @@ describe("arguments of any bytes", () => {
   const refused = (...args: readonly string[]): Promise<CommandResult> =>
     runCommand([...typed(...args), "--endpoints", client]);
 
-  test("a shell's arguments stay what they are", { skip: !existsSync("/proc/self/cmdline") }, () => {
+  test("arguments from a shell keep their bytes", { skip: !existsSync("/proc/self/cmdline") }, () => {
     const script = `
       q() { "$NODE" "$BIN" "$@" --endpoints "$CLIENT"; }
       q put "$(printf 'sh\\377')" one && q put "$(printf 'sh\\376')" "$(printf 'two\\200')" &&
@@ -61,10 +61,10 @@ describe("arguments of any bytes", () => {
     assert.deepEqual(stdout.trimEnd().split("\n"), ["OK", "OK", "OK", ...listed, "1", "one"], stderr);
   });
 
-  test("a program on Node that starts the command passes them on, or they are refused", {
+  test("a Node launcher passes the bytes on, and under npm they are rejected", {
     skip: !existsSync("/proc/self/cmdline"),
   }, async () => {
-    // As an older Node does it, which has read the arguments already.
+    // Like the relaunch from an older Node, which has already decoded the arguments.
     const launcher = `
       const { spawnSync } = require("node:child_process");
       process.exitCode = spawnSync(process.execPath, [process.env.BIN, ...process.argv.slice(1)], { stdio: "inherit" }).status;`;
@@ -140,7 +140,7 @@ describe("arguments of any bytes", () => {
     assert.equal(await call("get", "x", "--prefix"), "x\xff1\nin\n");
   });
 
-  test("where a text is wanted, bytes that are none are refused, and nothing is done", async () => {
+  test("invalid UTF-8 in a text argument is rejected without side effects", async () => {
     const cases: readonly (readonly string[])[] = [
       ["role", "add", "r\xff"],
       ["role", "grant-permission", "r\xff", "read", "k"],
@@ -171,7 +171,7 @@ describe("arguments of any bytes", () => {
     assert.match(signedIn.stderr, /ETCDCTL_PASSWORD is not valid UTF-8/);
   });
 
-  test("where the system does not tell the bytes, they are refused with another way, which works", async () => {
+  test("if the OS hides the raw bytes, the error suggests an alternative that works", async () => {
     const args = restoreArguments(["put", "k\ufffd", "v"], null);
     const { code, stderr } = await runCommand([...args, "--endpoints", client]);
     assert.equal(code, 128);

@@ -1,6 +1,4 @@
-/**
- * `check`: a load that leaves nothing behind.
- */
+/** `check`: load tests that clean up their keys. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -17,7 +15,7 @@ describe("check", { skip: etcdIsAbsent }, () => {
   const countKeys = async (): Promise<string> =>
     (await runCommand(["get", "", "--prefix", "--count-only", ...at()])).stdout;
 
-  test("perf tells four verdicts and takes its keys away", async () => {
+  test("perf prints four verdicts and deletes its keys", async () => {
     const { stdout } = await runCommand([
       "check",
       "perf",
@@ -28,7 +26,7 @@ describe("check", { skip: etcdIsAbsent }, () => {
       ...at(),
     ]);
     const lines = stdout.trimEnd().split("\n");
-    // How fast this machine is just now is not the test's matter.
+    // The verdicts depend on the machine's speed, so only their format is checked.
     assert.match(lines[0] ?? "", /^Compacted with revision \d+$/);
     assert.match(lines[1] ?? "", /^Defragmented "127\.0\.0\.1:\d+"$/);
     assert.match(lines[2] ?? "", /Throughput .*\d+ writes\/s$/);
@@ -38,7 +36,7 @@ describe("check", { skip: etcdIsAbsent }, () => {
     assert.equal(await countKeys(), "0\n");
   });
 
-  test("an interrupt ends the load and takes its keys away", async () => {
+  test("an interrupt stops the load and deletes its keys", async () => {
     const running = startCommand(["check", "perf", ...at()]);
     while ((await countKeys()) === "0\n");
     running.interrupt();
@@ -47,7 +45,7 @@ describe("check", { skip: etcdIsAbsent }, () => {
     assert.equal(await countKeys(), "0\n");
   });
 
-  test("keys that are there already are not touched", async () => {
+  test("existing keys are not touched", async () => {
     await runEtcdctl(etcd.endpoint, ["put", "/quorate-check-perf/mine", "x"]);
     const { code, stderr } = await runCommand(["check", "perf", "--seconds", "1", ...at()]);
     assert.equal(code, 3);
@@ -55,7 +53,7 @@ describe("check", { skip: etcdIsAbsent }, () => {
     assert.equal(await countKeys(), "1\n");
   });
 
-  test("datascale asks the server's metrics", async () => {
+  test("datascale reads the server's metrics", async () => {
     const { code, stderr } = await runCommand(["check", "datascale", "--endpoints", "127.0.0.1:1"]);
     assert.equal(code, 1);
     assert.match(stderr, /^Error: http:\/\/127\.0\.0\.1:1\/metrics: .*ECONNREFUSED/);

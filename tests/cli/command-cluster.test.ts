@@ -1,6 +1,4 @@
-/**
- * Commands about members, endpoints, the store and its snapshots, beside etcdctl.
- */
+/** Compares the member, endpoint, maintenance and snapshot commands with etcdctl. */
 
 import assert from "node:assert/strict";
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
@@ -13,7 +11,7 @@ import { startTwins, type Twins } from "./command-comparison.ts";
 
 const formats = ["simple", "json", "fields", "table"];
 
-describe("commands about the cluster do what etcdctl does", { skip: etcdIsAbsent }, () => {
+describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
   let twins: Twins;
   let folder: string;
   before(async () => {
@@ -49,7 +47,7 @@ describe("commands about the cluster do what etcdctl does", { skip: etcdIsAbsent
     );
   });
 
-  test("an endpoint that does not answer", async () => {
+  test("an unreachable endpoint", async () => {
     const endpoints = `${twins.ours.endpoint},127.0.0.1:1`;
     for (const command of ["status", "hashkv", "health"]) {
       const limit = ["--command-timeout", "500ms"];
@@ -132,7 +130,7 @@ describe("commands about the cluster do what etcdctl does", { skip: etcdIsAbsent
     ]);
   });
 
-  test("a snapshot is saved whole and read as etcdctl reads it", async () => {
+  test("a snapshot is saved completely, and its status is read", async () => {
     const path = join(folder, "snapshot.db");
     await runCommand(["put", "big", "--endpoints", twins.ours.endpoint], { stdin: "x".repeat(300_000) });
     const saved = await runCommand(["snapshot", "save", path, "--endpoints", twins.ours.endpoint]);

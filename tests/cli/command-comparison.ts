@@ -1,18 +1,18 @@
 /**
- * The same script for etcdctl on one etcd and for our commands on its twin: what they print and how they end must be the
- * same, byte for byte.
+ * Runs one script with etcdctl and with our commands, on two identical etcds. Output and exit codes must match byte for
+ * byte.
  */
 
 import assert from "node:assert/strict";
 import { type DebianEtcd, runEtcdctl, startEtcd } from "../support/debian-etcd.ts";
 import { type CommandResult, runCommand } from "../support/run-client-command.ts";
 
-/** A line of a script: arguments in words, `$LEASE` for the lease granted last, and standard input. */
+/** A script line: its arguments (`$LEASE` is the latest granted lease) and standard input. */
 export type ScriptLine = readonly string[] | { readonly args: readonly string[]; readonly stdin: string };
 
-/** Two etcds that answer alike. */
+/** Two etcds that give identical responses. */
 export type Twins = {
-  /** Runs the script at both and compares line by line. */
+  /** Runs the script against both and compares each line's result. */
   compare(script: readonly ScriptLine[]): Promise<void>;
   readonly theirs: DebianEtcd;
   readonly ours: DebianEtcd;
@@ -61,7 +61,7 @@ function grantedLease({ stdout }: CommandResult): string | undefined {
   return /^lease ([0-9a-f]{16}) granted/.exec(stdout)?.[1];
 }
 
-/** Without what must differ: the port, the lease that the server chose, times and sizes on disk. */
+/** Masks what always differs: the port, server-chosen lease IDs, times and sizes on disk. */
 function plain(
   { stdout, code }: CommandResult,
   endpoint: string,

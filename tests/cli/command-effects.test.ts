@@ -1,6 +1,6 @@
 /**
- * Every command in the state that it exists for, with its effect on the cluster, and in the failing states that are its own.
- * States that all commands share are in command-failures.test.ts.
+ * Tests each command's effect on the cluster, and its specific failures. Failures that all commands share are in
+ * command-failures.test.ts.
  */
 
 import assert from "node:assert/strict";
@@ -72,7 +72,7 @@ const testedElsewhere: Readonly<Record<string, readonly string[]>> = {
 
 const testedHere = new Set<string>();
 
-/** A test of the commands that are named, separated by commas. */
+/** Defines a test for a comma-separated list of commands. */
 function effect(names: string, what: string, run: (context: TestContext) => Promise<void>): void {
   for (const name of names.split(", ")) testedHere.add(name);
   test(`${names}: ${what}`, { timeout: 60_000 }, run);
@@ -91,7 +91,7 @@ describe("commands on a cluster of three", () => {
   const leader = (): TestMember | undefined =>
     members.find(({ server }) => server.storeMember.member.isLeader);
   const follower = (): TestMember => members.find((member) => member !== leader()) ?? members[0];
-  /** Read at another member than the first endpoint. */
+  /** Reads at a member other than the first endpoint. */
   const valueOf = (key: string): Promise<string> => members[2].shell.ok(`get ${key} --print-value-only`);
 
   effect("put, get, del", "write, read and delete", async () => {
@@ -140,7 +140,7 @@ describe("commands on a cluster of three", () => {
       const remaining = async (): Promise<number> =>
         Number(/remaining\((\d+)s/.exec(await shell.ok(`lease timetolive ${id}`))?.[1]);
       await shell.eventually(`lease timetolive ${id}`, /remaining\(5(?:9[0-8]|[0-8]\d)s/);
-      // Repeated, so that a slow machine does not decide.
+      // Retried, so that a slow machine does not fail the test.
       const renew = async (): Promise<true | null> => {
         await shell.ok(`lease keep-alive ${id} --once`);
         return (await remaining()) >= 599 ? true : null;
@@ -317,7 +317,7 @@ describe("commands on a cluster of three", () => {
   });
 });
 
-describe("commands on a member of their own", () => {
+describe("commands on a dedicated member", () => {
   effect(
     "alarm list, alarm disarm, defrag",
     "the doctor's remedy for a full member lets writes in again",
@@ -373,7 +373,7 @@ describe("commands on a member of their own", () => {
     const { shell, members } = await startCluster(["a"], { pprof: true });
     const dir = scratch(context);
     const sources = globSync(join(import.meta.dirname, "../../packages/doctor/src/**/*.ts"))
-      // Those of why-slow have a test of their own.
+      // The remedies of why-slow have their own test.
       .filter((file) => !file.endsWith("latency.ts"));
     const suggested = sources.flatMap((file) =>
       // Up to a comment or the end of the string; a name that is filled in becomes NAME.
@@ -393,7 +393,7 @@ describe("commands on a member of their own", () => {
     const learner = await shell.ok(`member add x --learner --peer-urls http://127.0.0.1:${await freePort()}`);
     const backup = join(dir, "backup");
     await shell.ok(`snapshot save ${backup}`);
-    // What the reader fills in, and flags that keep a command short.
+    // Values for placeholders, and flags that keep a command's run short.
     const fill = async (command: string): Promise<string> =>
       command
         .replace("remove ID", `remove ${/Member +(\w+)/.exec(learner)?.[1]}`)

@@ -1,4 +1,4 @@
-/** `quorate encryption new-key` and `status`: their effects, and what they report when they cannot have them. */
+/** `quorate encryption new-key` and `status`: their effects and their errors. */
 
 import assert from "node:assert/strict";
 import {
@@ -31,7 +31,7 @@ function namesIn(file: string): readonly string[] {
 }
 
 test(
-  "new-key prints a key, or puts it first in a file that keeps its keys and its access",
+  "new-key prints a key, or prepends it to a file and keeps the other keys and permissions",
   options,
   async (context) => {
     const dir = scratch(context);
@@ -61,7 +61,7 @@ test(
   },
 );
 
-test("a new-key that fails says why, and changes and leaves nothing", options, async (context) => {
+test("a failed new-key reports why, changes nothing and leaves no file behind", options, async (context) => {
   const dir = scratch(context);
   const [file, other] = [join(dir, "keys"), join(dir, "other")];
   await newKey("one", file);
@@ -84,23 +84,27 @@ test("a new-key that fails says why, and changes and leaves nothing", options, a
   }
 });
 
-test("of new-keys at once, exactly those that report success are in the file", options, async (context) => {
-  const dir = scratch(context);
-  const file = join(dir, "keys");
-  await newKey("first", file);
-  const names = ["a", "b", "c", "d"];
-  const results = await Promise.all(names.map((name) => newKey(name, file)));
-  const added = names.filter((_, at) => results[at]?.code === 0);
-  assert.ok(added.length > 0);
-  assert.deepEqual(namesIn(file).toSorted(), [...added, "first"]);
-  for (const { code, stderr } of results)
-    if (code !== 0)
-      assert.match(stderr, /no key was added: another new-key is changing .*remove .*keys\.lock/);
-  assert.deepEqual(readdirSync(dir), ["keys"]);
-});
+test(
+  "after concurrent new-key runs, the file has exactly the keys reported as added",
+  options,
+  async (context) => {
+    const dir = scratch(context);
+    const file = join(dir, "keys");
+    await newKey("first", file);
+    const names = ["a", "b", "c", "d"];
+    const results = await Promise.all(names.map((name) => newKey(name, file)));
+    const added = names.filter((_, at) => results[at]?.code === 0);
+    assert.ok(added.length > 0);
+    assert.deepEqual(namesIn(file).toSorted(), [...added, "first"]);
+    for (const { code, stderr } of results)
+      if (code !== 0)
+        assert.match(stderr, /no key was added: another new-key is changing .*remove .*keys\.lock/);
+    assert.deepEqual(readdirSync(dir), ["keys"]);
+  },
+);
 
 test(
-  "status follows a rotation, and reports missing keys, silent members and a lost quorum",
+  "status tracks a rotation, and reports missing keys, unreachable members and a lost quorum",
   options,
   async (context) => {
     const dir = scratch(context);

@@ -1,6 +1,6 @@
 /**
- * Every command in the states in which it cannot do its work: it exits with a code other than 0, says why, prints no result, and
- * leaves no file behind. The commands are taken from the program, so one without a row here fails the first test.
+ * Every command that cannot do its work exits with a non-zero code, reports why, prints no result and leaves no file
+ * behind. The commands are taken from the program, so one without a row here fails the first test.
  */
 
 import assert from "node:assert/strict";
@@ -21,15 +21,15 @@ type ClusterCommand = {
   /** Arguments that are valid. */
   readonly args?: string;
   readonly stdin?: string;
-  /** Arguments that are not. Default: the valid ones and three more. */
+  /** Invalid arguments. Default: the valid ones plus three more. */
   readonly wrong?: string;
-  /** One member can serve it alone. */
+  /** It needs no quorum. */
   readonly needsNoQuorum?: true;
   /** A user without roles may run it. */
   readonly needsNoRole?: true;
   /** Without a quorum it takes most of a minute to give up, so only drills try that. */
   readonly isSlow?: true;
-  /** Its result is a report, which it prints also when that is bad news. */
+  /** It prints a report even when it fails. */
   readonly report?: RegExp;
 };
 
@@ -117,7 +117,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   },
 };
 
-/** Commands that work with files, and arguments with which they cannot. */
+/** Commands that work with files, and arguments that make them fail. */
 const fileCommands: Readonly<Record<string, string>> = {
   "member rescue": "--data-dir DIR/absent --new-data-dir DIR/new --yes",
   rescue: "DIR/absent --new-data-dir DIR/new --yes",
@@ -127,7 +127,7 @@ const fileCommands: Readonly<Record<string, string>> = {
   "encryption new-key": "k --file DIR/absent/keys",
 };
 
-/** Commands that are no clients, and arguments with which they cannot run. */
+/** Non-client commands, and arguments that make them fail. */
 const programCommands: Readonly<Record<string, string>> = {
   serve: "--data-dir DIR/new --initial-cluster-state sideways",
   cluster: "--data-dir DIR/new --members 0",
@@ -212,7 +212,7 @@ describe("every command", { timeout: 120_000 }, () => {
     await assertAllFail(context, new Shell(await deadEndpoint()), Object.entries(fileCommands), /absent/);
   });
 
-  test("that is no client rejects what it cannot do", async (context) => {
+  test("that is not a client rejects invalid arguments", async (context) => {
     for (const [name, args] of Object.entries(programCommands)) {
       const dir = scratch(context);
       const program = makeWholeProgram();
@@ -285,7 +285,7 @@ describe("every command", { timeout: 120_000 }, () => {
       );
     const before = await state();
     const lines = validLines(({ needsNoRole }) => needsNoRole !== true);
-    // Few at a time: a member limits the logins that wait.
+    // A few at a time, because a member limits queued logins.
     for (let at = 0; at < lines.length; at += 4)
       await assertAllFail(
         context,

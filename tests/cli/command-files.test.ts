@@ -1,7 +1,4 @@
-/**
- * Commands that write or read files, when things go wrong: run twice at once, interrupted, without quorum, and with files as people
- * save them.
- */
+/** Commands that read or write files: concurrent runs, interruptions, a lost quorum and common file encodings. */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -69,7 +66,7 @@ function pipeAt(path: string): string {
   return path;
 }
 
-/** A text as editors and shells save it. */
+/** A text in the encodings that editors and shells use. */
 function savedForms(text: string): readonly Buffer[] {
   const windows = `\ufeff${text}\n`.replaceAll("\n", "\r\n");
   return [
@@ -82,58 +79,50 @@ function savedForms(text: string): readonly Buffer[] {
   ];
 }
 
-test(
-  "commands that write one file or directory at once, or are interrupted, leave nothing partial",
-  limits,
-  async (context) => {
-    const [one, other] = await Promise.all([filled(context, 2000), filled(context, 1500)]);
-    const dir = scratch(context);
-    const [snapshot, exported, dataDir] = [
-      join(dir, "backup.db"),
-      join(dir, "keys.jsonl"),
-      join(dir, "data"),
-    ];
+test("concurrent or interrupted commands leave no partial file or directory", limits, async (context) => {
+  const [one, other] = await Promise.all([filled(context, 2000), filled(context, 1500)]);
+  const dir = scratch(context);
+  const [snapshot, exported, dataDir] = [join(dir, "backup.db"), join(dir, "keys.jsonl"), join(dir, "data")];
 
-    await Promise.all([one, other].map(({ at }) => succeeds(["snapshot", "save", snapshot, ...at])));
-    assert.match(await succeeds(["snapshot", "status", snapshot]), /, (?:2000|1500), /);
-    await Promise.all([one, other].map(({ at }) => succeeds(["export", exported, ...at])));
-    assert.match(await succeeds(["import", "--file", exported, ...one.at]), /^verified: (?:2000|1500)$/m);
+  await Promise.all([one, other].map(({ at }) => succeeds(["snapshot", "save", snapshot, ...at])));
+  assert.match(await succeeds(["snapshot", "status", snapshot]), /, (?:2000|1500), /);
+  await Promise.all([one, other].map(({ at }) => succeeds(["export", exported, ...at])));
+  assert.match(await succeeds(["import", "--file", exported, ...one.at]), /^verified: (?:2000|1500)$/m);
 
-    const before = [readFileSync(snapshot), readFileSync(exported)];
-    for (const args of [
-      ["snapshot", "save", snapshot, ...one.at],
-      ["export", exported, ...one.at],
-      ["snapshot", "convert", snapshot, exported],
-      ["snapshot", "restore", snapshot, "--data-dir", dataDir],
-    ]) {
-      const { code, stdout, stderr } = await interruptedIn(dir, args);
-      assert.deepEqual([code, stdout], [130, ""], args.join(" "));
-      assert.match(stderr, /nothing was (?:saved|written)/);
-      assert.deepEqual(readdirSync(dir), ["backup.db", "keys.jsonl"]);
-      assert.deepEqual([readFileSync(snapshot), readFileSync(exported)], before);
-    }
+  const before = [readFileSync(snapshot), readFileSync(exported)];
+  for (const args of [
+    ["snapshot", "save", snapshot, ...one.at],
+    ["export", exported, ...one.at],
+    ["snapshot", "convert", snapshot, exported],
+    ["snapshot", "restore", snapshot, "--data-dir", dataDir],
+  ]) {
+    const { code, stdout, stderr } = await interruptedIn(dir, args);
+    assert.deepEqual([code, stdout], [130, ""], args.join(" "));
+    assert.match(stderr, /nothing was (?:saved|written)/);
+    assert.deepEqual(readdirSync(dir), ["backup.db", "keys.jsonl"]);
+    assert.deepEqual([readFileSync(snapshot), readFileSync(exported)], before);
+  }
 
-    const { flags, peer, client } = await onlyMember(scratch(context));
-    const restore = [
-      ...["snapshot", "restore", snapshot, "--data-dir", dataDir, "--name", "a"],
-      ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
-    ];
-    assert.equal((await runCommand([...restore, "-w", "table"])).code, 4);
-    const results = await Promise.all([runCommand(restore), runCommand(restore)]);
-    assert.deepEqual(new Set(results.map(({ code }) => code)), new Set([0, 1]));
-    assert.match(
-      results.map(({ stderr }) => stderr).join(""),
-      /another restore or rescue is writing|is not empty/,
-    );
-    assert.deepEqual(readdirSync(dataDir), ["state"]);
-    if (process.platform !== "win32") assert.equal(statSync(dataDir).mode & 0o777, 0o700);
-    await serveHere(context, [...flags, "--data-dir", dataDir]);
-    assert.match(
-      await succeeds(["get", "k", "--prefix", "--count-only", "--endpoints", client]),
-      /^(?:2000|1500)\n/,
-    );
-  },
-);
+  const { flags, peer, client } = await onlyMember(scratch(context));
+  const restore = [
+    ...["snapshot", "restore", snapshot, "--data-dir", dataDir, "--name", "a"],
+    ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
+  ];
+  assert.equal((await runCommand([...restore, "-w", "table"])).code, 4);
+  const results = await Promise.all([runCommand(restore), runCommand(restore)]);
+  assert.deepEqual(new Set(results.map(({ code }) => code)), new Set([0, 1]));
+  assert.match(
+    results.map(({ stderr }) => stderr).join(""),
+    /another restore or rescue is writing|is not empty/,
+  );
+  assert.deepEqual(readdirSync(dataDir), ["state"]);
+  if (process.platform !== "win32") assert.equal(statSync(dataDir).mode & 0o777, 0o700);
+  await serveHere(context, [...flags, "--data-dir", dataDir]);
+  assert.match(
+    await succeeds(["get", "k", "--prefix", "--count-only", "--endpoints", client]),
+    /^(?:2000|1500)\n/,
+  );
+});
 
 test(
   "an import that stops reports what it wrote, and continues when it is run again",
@@ -212,7 +201,7 @@ test(
 );
 
 test(
-  "a target that cannot be written is an error, a link stays a link, and old temporary files go",
+  "an unwritable target is an error, a symlink is preserved, and old temporary files are removed",
   withPipes,
   async (context) => {
     const { client, at } = await filled(context, 3);
@@ -324,7 +313,7 @@ test(
   },
 );
 
-test("a pipe on a low descriptor, as zsh makes them, survives the restarts of Node", withPipes, () => {
+test("a pipe on a low file descriptor, as zsh creates, survives Node's re-exec", withPipes, () => {
   const replacer = JSON.stringify(new URL("../../packages/cli/bin/replace-process.js", import.meta.url));
   const launcher = `import(${replacer}).then((own) => own.replaceProcess(process.execPath, process.argv.slice(1)))`;
   const script = 'echo "snapshot-count: many" | "$@" serve --config-file /dev/fd/3 3<&0 </dev/null';

@@ -1,6 +1,4 @@
-/**
- * `put`, `get`, `del` beside etcdctl.
- */
+/** Compares `put`, `get` and `del` with etcdctl. */
 
 import { after, before, describe, test } from "node:test";
 import { etcdIsAbsent } from "../support/debian-etcd.ts";

@@ -1,6 +1,4 @@
-/**
- * `lease` beside etcdctl.
- */
+/** Compares `lease` with etcdctl. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -8,14 +6,14 @@ import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 
-describe("lease does what etcdctl does", { skip: etcdIsAbsent }, () => {
+describe("lease matches etcdctl", { skip: etcdIsAbsent }, () => {
   let twins: Twins;
   before(async () => {
     twins = await startTwins();
   });
   after(() => twins.stop());
 
-  test("a lease's life in all formats", async () => {
+  test("a lease's lifecycle in all formats", async () => {
     await twins.compare([
       ["lease", "list"],
       ["lease", "list", "-w", "json"],
@@ -42,7 +40,7 @@ describe("lease does what etcdctl does", { skip: etcdIsAbsent }, () => {
     ]);
   });
 
-  test("leases that are not there, and arguments that make no sense", () =>
+  test("unknown leases and invalid arguments", () =>
     twins.compare([
       ["lease", "timetolive", "1234"],
       ["lease", "timetolive", "1234", "-w", "json"],
@@ -61,7 +59,7 @@ describe("lease does what etcdctl does", { skip: etcdIsAbsent }, () => {
       ["lease", "keep-alive", "zz"],
     ]));
 
-  test("keep-alive goes on until the lease ends", async () => {
+  test("keep-alive runs until the lease ends", async () => {
     const { endpoint } = twins.ours;
     const granted = await runCommand(["lease", "grant", "1", "--endpoints", endpoint]);
     const id = granted.stdout.split(" ")[1] ?? "";

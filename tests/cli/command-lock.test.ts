@@ -1,6 +1,4 @@
-/**
- * `lock` and `elect` beside etcdctl: one queue for both, the same output, the same ends.
- */
+/** Compares `lock` and `elect` with etcdctl: a shared queue, the same output and the same exit codes. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -15,7 +13,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
   after(() => etcd.stop());
   const at = (): string[] => ["--endpoints", etcd.endpoint];
 
-  test("a lock is held until the interrupt, and given back", async () => {
+  test("a lock is held until an interrupt, then released", async () => {
     const running = startCommand(["lock", "one", ...at()]);
     await running.printed((text) => /^one\/[0-9a-f]+\n\n$/.test(text));
     running.interrupt();
@@ -33,7 +31,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
     assert.equal(/"fencing_token":(\d+)\}\n$/.exec(stdout)?.[1], revision);
   });
 
-  test("a command runs under the lock; its failure is told", async () => {
+  test("a command runs under the lock, and its failure is reported", async () => {
     const script = 'echo "$ETCD_LOCK_KEY $((ETCD_LOCK_REV - QUORATE_FENCING_TOKEN))"; exit 7';
     const { stdout, stderr, code } = await runCommand(["lock", "three", ...at(), "--", "sh", "-c", script]);
     assert.match(stdout, /^three\/[0-9a-f]+ 0\n$/);
@@ -41,7 +39,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
     assert.equal(code, 1);
   });
 
-  test("etcdctl and we wait in one queue", async () => {
+  test("etcdctl and quorate wait in the same queue", async () => {
     const holder = startCommand(["lock", "four", ...at()]);
     await holder.printed((text) => text.endsWith("\n\n"));
     const theirs = runEtcdctl(etcd.endpoint, ["lock", "four", "--", "echo", "theirs"]);
@@ -49,7 +47,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
     void theirs.then(() => {
       isOver = true;
     });
-    // Their key is there: they wait.
+    // etcdctl is waiting once its key exists.
     for (let keys = ""; keys.trim() !== "2"; ) {
       keys = (await runCommand(["get", "four/", "--prefix", "--count-only", ...at()])).stdout;
     }
@@ -58,7 +56,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
     assert.equal((await theirs).stdout, "theirs\n");
   });
 
-  test("an interrupt while waiting gives the place up", async () => {
+  test("an interrupted waiter leaves the queue", async () => {
     const holder = startCommand(["lock", "five", ...at()]);
     await holder.printed((text) => text.endsWith("\n\n"));
     const waiter = startCommand(["lock", "five", ...at()]);
@@ -92,7 +90,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
   });
 });
 
-test("arguments that make no sense", async () => {
+test("lock and elect reject invalid arguments", async () => {
   const cases: readonly (readonly [string[], RegExp])[] = [
     [["lock"], /^Error: lock takes a lock name/],
     [["elect"], /^Error: elect takes one election name/],

@@ -1,4 +1,4 @@
-/** `member add`, `replace`, `promote`, `update` and `remove`, with the commands that they print run as a shell reads them. */
+/** `member add`, `replace`, `promote`, `update` and `remove`. The commands that they print are run too. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -32,7 +32,7 @@ function printedCommand(
 
 type Joined = { readonly server: Server; readonly shell: Shell; readonly flags: readonly string[] };
 
-/** Starts a member by the printed command, with the flags that its introduction asks for. */
+/** Starts a member with the printed command, plus the flags that the message calls for. */
 async function joinBy(
   context: TestContext,
   hint: string,
@@ -54,7 +54,7 @@ function idIn(added: string): string {
 }
 
 describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash is not installed" }, () => {
-  test("the command of member add joins a cluster whose token no member knows any more", async (context) => {
+  test("the command that member add prints works even if no member knows the cluster token", async (context) => {
     const { flags, client } = await onlyMember(scratch(context));
     const more = [...flags, "--max-learners", "2"];
     await (await serveHere(context, [...more, "--initial-cluster-token", "shop"])).stop();
@@ -107,7 +107,7 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
   });
 
   for (const kind of ["a CA", "--peer-auto-tls"]) {
-    test(`the command of member add joins members that use TLS with ${kind}`, async (context) => {
+    test(`the command that member add prints joins a TLS cluster with ${kind}`, async (context) => {
       const dir = scratch(context);
       const authority = new TestAuthority("members");
       const { cert, key } = authority.issue({ commonName: "member", addresses: ["127.0.0.1"] });
@@ -133,7 +133,7 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
       ]);
       const shell = new Shell(client);
       await shell.ok("put k v");
-      // The scheme that was typed does not count.
+      // The given URL scheme is ignored.
       const { stderr } = await shell.run(`member add b --peer-urls ${await freeUrl()}`);
       const joined = await joinBy(context, stderr, isAuto ? {} : files, isAuto ? tls : []);
       assert.equal(await joined.shell.ok("get k"), "k\nv\n");
@@ -160,7 +160,7 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
     assert.match(await shell.ok("member list"), new RegExp(`, unstarted, , ${odd.peerUrl},`));
   });
 
-  test("member replace removes nobody unless a new member takes the place", async (context) => {
+  test("member replace removes a member only once its replacement has joined", async (context) => {
     const { members, shell } = await startCluster(["a", "b", "c"]);
     const [a, b, c] = members;
     const before = await shell.ok("member list");
@@ -178,7 +178,7 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
       assert.equal((await shell.fails(`member replace ${args}`, message)).stdout, "");
     assert.equal(await shell.ok("member list"), before);
 
-    // Added as a voter and never started: it has no vote to give.
+    // Added as a voter but never started, so it cannot vote.
     const absent = idIn((await shell.eventually(`member add d --peer-urls ${url}`, /added/)).stdout);
     const early = await shell.fails(`member replace c d --peer-urls ${url}`, /was not removed/);
     assert.deepEqual(printedCommand(early.stderr, "member remove"), ["member", "remove", c.id]);
@@ -193,7 +193,7 @@ describe("membership", { timeout: 120_000, skip: !isInstalled("bash") && "bash i
     assert.equal((await abandoned.result).code, 1);
     assert.equal(await shell.ok("member list"), before);
 
-    // Its only endpoint is the member that goes.
+    // Its only endpoint is the member being removed.
     let hint = "";
     const first = c.shell.start(line);
     await first.reported((text) => {

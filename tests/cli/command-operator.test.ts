@@ -1,4 +1,4 @@
-/** Safe ways out, as an operator types them, on a cluster of processes: isolate, reinstate, step-down, replace. */
+/** Operator commands on a cluster of processes: isolate, reinstate, step-down and replace. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { type QuorateProcess, quorate } from "../support/serve-process.ts";
 
 let cluster: ProcessCluster;
 before(async () => {
-  // Leadership is to move when a test says so, not when the machine is busy.
+  // Prevents spurious elections on a busy machine.
   cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
 });
 closeLater(() => cluster.stop());
@@ -23,7 +23,7 @@ const ask = (...args: string[]): ReturnType<typeof runCommand> =>
 
 type Node = { readonly id: string; readonly name: string; readonly status: string; readonly role: string };
 
-/** As a member that knows a leader has them. */
+/** The nodes, according to a member that has a leader. */
 async function nodes(): Promise<readonly Node[]> {
   for (;;) {
     for (const { clientUrl } of cluster.members) {
@@ -42,7 +42,7 @@ async function byRole(role: string): Promise<readonly ServerProcess[]> {
 }
 
 describe("member isolate", () => {
-  test("shows everywhere, is refused for a second one, outlives the process, and is ended by reinstate", async () => {
+  test("is visible everywhere, rejects a second member, survives a restart, and is undone by reinstate", async () => {
     const [target, other] = (await byRole("follower")) as [ServerProcess, ServerProcess];
     const done = await ask("member", "isolate", target.name);
     assert.equal(done.stderr, "");
@@ -84,11 +84,11 @@ describe("member isolate", () => {
 });
 
 describe("step-down", () => {
-  test("tells what it would do, hands over, and names every reason why not", async () => {
+  test("previews and transfers leadership, and lists every reason when it cannot", async () => {
     let to = cluster.members[0] as ServerProcess;
     let silent = to;
     await until(async () => {
-      // Members that are busy may have elected another one since.
+      // On a busy machine the leader may have changed since.
       const [lead] = await byRole("leader");
       const [first, second] = await byRole("follower");
       if (lead === undefined || first === undefined || second === undefined) return false;
@@ -102,7 +102,7 @@ describe("step-down", () => {
     assert.match(done.stdout, new RegExp(`^${to.name} \\([0-9a-f]+\\) is now the leader\n$`), done.stderr);
     await cluster.signal(silent, "SIGSTOP");
     try {
-      // Before that is seen it would be tried.
+      // Until the failure is detected, the transfer would be attempted.
       await until(async () => (await ask("step-down", "--dry-run")).code === 8);
       const refused = await ask("step-down");
       const expected =
@@ -118,11 +118,11 @@ describe("step-down", () => {
 });
 
 describe("member replace", () => {
-  test("under load fails no request, may be broken off and given again, and runs as it says", async (context) => {
+  test("fails no request under load, resumes after an interrupt, and reports its steps", async (context) => {
     await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
     const stopWriting = keepWriting(client, 8);
     context.after(stopWriting);
-    // Who leads has the most to hand over.
+    // Replacing the leader is the hardest case.
     const [old] = (await byRole("leader")) as [ServerProcess];
     const [peerPort, clientPort] = await freePorts(2);
     const peerUrl = `http://127.0.0.1:${peerPort}`;
@@ -140,7 +140,7 @@ describe("member replace", () => {
       /^1\/4 m4 was added as a learner.*\n2\/4 waiting for m4 to be started/,
     );
     assert.match(first.stderr.at(-1) ?? "", /run the same command again to resume/);
-    // Nothing is begun for a learner that is not ready: it might become so before the clients were sent away.
+    // A learner that is not ready is rejected up front: it might become ready before the clients are drained.
     const learner = (await nodes()).find(({ role }) => role === "learner");
     const early = await fetch(`${old.clientUrl}/nodes/${old.name}/replace`, {
       method: "POST",
@@ -164,7 +164,7 @@ describe("member replace", () => {
     assert.equal(code, 0, second.stderr.join("\n"));
     assert.match(second.stdout.join("\n"), new RegExp(`^Member m4 \\(.*\\) has replaced ${old.name} `));
     await started.line(/ready to serve client requests/);
-    // The old one ends by itself; clients go on with the others.
+    // The old member exits by itself, and clients continue with the others.
     await until(async () => old.child === null);
     const again = await runCommand(replacing(clientUrl));
     assert.deepEqual(

@@ -1,6 +1,4 @@
-/**
- * What needs no server: flags, help, texts, tables, the progress bar, snapshots of Quorate.
- */
+/** Tests that need no server: flags, help, formatting, tables, the progress bar and Quorate's snapshots. */
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -49,7 +47,7 @@ test("durations are read and written as Go does", () => {
   for (const [ns, expected] of written) assert.equal(formatDuration(ns), expected);
 });
 
-test("sizes and quotes are Go's", () => {
+test("sizes and quoted strings are formatted as in Go", () => {
   const sizes = [0, 9, 10, 999, 1000, 24_576, 29_100, 999_999, 1_340_000, 2_000_000_000].map(byteSize);
   assert.deepEqual(sizes, [
     "0 B",
@@ -67,7 +65,7 @@ test("sizes and quotes are Go's", () => {
   assert.equal(quote(Uint8Array.of(0x61, 0xff, 0xc3, 0x28)), '"a\\xff\\xc3("');
 });
 
-test("the end of a prefix", () => {
+test("the range end of a prefix is computed", () => {
   assert.deepEqual(prefixEnd(Uint8Array.of(0x61, 0x62)), Uint8Array.of(0x61, 0x63));
   assert.deepEqual(prefixEnd(Uint8Array.of(0x61, 0xff)), Uint8Array.of(0x62));
   assert.deepEqual(prefixEnd(Uint8Array.of(0xff, 0xff)), Uint8Array.of(0));
@@ -110,7 +108,7 @@ test("flags come from the environment under both names", () => {
   assert.throws(() => flagFromEnvironment("debug", env), /ETCDCTL_DEBUG=perhaps: expected true or false/);
 });
 
-test("the command line wins over the environment, behind the command and in front of it", async () => {
+test("a flag overrides the environment, before or after the command", async () => {
   const env = { ETCDCTL_WRITE_OUT: "bogus-env" };
   const cases: readonly (readonly [string[], string])[] = [
     [["get", "k"], "bogus-env"],
@@ -126,7 +124,7 @@ test("the command line wins over the environment, behind the command and in fron
   }
 });
 
-test("mistakes are told on one line, with the remedy", async () => {
+test("usage errors are reported on one line, with a remedy", async () => {
   const cases: readonly (readonly [string[], string, number])[] = [
     [["get", "--bogus"], "unknown flag: --bogus; see 'quorate get --help'", 1],
     [
@@ -166,7 +164,7 @@ test("mistakes are told on one line, with the remedy", async () => {
   }
 });
 
-test("nobody at the endpoint is told with the address and the remedy", async () => {
+test("an unreachable endpoint is reported with its address and a remedy", async () => {
   const { stderr, code } = await runCommand([
     "get",
     "k",
@@ -179,7 +177,7 @@ test("nobody at the endpoint is told with the address and the remedy", async () 
   assert.match(stderr, /^Error: .*127\.0\.0\.1:1.*ECONNREFUSED.*; check the address.*\n$/);
 });
 
-test("every command's help has an example and the flags of the connection", async () => {
+test("every command's help has an example and the connection flags", async () => {
   const groups: Readonly<Record<string, readonly string[]>> = {
     lease: ["grant", "revoke", "timetolive", "list", "keep-alive"],
     member: ["add", "remove", "update", "list", "promote"],
@@ -200,13 +198,13 @@ test("every command's help has an example and the flags of the connection", asyn
   }
 });
 
-test("a password is asked for without an echo, and its absence is told", async () => {
+test("the password prompt does not echo, and a missing password is reported", async () => {
   const { stderr, code } = await runCommand(["get", "k", "--user", "root"], { stdin: "" });
   assert.equal(code, 128);
   assert.equal(stderr, "Error: --user has no password; give --user name:password or --password\n");
 });
 
-test("a progress bar is drawn on a terminal only, and in colour only if that is wanted", () => {
+test("the progress bar is drawn only on a terminal, and in colour only if enabled", () => {
   const draw = (isTTY: boolean, env: Readonly<Record<string, string>>): string => {
     let drawn = "";
     const stderr = new Writable({
@@ -239,7 +237,7 @@ test("a progress bar is drawn on a terminal only, and in colour only if that is 
   );
 });
 
-test("a snapshot of Quorate is checked and counted", async () => {
+test("a Quorate snapshot is verified, and its keys are counted", async () => {
   const folder = await mkdtemp(join(tmpdir(), "quorate-snapshot-"));
   try {
     const store = new Store({ backend: new MemoryBackend() });

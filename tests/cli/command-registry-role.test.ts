@@ -18,7 +18,7 @@ import { runCommand, startCommand } from "../support/run-client-command.ts";
 /** Ignores SIGTERM, as do its child and its child in another process group. Prints the three process IDs. */
 const stubborn = ["bash", "-c", 'trap "" TERM; sleep 300 & a=$!; set -m; sleep 300 & echo $$ $a $!; wait'];
 
-/** Those of the processes in a line of IDs that run. */
+/** Returns the IDs in the line whose processes are still running. */
 function running(line: string): readonly string[] {
   const { stdout } = spawnSync("ps", ["-o", "stat=,pid=", "-p", line.trim().replaceAll(" ", ",")], {
     encoding: "utf8",
@@ -94,7 +94,7 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
         });
         context.after(() => child.kill("SIGKILL"));
         const [pids] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
-        // It has told the watchdog about the command once it waits for events again.
+        // It has registered the command with the watchdog once it waits for events again.
         await until(() => /^[SI]/.test(running(`${child.pid}`).join().trim()));
         child.kill(signal);
         await takeRole(service);
@@ -106,7 +106,7 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
 
   describe("under a lock", { concurrency: 3 }, () => {
     const lock = (name: string, at = endpoint): string[] => ["lock", name, "--ttl", "4", "--endpoints", at];
-    /** Returns those of the processes that run when the next holder has the lock. */
+    /** Returns the processes that are still running when the next holder gets the lock. */
     const runningAtHandover = async (name: string, pids: string): Promise<readonly string[]> => {
       const next = startCommand(lock(name));
       await next.printed((text) => text.endsWith("\n"));
@@ -175,9 +175,9 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
     }
   });
 
-  // Apart from the tests above, whose short TTLs suffer from a busy event loop.
+  // Separate from the tests above, whose short TTLs suffer from a busy event loop.
   describe("with a long TTL", { concurrency: true }, () => {
-    test("does not start beside another with the same ID, but after it", async () => {
+    test("starts only after another with the same ID has stopped", async () => {
       const words = [
         ...primary("twins", "same", endpoint, "1m"),
         "--",

@@ -38,7 +38,7 @@ async function printed(result: Promise<CommandResult>): Promise<string> {
   return stdout;
 }
 
-/** An instance that answers HTTP with a text; its port. */
+/** Starts an HTTP instance that responds with a text, and returns its port. */
 async function answering(body: string, status = 200): Promise<string> {
   const server = createServer((_request, response) => response.writeHead(status).end(body));
   server.listen(0, "127.0.0.1");
@@ -100,7 +100,7 @@ describe("the registry of one member", () => {
     assert.match(nothing.stderr, /^default has no services/);
   });
 
-  test("scripts find everything in JSON, whether it is there or not", async () => {
+  test("JSON output has every field, including empty ones", async () => {
     await printed(call("register", "db", "--id", "db-1", "--address", "10.0.0.2", "-n", "json"));
     const list = JSON.parse(await printed(call("list", "db", "-n", "json", "-w", "json"))) as {
       readonly instances: readonly Record<string, unknown>[];
@@ -129,7 +129,7 @@ describe("the registry of one member", () => {
     });
   });
 
-  test("a drain names who has not confirmed it, and ends when all have", async () => {
+  test("a drain lists unconfirmed watchers, and completes when all have confirmed", async () => {
     await printed(call("register", "api", "--id", "api-1", "--address", "10.0.0.3"));
     await using client = createClient({ endpoints: [endpoint] });
     const { stream } = await client.rpcDuplex(registryService.methods.follow, { requiresLeader: false });
@@ -154,7 +154,7 @@ describe("the registry of one member", () => {
     assert.equal((await call("drain", "api-2")).code, 1);
   });
 
-  test("an instance is kept, comes back when it was lost, and leaves in order", async () => {
+  test("an instance is kept alive, re-registers after a loss, and deregisters gracefully", async () => {
     const port = await answering("");
     const flags = ["--id", "kept-1", "--address", "127.0.0.1", "--port", port, "--checks", "ttl=300ms"];
     const kept = startCommand(["registry", "register", "kept", "--keep", ...flags, "--endpoints", endpoint]);
@@ -214,7 +214,7 @@ describe("the registry of one member", () => {
     assert.deepEqual(changes, ["present", "changed", "changed", "removed"]);
   });
 
-  test("verify asks the instances, and repair puts right what can be", async () => {
+  test("verify probes the instances, and repair fixes what it can", async () => {
     const here = ["--address", "127.0.0.1", "-n", "asked"];
     const register = async (id: string, port: string, ...more: string[]): Promise<void> => {
       await printed(call("register", "pay", "--id", id, "--port", port, ...here, ...more));
@@ -270,7 +270,7 @@ describe("the registry of one member", () => {
     assert.partialDeepStrictEqual(left, { services: [{ name: "pay", instances: 2 }] });
   });
 
-  test("a namespace is consistent or always available, and there verify knows who is primary", async () => {
+  test("a namespace can be CP or AP, and verify identifies the primary in a CP one", async () => {
     assert.match(await printed(call("namespace", "core", "--mode", "cp")), /^core is consistent: /);
     const register = async (id: string, ...more: string[]): Promise<CommandResult> => {
       const port = await answering(`{"id":"${id}","role":"primary"}`);
@@ -303,7 +303,7 @@ describe("the registry of one member", () => {
     assert.match(await printed(call("namespace")), /^NAMESPACE.*\n(?:.*\n)*core +cp +1 /);
   });
 
-  test("what cannot be is refused before anything is sent", async () => {
+  test("invalid arguments are rejected before anything is sent", async () => {
     const cases: readonly (readonly [string, number, RegExp])[] = [
       ["register", 128, /needs the name of a service/],
       ["register web --port 70000", 4, /--port 70000: give a port from 1 to 65535/],
@@ -326,7 +326,7 @@ describe("the registry of one member", () => {
   });
 });
 
-test("members that are cut off from each other are compared from outside, and agree when they are not", async () => {
+test("registry diff shows differences between partitioned members, and none after healing", async () => {
   const settings = await clusterSettings(["a", "b"]);
   const proxies = await Promise.all(
     settings.map(async ({ listenPeerUrls: [url = ""] }) => {
@@ -367,7 +367,7 @@ test("members that are cut off from each other are compared from outside, and ag
   assert.match(await printed(at(b)("list", "web")), /\nhere .*\nthere /);
 });
 
-test("an etcd says that it has no registry", { skip: etcdIsAbsent }, async () => {
+test("registry commands report that etcd has no registry", { skip: etcdIsAbsent }, async () => {
   const etcd = await startEtcd();
   after(() => etcd.stop());
   const { stderr, code } = await at(etcd.endpoint)("list");

@@ -1,6 +1,4 @@
-/**
- * Two of three members are gone for ever: the way from the survivor's messages to a cluster that takes writes again.
- */
+/** Two of three members are permanently lost. Following the survivor's messages leads to a writable cluster. */
 
 import assert from "node:assert/strict";
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -35,7 +33,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   const lease = /lease (\S+) granted/.exec((await call("lease", "grant", "300")).stdout)?.[1] ?? "";
   assert.equal((await call("put", "keep", "me")).stdout, "OK\n");
   assert.equal((await call("put", "leased", "too", `--lease=${lease}`)).stdout, "OK\n");
-  // All have it, whoever survives.
+  // Every member has the write, whichever survives.
   assert.equal((await call("get", "leased", "--print-value-only")).stdout, "too\n");
 
   for (const lost of old.slice(1)) lost.child.kill("SIGKILL");
@@ -79,7 +77,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   const again = await rescue("--new-data-dir", newDir, "--yes");
   assert.match(again.stderr, /is not empty/);
 
-  // As the message says: started as before, with the new directory and token.
+  // Follows the message: the same flags, with the new directory and token.
   const token = ["--initial-cluster-token", "second"];
   const first = start("a", "--initial-cluster", cluster, "--data-dir", newDir, ...token);
   await first.line(ready);
@@ -87,7 +85,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   assert.match((await call("lease", "timetolive", lease)).stdout, /granted with TTL\(300s\)/);
   assert.equal((await call("put", "new", "one")).stdout, "OK\n");
 
-  // While it lives, the same is not done from another survivor without a word.
+  // While the new cluster runs, a rescue from another survivor must not succeed silently.
   const other = await runCommand([
     "member",
     "rescue",
@@ -145,7 +143,7 @@ class Trio {
     return [trio, members];
   }
 
-  /** `dir`: its data. `moved`: at other ports, as when another has its own now. */
+  /** `dir`: its data directory. `moved`: use other ports, as if its own were taken. */
   start(name: string, dir: string, ...more: string[]): QuorateProcess {
     const peers = names.map((each) => `${each}=${this.peer(each)}`).join(",");
     const flags = [
@@ -156,14 +154,14 @@ class Trio {
     return quorate(this.context, ["serve", ...flags, ...more]);
   }
 
-  /** Starts an old member on a machine whose ports its successor has. */
+  /** Starts an old member whose ports its successor has taken. */
   startElsewhere(name: string, dir: string): QuorateProcess {
     const [client, peer] = [this.url(6), this.url(7)];
     const places = ["--listen-client-urls", client, "--listen-peer-urls", peer];
     return this.start(name, dir, ...places);
   }
 
-  /** Adds a member to the cluster that `a` leads, and starts it with an empty directory. */
+  /** Adds a member through the leader `a`, and starts it with an empty directory. */
   async grow(name: string, ...more: string[]): Promise<QuorateProcess> {
     const added = await this.call("a", "member", "add", name, "--peer-urls", this.peer(name));
     const cluster = /ETCD_INITIAL_CLUSTER="(.*)"/.exec(added)?.[1] ?? "";
@@ -212,7 +210,7 @@ async function end(members: readonly QuorateProcess[]): Promise<void> {
 
 const outOfCluster = /"event":"removed"/;
 
-test("two disks of three are lost: three members serve again, and the lost ones are refused when they return", {
+test("after two of three disks are lost, three members serve again and reject the old ones", {
   skip: onlyInDrills("the page on operations does the same"),
 }, async (context) => {
   const [trio, members] = await Trio.started(context);
@@ -253,7 +251,7 @@ test("two disks of three are lost: three members serve again, and the lost ones 
   await trio.call("c", "put", "still", "there");
 });
 
-test("of several survivors the most recent is taken; damaged and foreign ones are named", async (context) => {
+test("rescue picks the most recent survivor, and reports damaged and foreign ones", async (context) => {
   const [trio, members] = await Trio.started(context);
   const [, , third] = members;
   assert.ok(third !== undefined);
@@ -276,7 +274,7 @@ test("of several survivors the most recent is taken; damaged and foreign ones ar
   assert.deepEqual(readdirSync(trio.path("c/log")), before);
 });
 
-test("--force-new-cluster begins anew in place, once, and keeps the others out", async (context) => {
+test("--force-new-cluster bootstraps in place only once, and rejects the old members", async (context) => {
   const [trio, members] = await Trio.started(context);
   const [first, second, third] = members as [QuorateProcess, QuorateProcess, QuorateProcess];
   await end([first]);
@@ -308,7 +306,7 @@ test("--force-new-cluster begins anew in place, once, and keeps the others out",
   await end([grown, forced]);
 });
 
-test("a directory without a member, and flags that make no sense, are refused before anything is made", async (context) => {
+test("rescue rejects a directory without member data, and invalid flags, before writing", async (context) => {
   const dir = scratch(context);
   const cases: readonly (readonly [readonly string[], number, RegExp])[] = [
     [[], 128, /needs --data-dir/],

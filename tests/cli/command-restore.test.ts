@@ -39,7 +39,7 @@ const backups = mkdtempSync(join(tmpdir(), "quorate-backup-"));
 after(() => rmSync(backups, { recursive: true, force: true }));
 let backup: Promise<string> | null = null;
 
-/** A snapshot of a member that ran alone, with some history. All tests have the same. */
+/** A snapshot of a single member with some history, shared by all tests. */
 function savedSnapshot(context: TestContext): Promise<string> {
   backup ??= saveSnapshot(context);
   return backup;
@@ -63,14 +63,14 @@ async function saveSnapshot(context: TestContext): Promise<string> {
 
 const names = ["a", "b", "c"];
 
-test("one file restored for three members gives a cluster that goes on from it", async (context) => {
+test("three members restored from one snapshot form a cluster with its data", async (context) => {
   const dir = scratch(context);
   const file = await savedSnapshot(context);
   const ports = await freePorts(6);
   const peerOf = (at: number): string => `http://127.0.0.1:${ports[at + 3]}`;
   const cluster = names.map((name, at) => `${name}=${peerOf(at)}`).join(",");
   const dataDirOf = (name: string): string => join(dir, `restored-${name}`);
-  // As etcd's guide has it: what the restore was told need not be told again.
+  // As in etcd's guide, the restore's flags need not be repeated at startup.
   const start = (name: string, at: number): Promise<Server> => {
     const client = `http://127.0.0.1:${ports[at]}`;
     return serveHere(context, [
@@ -129,7 +129,7 @@ test("a member's own backup is restored as any other snapshot", async (context) 
   assert.equal(await caller(client)("get", "k", "--print-value-only"), "v\n");
 });
 
-test("encrypted values are restored as they are: the key is needed there, too, and etcd does not get them", async (context) => {
+test("restored values stay encrypted, need the key, and are not converted for etcd", async (context) => {
   const dir = scratch(context);
   const { flags, client, peer } = await onlyMember(dir);
   const keys = join(dir, "keys");
@@ -156,7 +156,7 @@ test("encrypted values are restored as they are: the key is needed there, too, a
   assert.equal(await call("get", "/secrets/a", "--print-value-only"), "nobody may know\n");
 });
 
-test("revisions are left out and history is forgotten if that is asked for", async (context) => {
+test("restore can bump the revision and mark the history as compacted", async (context) => {
   const dir = scratch(context);
   const file = await savedSnapshot(context);
   const { flags, client, peer } = await onlyMember(dir);
@@ -176,7 +176,7 @@ test("revisions are left out and history is forgotten if that is asked for", asy
   assert.match(await call("put", "k", "four", "-w", "json"), /"revision":1008,/);
 });
 
-test("what is damaged, in use or not wanted is refused, and nothing is made", async (context) => {
+test("restore rejects a damaged file, a directory in use and invalid flags, and creates nothing", async (context) => {
   const dir = scratch(context);
   const file = await savedSnapshot(context);
   const target = join(dir, "r");
@@ -196,7 +196,7 @@ test("what is damaged, in use or not wanted is refused, and nothing is made", as
     );
     assert.equal(existsSync(join(target, "state")), false);
   }
-  // Its own checksums are looked at in any case.
+  // The internal checksums are always verified.
   const copy = Buffer.from(bytes);
   copy[200] = (copy[200] ?? 0) ^ 1;
   writeFileSync(damaged, copy);
@@ -212,7 +212,7 @@ test("what is damaged, in use or not wanted is refused, and nothing is made", as
   assert.match((await restore(file)).stderr, /r is not empty/);
   assert.deepEqual(readdirSync(target), ["precious"]);
 
-  // What was broken off does not start, and can be done again.
+  // A member does not start from an interrupted restore, which can be repeated.
   const broken = join(dir, "broken");
   mkdirSync(join(broken, "draft", "state"), { recursive: true });
   const { flags } = await onlyMember(dir);
@@ -222,13 +222,13 @@ test("what is damaged, in use or not wanted is refused, and nothing is made", as
   assert.equal(again.code, 0, again.stderr);
 });
 
-/** An answer without what tells one cluster from another. */
+/** A response without its cluster-specific fields. */
 function plain(json: string): unknown {
   const { header, ...rest } = JSON.parse(json) as { header: { revision: number } };
   return { revision: header.revision, ...rest };
 }
 
-test("a snapshot of etcd goes on as a cluster of Quorate, with all that it has", {
+test("an etcd snapshot is restored as a Quorate cluster with all its data", {
   skip: etcdIsAbsent,
 }, async (context) => {
   const dir = scratch(context);
@@ -309,7 +309,7 @@ test("a snapshot of etcd goes on as a cluster of Quorate, with all that it has",
   };
   assert.equal(await watch(ours), await watch(etcd.endpoint));
 
-  // Users log in with the passwords that they had, and may what they might.
+  // Users keep their passwords and permissions.
   const ann = ["--user", "ann:pass"];
   assert.match((await runEtcdctl(ours, ["get", "k1", ...ann])).stdout, /^k1\n/);
   assert.match((await runEtcdctl(ours, ["put", "k1", "no", ...ann])).stderr, /permission denied/);
@@ -317,7 +317,7 @@ test("a snapshot of etcd goes on as a cluster of Quorate, with all that it has",
   assert.match((await runEtcdctl(ours, ["get", "k1"])).stderr, /user name is empty|permission|auth/);
   assert.match((await runEtcdctl(ours, ["lease", "revoke", leases[0] ?? "", ...root])).stdout, /revoked/);
 
-  // And back: a third etcd begins from what the member has now.
+  // The reverse direction: a third etcd starts from the member's current data.
   const back = join(dir, "back.db");
   const ownFile = join(dir, "own.db");
   assert.equal((await runCommand(["snapshot", "save", ownFile, "--endpoints", ours, ...root])).code, 0);

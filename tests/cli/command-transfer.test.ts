@@ -61,14 +61,14 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
     assert.deepEqual([again.report["written"], again.report["unchanged"]], [0, 303]);
   });
 
-  test("what was broken off is completed", async () => {
+  test("an interrupted import is completed by the next run", async () => {
     await runEtcdctl(target.endpoint, ["del", "k/1", "k/2"]);
     const { report } = await importing("--from", source.endpoint);
     assert.equal(report["written"], 111);
     assert.equal(await contents(target), await contents(source));
   });
 
-  test("a key that is there with another value is a conflict, and the choice is the user's", async () => {
+  test("an existing key with a different value is a conflict that the user resolves", async () => {
     await runEtcdctl(target.endpoint, ["put", "k/7", "mine"]);
     const refused = await importing("--from", source.endpoint);
     assert.equal(refused.code, 1);
@@ -82,7 +82,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
     assert.deepEqual([won.code, won.report["written"], won.report["different"]], [0, 1, 0]);
   });
 
-  test("leases keep their IDs and times, or are dropped, or their keys left out", async () => {
+  test("leases keep their IDs and TTLs, or are dropped with or without their keys", async () => {
     const granted = await runEtcdctl(source.endpoint, ["lease", "grant", "500"]);
     const id = granted.stdout.split(" ")[1] ?? "";
     await runEtcdctl(source.endpoint, ["put", "leased", "x", "--lease", id]);
@@ -98,7 +98,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
     assert.equal(stdout.includes('"lease"'), false);
   });
 
-  test("a file holds everything, at one revision, and brings it back", async () => {
+  test("an export file has all data at one revision, and an import restores it", async () => {
     const path = join(folder, "all.jsonl");
     const exported = await runCommand(["export", path, "--endpoints", source.endpoint]);
     assert.equal(exported.code, 0, exported.stderr);
@@ -112,7 +112,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
     assert.equal(await contents(target), await contents(source));
   });
 
-  test("an export through a pipe, of a prefix", async () => {
+  test("a prefix is exported through a pipe", async () => {
     const { stdout } = await runCommand(["export", "-", "--prefix", "k/1", "--endpoints", source.endpoint]);
     await runEtcdctl(target.endpoint, ["del", "", "--from-key"]);
     const args = ["import", "--file", "-", "--endpoints", target.endpoint];
@@ -129,7 +129,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
     assert.equal(count, "111\n");
   });
 
-  test("a file that is cut short or changed is refused before anything is written", async () => {
+  test("a truncated or modified file is rejected before anything is written", async () => {
     const path = join(folder, "all.jsonl");
     const text = await readFile(path, "utf8");
     const broken = join(folder, "broken.jsonl");
@@ -161,7 +161,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
   });
 });
 
-test("flags that make no sense", async () => {
+test("import and export reject invalid flags", async () => {
   for (const args of [[], ["--from", "a:1", "--file", "b"]]) {
     const { stderr, code } = await runCommand(["import", ...args]);
     assert.equal(code, 128);

@@ -1,6 +1,4 @@
-/**
- * `txn`: its script's grammar, and its results beside etcdctl's.
- */
+/** `txn`: its script grammar, and its results compared with etcdctl's. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -14,7 +12,7 @@ import { startTwins, type Twins } from "./command-comparison.ts";
 
 const txn = (stdin: string, ...args: string[]) => ({ args: ["txn", ...args], stdin });
 
-describe("txn does what etcdctl does", { skip: etcdIsAbsent }, () => {
+describe("txn matches etcdctl", { skip: etcdIsAbsent }, () => {
   let twins: Twins;
   before(async () => {
     twins = await startTwins();
@@ -55,7 +53,7 @@ describe("txn does what etcdctl does", { skip: etcdIsAbsent }, () => {
       txn("\n\n\n", "-w", "json"),
     ]));
 
-  test("what is refused", () =>
+  test("rejected scripts", () =>
     twins.compare([
       txn('value("foo" = "x"\n\n\n\n'),
       txn('colour("foo") = "x"\n\n\n\n'),
@@ -103,7 +101,7 @@ test("requests take the flags of their commands", () => {
   assert.equal(Buffer.from(request.value.rangeEnd).toString(), "l");
 });
 
-test("every byte string survives quoting and reading", () => {
+test("every byte string round-trips through quoting and parsing", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       const quoted = Buffer.from(quote(bytes)).toString("latin1");
@@ -115,7 +113,7 @@ test("every byte string survives quoting and reading", () => {
   );
 });
 
-test("words", () => {
+test("a line is split into tokens, and invalid quoting is rejected", () => {
   assert.deepEqual(splitTokens(`put  "a b"\t'c "d' e=f`), ["put", "a b", 'c "d', "e=f"]);
   assert.throws(() => splitTokens('put "a'), /is not closed/);
   assert.throws(() => splitTokens('put "a"b'), /space is missing after "a"/);

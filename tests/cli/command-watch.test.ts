@@ -1,6 +1,4 @@
-/**
- * `watch` beside etcdctl, over a restart of the server, and from standard input.
- */
+/** `watch`: compared with etcdctl, across a server restart, and in interactive mode. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -8,10 +6,10 @@ import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 
-/** Ends a watch behind the first event that is printed. */
+/** Stops a watch after the first printed event. */
 const stop = ["--", "false"];
 
-describe("watch does what etcdctl does", { skip: etcdIsAbsent }, () => {
+describe("watch matches etcdctl", { skip: etcdIsAbsent }, () => {
   let twins: Twins;
   before(async () => {
     twins = await startTwins();
@@ -51,7 +49,7 @@ describe("watch does what etcdctl does", { skip: etcdIsAbsent }, () => {
       ["watch", "--rev=2", "w1", "--", "sh", "-c", '[ "$ETCD_WATCH_EVENT_TYPE" = \'"PUT"\' ]'],
     ]));
 
-  test("what is refused", () =>
+  test("invalid arguments are rejected", () =>
     twins.compare([
       ["watch"],
       ["watch", "w", "--"],
@@ -68,13 +66,13 @@ describe("watch does what etcdctl does", { skip: etcdIsAbsent }, () => {
     assert.equal(stdout, "PUT\nw2\nb\n");
   });
 
-  test("a watch goes on over a restart of the server, without a gap and without a repetition", async () => {
+  test("a watch resumes after a server restart without gaps or duplicates", async () => {
     const { ours } = twins;
     const running = startCommand([
       ...["watch", "r", "--prefix", "--endpoints", ours.endpoint],
       ...["--", "sh", "-c", `[ "$ETCD_WATCH_VALUE" != '"last"' ]`],
     ]);
-    // The watch begins "now", whenever that is: the first keys are written until it has seen one.
+    // The watch's start time is unknown, so keys are written until it has seen one.
     let seen = false;
     const first = running
       .printed((text) => text.includes("first"))
@@ -98,7 +96,7 @@ describe("watch does what etcdctl does", { skip: etcdIsAbsent }, () => {
     );
   });
 
-  test("interactive: watches side by side, progress, and lines that make no sense", async () => {
+  test("interactive mode handles concurrent watches, progress and invalid lines", async () => {
     const { endpoint } = twins.ours;
     const running = startCommand(["watch", "-i", "--endpoints", endpoint], { stdin: null });
     running.stdin.write("fetch x\nwatch\n\nwatch w2 --rev=3\n");

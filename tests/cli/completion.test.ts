@@ -69,7 +69,7 @@ for (const [shell, make] of [
   ["zsh", zshCompletion],
   ["fish", fishCompletion],
 ] as const) {
-  test(`${shell} takes its script`, { skip: skipWithout(shell) }, (context) => {
+  test(`${shell} accepts its completion script`, { skip: skipWithout(shell) }, (context) => {
     const file = join(scratch(context), shell);
     writeFileSync(file, make(completionNodes(program())));
     const { status, stderr } = spawnSync(shell, ["-n", file], { encoding: "utf8" });
@@ -77,7 +77,7 @@ for (const [shell, make] of [
   });
 }
 
-test("texts with quotes and colons are written as the shells want them", () => {
+test("quotes and colons in descriptions are escaped for each shell", () => {
   const nodes = completionNodes(program());
   assert.match(zshCompletion(nodes), /'lease:leases: it'\\''s about them'/);
   assert.match(fishCompletion(nodes), /-f -a lease -d 'leases: it\\'s about them'/);

@@ -1,4 +1,4 @@
-/** Text from other people and programs reaches neither a terminal nor a shell as a command. */
+/** Untrusted text is never interpreted by a terminal or a shell. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -21,7 +21,7 @@ function textOf({ stdout, stderr }: CommandResult): string {
   return Buffer.from(stdout, "latin1").toString() + stderr;
 }
 
-describe("foreign text", { timeout: 60_000 }, () => {
+describe("untrusted text", { timeout: 60_000 }, () => {
   let call: (args: readonly string[], options?: RunOptions) => Promise<CommandResult>;
   before(async () => {
     const [settings] = await clusterSettings([hostile]);

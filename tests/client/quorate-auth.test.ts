@@ -41,7 +41,7 @@ async function begun(watch: Watch): Promise<AsyncIterator<WatchEvent, void>> {
 
 type AuditLine = { readonly event: string; readonly user: string; readonly what: { readonly key?: string } };
 
-/** The lines of an audit log, once one about a key is in it: a member answers before the line is written. */
+/** Waits for an audit line about a key, and returns all lines. A member responds before it writes the line. */
 async function auditLines(file: string, key: string): Promise<AuditLine[]> {
   for (;;) {
     const text = readFileSync(file, "utf8");
@@ -62,7 +62,7 @@ suite("a client that logs in by simple tokens", () => {
   });
   after(() => cluster.stop());
 
-  test("does what its user may, at every member", async () => {
+  test("has its user's permissions at every member", async () => {
     await using client = await connect({ endpoints, credentials: app });
     for (const endpoint of endpoints) await client.put("app/1", "x", { endpoint });
     await assert.rejects(client.put("other", "x"), { code: "permission-denied", outcome: "refused" });
@@ -77,7 +77,7 @@ suite("a client that logs in by simple tokens", () => {
     await assert.rejects(nobody.get("app/1"), { code: "unauthenticated" });
   });
 
-  test("logs in again when its token is void: another password given to it, all members restarted", async () => {
+  test("logs in again after a password change or a full restart invalidates its token", async () => {
     await using admin = await connect({ endpoints, credentials: root });
     await using client = await connect({ endpoints, credentials: app });
     await client.put("app/1", "x");
@@ -97,7 +97,7 @@ suite("a client that logs in by simple tokens", () => {
     await lease.revoke();
   });
 
-  test("logs in when authentication is enabled under its hands", async () => {
+  test("logs in when authentication is enabled while it is connected", async () => {
     await using admin = await connect({ endpoints, credentials: root });
     await admin.auth.disable();
     await using client = await connect({ endpoints, credentials: app });
@@ -108,7 +108,7 @@ suite("a client that logs in by simple tokens", () => {
     assert.equal(await nextText(events), "y");
   });
 
-  test("is told when its permission is taken, also on an open watch", async () => {
+  test("gets an error when its permission is revoked, including on an open watch", async () => {
     await using admin = await connect({ endpoints, credentials: root });
     await using client = await connect({ endpoints, credentials: app });
     const events = await begun(client.watch({ prefix: "app/" }));
@@ -138,7 +138,7 @@ suite("a client that logs in by signed tokens", () => {
     rmSync(directory, { recursive: true });
   });
 
-  test("survives that the revision of its token is old", async () => {
+  test("recovers when its token's auth revision is outdated", async () => {
     await using admin: Client = await connect({ endpoints, credentials: root });
     await using client = await connect({ endpoints, credentials: app });
     const events = await begun(client.watch({ prefix: "app/" }));
@@ -153,7 +153,7 @@ suite("a client that logs in by signed tokens", () => {
     assert.equal(size % 512, 32);
   });
 
-  test("leaves lines in the audit log, which is opened again after SIGHUP", async () => {
+  test("appears in the audit log, which SIGHUP reopens", async () => {
     const path = join(directory, "audit.log");
     const [member] = cluster.members;
     assert.ok(member);

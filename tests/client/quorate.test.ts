@@ -1,6 +1,4 @@
-/**
- * The client against Quorate's own server: the same promises that its own tests hold against etcd.
- */
+/** The client's guarantees, against Quorate's server. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -9,7 +7,7 @@ import { type Client, ClientError, compare, connect, createClient, op } from "@q
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
-/** Makes a key: done twice it is done once, so it may be repeated. */
+/** Creates a key. It is idempotent, so it may be retried. */
 async function create(client: Client, key: string): Promise<void> {
   const txn = client.txn().if(compare.missing(key)).do(op.put(key, ""));
   await txn.commit({ repeatable: true, timeoutMs: 30_000 });
@@ -24,7 +22,7 @@ suite("the client with three members of quorate", () => {
   });
   after(() => cluster.stop());
 
-  test("keys, transactions, errors", async () => {
+  test("reads and writes keys, runs transactions and reports errors", async () => {
     await using client = await connect({ endpoints });
     const { revision } = await client.put("a", "1");
     const txn = client.txn().if(compare.modRevision("a").equals(revision)).do(op.put("a", "2"), op.get("a"));
@@ -40,7 +38,7 @@ suite("the client with three members of quorate", () => {
     assert.equal((await client.cluster.members()).length, 3);
   });
 
-  test("commands move the leader, and tell where time goes", async () => {
+  test("commands move the leader and break down latency", async () => {
     const where = ["--endpoints", endpoints.join(",")];
     const status = await runCommand(["endpoint", "status", ...where]);
     const follower = status.stdout.split("\n").find((line) => line.split(", ")[4] === "false") ?? "";
@@ -51,7 +49,7 @@ suite("the client with three members of quorate", () => {
     assert.match(slow.stdout, /^member .*\(leader\).*\nElection time/s, slow.stderr);
   });
 
-  test("locks queue, elections change hands, the fence holds", async () => {
+  test("locks queue, election leadership passes on, and fencing is enforced", async () => {
     await using client = await connect({ endpoints });
     const first = await client.lock("l");
     const second = client.lock("l");
@@ -94,7 +92,7 @@ suite("the client with three members of quorate", () => {
     assert.equal(await client.get("leased"), null);
   });
 
-  test("a lease is told lost while nobody answers", async () => {
+  test("a lease is reported lost while no member responds", async () => {
     await using client = createClient({ endpoints });
     const lease = await client.lease({ ttlSeconds: 1 });
     for (const member of cluster.members) await cluster.signal(member, "SIGSTOP");

@@ -1,6 +1,4 @@
-/**
- * Our own client while all members are restarted in order, one after the other.
- */
+/** Quorate's client during a graceful rolling restart. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

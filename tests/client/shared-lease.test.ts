@@ -19,7 +19,7 @@ test("a wait that is canceled while its key is being put leaves no key behind", 
       (lock) => lock.release(),
       () => undefined,
     );
-    // A write is ordered behind any that is still on its way.
+    // This write is ordered after any that is still in flight.
     await client.put("barrier", "");
     assert.equal(await client.count({ prefix: "job/" }), 0, `round ${round}`);
   }

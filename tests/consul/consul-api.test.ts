@@ -1,6 +1,6 @@
 /**
- * Consul's own tests of its API, unchanged, against members: they are fetched by Go as a module, and start a program `consul` for
- * each of them. `go/expected.json` has those that must pass, and why others cannot.
+ * Runs Consul's own API tests, unchanged, against members. Go fetches them as a module, and each starts a `consul`
+ * program. `go/expected.json` lists those that must pass, and why the others cannot.
  */
 
 import assert from "node:assert/strict";

@@ -50,7 +50,7 @@ async function startCluster() {
 }
 
 describe("a cluster's state", { timeout: 150_000 }, () => {
-  test("is the member's own, and is returned without a quorum only if it may be stale", async () => {
+  test("comes from the local member, and needs a quorum unless stale reads are allowed", async () => {
     const cluster = await ConsulCluster.started();
     const { member } = cluster.all.on(cluster.hosts[0] as VirtualHost);
     const read = async <Value>(path: string): Promise<Value> =>

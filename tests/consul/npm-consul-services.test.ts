@@ -1,6 +1,4 @@
-/**
- * The npm package `consul`, as it is, for services: registered at one member, watched at another, removed at a third.
- */
+/** The unmodified npm package `consul`: a service is registered, watched and removed at three different members. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -58,7 +56,7 @@ class Sight {
 }
 
 describe("npm consul", () => {
-  test("registers, reports and removes at any member, and watches hear of it", async (context) => {
+  test("registers, heartbeats and deregisters at any member, and watches see each change", async (context) => {
     const [one, two, three] = clients as [Consul, Consul, Consul];
     const sight = new Sight(two, "web");
     context.after(() => sight.end());
@@ -92,7 +90,7 @@ describe("npm consul", () => {
     await sight.until("web-1");
   });
 
-  test("registers again when its heartbeat is refused", async () => {
+  test("registers again when its heartbeat is rejected", async () => {
     const [one, two] = clients as [Consul, Consul];
     const service = { name: "job", id: "job-1", check: { ttl: "30s", status: "passing" } as never };
     const beat = async (client: Consul): Promise<string> => {

@@ -1,6 +1,4 @@
-/**
- * The npm package `consul`, as it is, with three members of which the leader is killed.
- */
+/** The unmodified npm package `consul`, against three members whose leader is killed. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

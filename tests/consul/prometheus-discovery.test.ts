@@ -26,7 +26,7 @@ const reason =
     : await buildWithGo(resolve(import.meta.dirname, "go-prometheus"), ["build", "-o", program, "."]);
 
 describe("Prometheus' discovery", { skip: reason ?? false }, () => {
-  test("has targets with all labels, and follows what changes", { timeout: 120_000 }, async () => {
+  test("finds targets with all labels, and follows changes", { timeout: 120_000 }, async () => {
     const consul = await ConsulServer.listen({
       urls: ["http://127.0.0.1:0"],
       node: { name: "n1", meta: { rack: "7" } },

@@ -1,6 +1,4 @@
-/**
- * Debian's Prometheus finds services and scrapes them, by each of the ways that it has.
- */
+/** Debian's Prometheus discovers and scrapes services through each supported mechanism. */
 
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
@@ -110,19 +108,19 @@ describe("Prometheus", { skip }, () => {
     }
   }
 
-  test("by a list over HTTP", { timeout: 60_000 }, async () => {
+  test("scrapes targets from HTTP discovery", { timeout: 60_000 }, async () => {
     const [labels] = await scraped("http");
     assert.equal(labels?.["__meta_consul_service"], "web");
     assert.equal(labels?.["__meta_consul_tags"], ",a,");
   });
 
-  test("as from Eureka", { timeout: 60_000 }, async () => {
+  test("scrapes targets from Eureka discovery", { timeout: 60_000 }, async () => {
     const [labels] = await scraped("eureka");
     assert.equal(labels?.["__meta_eureka_app_name"], "WEB");
     assert.equal(labels?.["__meta_eureka_app_instance_status"], "UP");
   });
 
-  test("by DNS", { timeout: 60_000, skip: skipDns }, async () => {
+  test("scrapes targets from DNS discovery", { timeout: 60_000, skip: skipDns }, async () => {
     const [labels] = await scraped("dns");
     assert.match(labels?.["__meta_dns_srv_record_target"] ?? "", /\.(?:addr|node)\.dc1\.consul\.$/);
   });

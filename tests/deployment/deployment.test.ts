@@ -1,6 +1,6 @@
 /**
- * The files of deploy/ do what they say: members are started by the very command lines and variables that stand in them, with
- * addresses of this machine in the place of pods' and hosts'.
+ * Starts members with the exact command lines and variables in deploy/, with local addresses in place of those of pods
+ * and hosts.
  */
 
 import assert from "node:assert/strict";
@@ -20,7 +20,7 @@ const deploy = resolve(import.meta.dirname, "../../deploy");
 const read = (file: string): string => readFileSync(join(deploy, file), "utf8");
 const ready = /ready to serve client requests/;
 
-/** What of a manifest is looked at. */
+/** The manifest fields that the tests read. */
 type Manifest = {
   readonly kind: string;
   readonly metadata: { readonly name: string };
@@ -47,7 +47,7 @@ type Container = {
   readonly lifecycle: { readonly preStop: { readonly exec: { readonly command: readonly string[] } } };
 };
 
-/** Ports of one member on this machine, by those that it has in its files. */
+/** Maps a member's ports in the deployment files to local ports. */
 type Ports = ReadonlyMap<number, number>;
 
 async function portsFor(count: number): Promise<readonly Ports[]> {
@@ -58,7 +58,7 @@ async function portsFor(count: number): Promise<readonly Ports[]> {
   });
 }
 
-/** `host:port` of another machine, as it is on this one. */
+/** Maps another machine's `host:port` to its local equivalent. */
 function here(text: string, hosts: ReadonlyMap<string, Ports>): string {
   return text.replaceAll(/([\w.-]+):(23\d\d)\b/g, (found, host: string, port: string) => {
     const own = hosts.get(host)?.get(Number(port));
@@ -87,7 +87,7 @@ describe("kubernetes", () => {
   const [container] = (set.template?.spec.containers ?? []) as [Container];
   const replicas = set.replicas ?? 0;
 
-  test("members find each other before they are ready, start together, and go one at a time", () => {
+  test("pods resolve each other before they are ready, start in parallel, and stop one at a time", () => {
     const members = named("Service", set.serviceName);
     assert.deepEqual([members.clusterIP, members.publishNotReadyAddresses], ["None", true]);
     assert.equal(set.podManagementPolicy, "Parallel");
@@ -96,14 +96,14 @@ describe("kubernetes", () => {
 
   const noKubectl =
     spawnSync("kubectl", ["version", "--client"]).error === undefined ? false : "kubectl is not installed";
-  test("its own types know every field of the set", { skip: noKubectl }, (context) => {
+  test("kubectl recognizes every field of the StatefulSet", { skip: noKubectl }, (context) => {
     const dir = scratch(context);
     const file = join(dir, "set.yaml");
     const written = parseAllDocuments(read("kubernetes/quorate.yaml")).find(
       (document) => (document.toJS() as Manifest).kind === "StatefulSet",
     );
     writeFileSync(file, String(written));
-    // A change that is made here, and asks no cluster.
+    // A local change, which contacts no cluster.
     const args = ["set", "image", "--local", "-f", file, "quorate=other", "-o", "json"];
     const env = { PATH: process.env["PATH"], HOME: dir, KUBECONFIG: "/dev/null" };
     const { stdout, stderr } = spawnSync("kubectl", args, { env, encoding: "utf8" });
@@ -116,12 +116,12 @@ describe("kubernetes", () => {
   async function pods(context: TestContext): Promise<{
     readonly start: (ordinal: number) => QuorateProcess;
     readonly isOk: (ordinal: number, probe: Probe) => Promise<boolean>;
-    /** Runs the hook before a stop; resolves with its exit code. */
+    /** Runs the preStop hook, and resolves with its exit code. */
     readonly beforeStop: (ordinal: number) => Promise<number>;
     readonly endpoints: readonly string[];
   }> {
     const dir = scratch(context);
-    // As the image has it.
+    // As in the image.
     const command = join(dir, "quorate");
     writeFileSync(command, `#!/bin/sh\nexec "${process.execPath}" "${program}" "$@"\n`, { mode: 0o755 });
     writeFileSync(join(dir, "sleep"), "#!/bin/sh\nexec /bin/sleep 0.1\n", { mode: 0o755 });
@@ -147,7 +147,7 @@ describe("kubernetes", () => {
           here(
             arg
               .replaceAll(/\$\((\w+)\)/g, (found, name: string) => variables.get(name) ?? found)
-              // The headless service stands for all pods.
+              // The headless service resolves to all pods.
               .replace(
                 `=${set.serviceName}.default.svc:2380`,
                 `=${[...hosts.keys()].map((host) => `${host}:2380`).join()}`,
@@ -168,13 +168,13 @@ describe("kubernetes", () => {
         };
         return quorate(context, args, { ...Object.fromEntries(variables), ...links });
       },
-      // Whom the hook gives time to is not here.
+      // Nothing here needs the hook's delay.
       async beforeStop(ordinal) {
         const [shell = "", ...args] = container.lifecycle.preStop.exec.command;
         const env = {
           PATH: `${dir}:${process.env["PATH"]}`,
           POD_NAME: nameOf(ordinal),
-          // In a pod the member is where clients look for one by default.
+          // In a pod, the member listens at the default client endpoint.
           QUORATE_ENDPOINTS: `http://127.0.0.1:${ports[ordinal]?.get(2379)}`,
         };
         const child = spawn(shell, args, { env, stdio: "ignore" });
@@ -189,7 +189,7 @@ describe("kubernetes", () => {
     };
   }
 
-  test("a first pod is left alive while it waits, and a rolling restart fails no request", async (context) => {
+  test("the first pod stays live while it waits for peers, and a rolling restart fails no request", async (context) => {
     const { livenessProbe, readinessProbe } = container;
     const { start, isOk, beforeStop, endpoints } = await pods(context);
     const running = [start(0)];
@@ -201,7 +201,7 @@ describe("kubernetes", () => {
     assert.deepEqual(unknown, []);
     await assertRejectsForeignPages(running[0]);
 
-    // Somebody killed the first; Kubernetes begins with the last all the same, which waits for it.
+    // The first pod is killed. Kubernetes still restarts the last pod first, whose hook waits for it.
     running[0]?.child.kill("SIGKILL");
     await running[0]?.ended;
     await using client = await connect({ endpoints });
@@ -297,7 +297,7 @@ describe("systemd", () => {
     assert.deepEqual([stderr.split("\n").filter((line) => line.includes("quorate")), status], [[], 0]);
   });
 
-  test("three members serve by the unit's command and its variables", async (context) => {
+  test("three members run with the unit's command and variables", async (context) => {
     const dir = scratch(context);
     const names = ["a", "b", "c"];
     const ports = await portsFor(names.length);
@@ -337,7 +337,7 @@ describe("systemd", () => {
   });
 });
 
-test("a container serves by its command, its health check says so, and it stops in order", async (context) => {
+test("the container's command serves, passes its health check and stops gracefully", async (context) => {
   const lines = read("container/Dockerfile").replaceAll("\\\n", " ").split("\n");
   const listOf = (pattern: RegExp): readonly string[] => {
     const found = lines.map((line) => pattern.exec(line)?.[1]).find((list) => list !== undefined);
@@ -349,7 +349,7 @@ test("a container serves by its command, its health check says so, and it stops 
   assert.deepEqual(listOf(/^ENTRYPOINT (.*)$/), ["quorate"]);
   const args = listOf(/^CMD (.*)$/).map((arg) => here(arg.replace("/var/lib/quorate", dir), hosts));
   const peer = `http://127.0.0.1:${own.get(2380)}`;
-  // Alone in its network a container may have the ports of all.
+  // A container has its own network and can use the default ports, but this test cannot.
   const member = quorate(context, [
     ...args,
     "--listen-peer-urls",

@@ -12,7 +12,7 @@ import { onlyMember, scratch } from "../support/serve-process.ts";
 const root = resolve(import.meta.dirname, "../..");
 const replacer = join(root, "packages/cli/bin/replace-process.js");
 
-/** Lines of a program and of everything below it; they end when the last of these processes has ended. */
+/** The output lines of a process and its descendants. They end when the last process exits. */
 type Started = { readonly child: ChildProcess; readonly lines: AsyncIterator<string> };
 
 function start(context: TestContext, command: string, args: readonly string[]): Started {
@@ -31,7 +31,7 @@ async function rest(lines: AsyncIterator<string>): Promise<readonly string[]> {
   return read;
 }
 
-/** Lines up to the one that says so. */
+/** Reads lines until the member reports that it is ready. */
 async function untilReady(lines: AsyncIterator<string>): Promise<readonly string[]> {
   const read: string[] = [];
   for (let next = await lines.next(); next.done !== true; next = await lines.next()) {
@@ -50,7 +50,7 @@ function replacing(module: string, before: string, path: string, args: readonly 
   ];
 }
 
-test("npx and npm take the member along, however they end", async (context) => {
+test("a member stops when its parent npx or npm is terminated or killed", async (context) => {
   const dir = scratch(context);
   for (const [signal, command, ...args] of [
     ["SIGTERM", "npx", "quorate"],
@@ -64,7 +64,7 @@ test("npx and npm take the member along, however they end", async (context) => {
   }
 });
 
-test("another program takes a process over, with its ID, arguments and environment", {
+test("replaceProcess keeps the process ID, and passes arguments and environment", {
   skip: process.platform === "win32" ? "Windows cannot replace a process" : false,
 }, async (context) => {
   const told = "console.log(process.pid, process.argv[1], process.env.GIVEN)";
@@ -79,9 +79,9 @@ test("another program takes a process over, with its ID, arguments and environme
   }
 });
 
-test("where a process cannot be replaced, a child gets its signals and ends with it", async (context) => {
+test("without exec, a child process receives the parent's signals and exits with it", async (context) => {
   const dir = scratch(context);
-  // Here it finds no library that could do it.
+  // No library for exec can be resolved from here.
   const module = join(dir, "replace-process.mjs");
   copyFileSync(replacer, module);
   for (const signal of ["SIGTERM", "SIGKILL"] as const) {
@@ -103,7 +103,7 @@ const cannotIsolate =
     ? false
     : "it takes unshare and the right to use it to be the first process of anything";
 
-test("as the first process of a container a member stops in order; below a shell there it says why it cannot", {
+test("as PID 1 a member stops gracefully, and under a shell that is PID 1 it warns", {
   skip: cannotIsolate,
 }, async (context) => {
   const dir = scratch(context);
@@ -114,7 +114,7 @@ test("as the first process of a container a member stops in order; below a shell
   assert.match(before.join("\n"), /a shell is the first process of this container/);
   shell.child.kill("SIGKILL");
   await rest(shell.lines);
-  // The signal comes from inside, for its ID out here is unknown; a first process hears only what it listens for.
+  // The signal is sent from inside, because the outer PID is unknown. PID 1 receives only signals that it handles.
   const stopper = `(while ! test -e ${dir}/stop; do sleep 0.05; done; kill -TERM 1) &`;
   const first = start(context, "unshare", [...isolated, "sh", "-c", `${stopper} exec ${command}`]);
   const told = await untilReady(first.lines);

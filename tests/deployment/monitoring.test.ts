@@ -1,7 +1,4 @@
-/**
- * What is said about metrics holds on running members: the table of docs/metrics.md, the dashboard, and the alerts of
- * deploy/monitoring.
- */
+/** Checks docs/metrics.md, and the dashboard and alerts of deploy/monitoring, against running members. */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -20,7 +17,7 @@ const root = resolve(import.meta.dirname, "../..");
 const monitoring = join(root, "deploy/monitoring");
 const scratch = mkdtempSync(join(tmpdir(), "quorate-monitoring-"));
 
-/** The line that a test shows that is left out; false: it runs. */
+/** The reason to skip a test, or false. */
 const noPromtool =
   spawnSync("promtool", ["--version"]).error === undefined
     ? false
@@ -64,7 +61,7 @@ function isRareCode(line: string): boolean {
   );
 }
 
-/** A metric as it is told of, and as it is: a histogram by its own name, labels in order. */
+/** A metric in comparable form: a histogram under its base name, with sorted labels. */
 type Metric = { readonly type: string; readonly labels: string };
 
 function metricsOf(text: string): ReadonlyMap<string, Metric> {
@@ -78,7 +75,7 @@ function metricsOf(text: string): ReadonlyMap<string, Metric> {
   );
 }
 
-/** Rows of the table in the docs; a star at the end of a name stands for anything. */
+/** The rows of the documented table. A trailing star in a name is a wildcard. */
 function documented(): ReadonlyMap<string, Metric> {
   const rows = readFileSync(join(root, "docs/metrics.md"), "utf8").matchAll(
     /^\| `([\w*]+)(?:\{([\w,]+)\})?` \| (gauge|counter|histogram|any) \|/gm,
@@ -92,8 +89,8 @@ describe("monitoring", () => {
   before(startMembers);
   after(stopMembers);
 
-  describe("the table of metrics", () => {
-    test("has what a member tells, and a member tells what it has", async () => {
+  describe("metrics", () => {
+    test("in the docs are exactly those that a member exports", async () => {
       const told = metricsOf(await scrape(members[0]));
       const table = documented();
       const stars = [...table.keys()].filter((name) => name.endsWith("*")).map((name) => name.slice(0, -1));
@@ -113,7 +110,7 @@ describe("monitoring", () => {
       }
     });
 
-    test("has etcd's values where no client has been", async () => {
+    test("have etcd's initial values on a member without clients", async () => {
       const text = await scrape(members[1]);
       for (const line of [
         "etcd_debugging_mvcc_watcher_total 0",
@@ -127,7 +124,7 @@ describe("monitoring", () => {
       assert.equal(text.match(/^etcd_network_known_peers\{.* 1$/gm)?.length, members.length);
     });
 
-    test("counts the keys of a revoked lease as deletions of one transaction", async () => {
+    test("count the keys of a revoked lease as deletions of one transaction", async () => {
       const [member] = members;
       const counts = async (): Promise<number[]> => {
         const found = (await scrape(member)).matchAll(/^etcd_mvcc_(?:delete|txn)_total (\d+)$/gm);
@@ -144,7 +141,7 @@ describe("monitoring", () => {
       );
     });
 
-    test("is true of what happened", async () => {
+    test("increase by the operations that were performed", async () => {
       const [member] = members;
       const series = async (): Promise<ReadonlyMap<string, number>> => {
         const lines = (await scrape(member)).matchAll(/^(\w\S+) (\S+)$/gm);
@@ -181,7 +178,7 @@ describe("monitoring", () => {
         assert.ok((present.get(name) ?? 0) > (before.get(name) ?? 0), name);
     });
 
-    test("is short enough for a member to keep: at most 2000 series, besides etcd's codes that are rarely seen", async () => {
+    test("have at most 2000 series, excluding etcd's rarely used status codes", async () => {
       const series = (await scrape(members[0]))
         .split("\n")
         .filter((line) => /^\w/.test(line) && !isRareCode(line));
@@ -196,7 +193,7 @@ describe("monitoring", () => {
     };
     const queries = panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
 
-    test("name only metrics that there are", () => {
+    test("use only metrics that exist", () => {
       const table = documented();
       const rules = new Set(Array.from(alerts.matchAll(/record: (\S+)/g), ([, name = ""]) => name));
       const named = [...queries, alerts].flatMap((text) =>
@@ -209,7 +206,7 @@ describe("monitoring", () => {
       assert.ok(named.length > 50);
     });
 
-    test("tell what to do, with commands and flags that exist", () => {
+    test("give remedies whose commands and flags exist", () => {
       const texts = Array.from(alerts.matchAll(/description: (.+)/g), ([, text = ""]) => text);
       assert.equal(texts.length, [...alerts.matchAll(/- alert: /g)].length);
       const program = makeWholeProgram();
@@ -222,7 +219,7 @@ describe("monitoring", () => {
       }
     });
 
-    test("are what Prometheus understands, and each alert fires when it should", { skip: noPromtool }, () => {
+    test("are valid for Prometheus, and each alert fires when it should", { skip: noPromtool }, () => {
       const rules = queries.map((expr, at) => ({
         record: `panel:${at}`,
         expr: expr.replaceAll(/\$__(?:rate_)?interval/g, "5m"),
@@ -237,7 +234,7 @@ describe("monitoring", () => {
         assert.ok(tested.includes(`alertname="${name}"`), `${name} has no test`);
     });
 
-    test("see that real members lost their majority", { skip: noPromtool }, async () => {
+    test("detect that real members have lost their quorum", { skip: noPromtool }, async () => {
       const [last, ...others] = members;
       assert.ok(last !== undefined);
       const firing = (which: string): string =>
@@ -259,7 +256,7 @@ describe("monitoring", () => {
   });
 });
 
-/** What fires if the members go on for some minutes as they are now: their figures are shown to the rules for so long. */
+/** The alerts that fire if the members' current metrics persist for some minutes. */
 async function assertAlerts(
   asked: readonly Server[],
   expr: string,

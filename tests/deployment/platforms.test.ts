@@ -21,7 +21,9 @@ function claiming(version: string): string[] {
   ];
 }
 
-test("engines, the launcher and the library agree on the releases of Node", { timeout: 60_000 }, (t) => {
+test("engines, the launcher and the library agree on the supported Node versions", {
+  timeout: 60_000,
+}, (t) => {
   const { engines } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { engines: unknown };
   assert.deepEqual(engines, { node: "^22.15.0 || >=23.11.0" });
   const installed = scratch(t);
@@ -73,7 +75,7 @@ test("on an early Node 22, starting a member fails and a client warns, both with
 });
 
 test(
-  "with the errors of Windows, a member serves, backs up, restarts, and is restored and rescued",
+  "on emulated Windows, a member serves, backs up, restarts, and is restored and rescued",
   emulation,
   async (t) => {
     const env = emulate("win32");
@@ -143,7 +145,7 @@ test("on Windows, a Unix socket is rejected with the reason", emulation, async (
 });
 
 test(
-  "as on macOS, a member starts among the Finder's files and reports metrics without /proc",
+  "on emulated macOS, a member ignores Finder files and reports metrics without /proc",
   emulation,
   async (t) => {
     const dir = scratch(t);

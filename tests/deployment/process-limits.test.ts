@@ -28,7 +28,7 @@ function tryConnection(url: string): Promise<Socket | null> {
 }
 
 test(
-  "under ulimit -n and -v a member turns clients away, and goes on writing its log and database",
+  "under ulimit -n and -v a member rejects excess clients, and keeps writing to disk",
   options,
   async (context) => {
     const dir = scratch(context);

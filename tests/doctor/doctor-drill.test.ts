@@ -41,7 +41,7 @@ function gradeOf(given: Case, ...findings: readonly Finding[]): Grade {
   return grade({ outcome: "problem", findings }, given).grade;
 }
 
-test("an incident is named if the first finding has the right rule, cause and member", () => {
+test("an incident counts as identified if the first finding has the right rule, cause and member", () => {
   for (const label of ["beta", "b2", "http://10.0.0.2:2380", "etcd-1", "etcd-1.log"])
     assert.equal(gradeOf(diskFull, finding("failed", label)), "named", label);
   assert.equal(gradeOf(diskFull, finding("failed", "beta", { title: "it exited" })), "consequence");
@@ -74,7 +74,7 @@ test("destructive advice is wrong unless the accused members need replacement", 
   assert.equal(gradeOf(damaged, finding("failed", "", { remedy, members: ["beta", "alpha"] })), "wrong");
 });
 
-test("healthy is false for an incident, and cannot tell is never wrong", () => {
+test("a 'healthy' verdict is wrong for an incident, and 'cannot tell' is never wrong", () => {
   assert.equal(grade({ outcome: "healthy", findings: [] }, diskFull).grade, "false healthy");
   assert.equal(grade({ outcome: "healthy", findings: [] }, operation).grade, "healthy");
   for (const given of [diskFull, operation])
@@ -82,7 +82,7 @@ test("healthy is false for an incident, and cannot tell is never wrong", () => {
 });
 
 for (const product of ["etcd-3.4", "etcd-3.7", "quorate"]) {
-  test(`the recorded logs of ${product} get no wrong verdict, and 90 % of the incidents are named`, () => {
+  test(`recorded ${product} logs get no wrong verdict, and 90 % of incidents are identified`, () => {
     const files = readPackedRecordings();
     const trials = [...incidents, ...operations]
       .filter(({ name }) => `${product}/${name}/truth.json` in files)

@@ -34,7 +34,7 @@ function problems({ findings }: Report, rules: RegExp): readonly string[] {
 }
 
 describe("the live doctor", { concurrency: true, timeout: 60_000 }, () => {
-  test("names a lost quorum with authentication enabled, whatever the credentials", async () => {
+  test("reports a lost quorum with authentication enabled, whatever the credentials", async () => {
     const timing = { heartbeatMs: 30, electionMinMs: 300, electionMaxMs: 450 };
     const { members, shell } = await startCluster(["a", "b"], timing);
     const [a, b] = members;

@@ -17,7 +17,7 @@ import { onlyInDrills } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { scratch } from "../support/serve-process.ts";
 
-/** What a member may tell, and what the doctor must take it for. */
+/** Events that a member logs, and how the doctor must classify them. */
 const told: readonly (readonly [SourcedEvent, string])[] = [
   [
     {
@@ -97,7 +97,7 @@ test("the doctor understands the lines that members write", () => {
 const line = (node: string, ts: string, term: number, msg: string): string =>
   `${JSON.stringify({ level: "info", ts: `2026-12-20T10:00:${ts}Z`, service: "quorate", node, term, index: 9, msg })}\n`;
 
-test("logs in a folder, packed or not, make a report, JSON, and an exit code by severity", async (context) => {
+test("a folder of plain or compressed logs yields a report, JSON and an exit code by severity", async (context) => {
   const dir = scratch(context);
   mkdirSync(join(dir, "logs"), { recursive: true });
   writeFileSync(join(dir, "logs", "a.log.1.gz"), gzipSync(line("a", "01.000", 2, "is leader now")));
@@ -125,7 +125,7 @@ test("logs in a folder, packed or not, make a report, JSON, and an exit code by 
   assert.match(absent.stderr, /there is no file .*absent\.log/);
 });
 
-test("simulated members write their logs into files, of several runs into a folder each", (context) => {
+test("simulated members write log files, in one folder per run", (context) => {
   const dir = scratch(context);
   const clocks = { nowMs: () => 0, wallNowMs: () => Date.UTC(2026, 11, 20) };
   for (const isOneOfSeveral of [false, true]) {
@@ -177,7 +177,7 @@ async function end(child: ChildProcess): Promise<void> {
   await once(child, "exit");
 }
 
-/** Place of whoever leads now, by those that are asked; asks until somebody does who is not left out. */
+/** Polls the members until one that is not excluded is the leader, and returns its position. */
 async function leaderOf({ endpoints }: Etcds, leftOut: readonly number[] = []): Promise<number> {
   const asked = endpoints.filter((_, at) => !leftOut.includes(at)).join(",");
   for (;;) {
@@ -189,7 +189,7 @@ async function leaderOf({ endpoints }: Etcds, leftOut: readonly number[] = []): 
 }
 
 for (const logger of ["capnslog", "zap"] as const) {
-  test(`a leader of etcd that stood still, and one that was killed (${logger})`, {
+  test(`the doctor detects a paused and a killed etcd leader (${logger})`, {
     skip: etcdIsAbsent || (logger === "zap" && onlyInDrills("written logs of both formats are read")),
   }, async (context) => {
     const etcds = await startEtcds(context, logger);
@@ -197,11 +197,11 @@ for (const logger of ["capnslog", "zap"] as const) {
     const paused = await leaderOf(etcds);
     processes[paused]?.kill("SIGSTOP");
     const killed = await leaderOf(etcds, [paused]);
-    // The others give a connection up when nothing came over it for five seconds.
+    // The others close a connection after five idle seconds.
     while (!readFileSync(join(dir, `${names[killed]}.log`), "utf8").includes("became inactive"))
       await delay(50);
     processes[paused]?.kill("SIGCONT");
-    // It follows again when it answers a read.
+    // It is a follower again once it serves a read.
     await runEtcdctl(etcds.endpoints[paused] ?? "", ["get", "a"]);
     await end(processes[killed] as ChildProcess);
     await leaderOf(etcds, [killed]);

@@ -1,6 +1,6 @@
 /**
- * Every bad input is answered as etcd answers it, and the server goes on. The table on the right is what etcd 3.4 says; drills
- * ask it again.
+ * Every bad input gets the same response as from etcd, and the server keeps running. The expected responses are those
+ * of etcd 3.4, and drills verify them against it.
  */
 
 import assert from "node:assert/strict";
@@ -20,7 +20,7 @@ import { ProcessCluster } from "../support/process-cluster.ts";
 import { program } from "../support/program.ts";
 import { badInputs } from "./bad-inputs.ts";
 
-/** The answers of both, but for the differences below. */
+/** The responses of both servers, except for the differences below. */
 const answers: Readonly<Record<string, string>> = {
   "put without a key": "3 etcdserver: key is not provided",
   "put of a value beyond the request limit": "3 etcdserver: request is too large",
@@ -61,10 +61,10 @@ const answers: Readonly<Record<string, string>> = {
   "health by the wrong method": "405",
 };
 
-/** Where later releases of etcd answer otherwise than 3.4, or we refuse what it passes over. */
+/** Cases where later etcd releases differ from 3.4, or where Quorate rejects what it ignores. */
 const differences: Readonly<Record<string, { readonly etcd: string; readonly quorate: string }>> = {
   "range in an unknown order": { etcd: "OK", quorate: "3 etcdserver: invalid sort option" },
-  // etcd 3.4 writes the alarm down and panics on some of them.
+  // etcd 3.4 records the alarm, and panics on some of them.
   "alarm of an unknown kind": {
     etcd: "OK",
     quorate: "3 etcdserver: a field of the request has a value that is not defined",
@@ -94,7 +94,7 @@ for (const kind of ["etcd", "quorate"] as const) {
         assert.equal(await send(leader), differences[title]?.[kind] ?? answers[title]);
       });
     }
-    test("and after all that, every member runs and answers", async () => {
+    test("every member still runs and responds afterwards", async () => {
       for (const { name, clientUrl, child } of cluster.members) {
         assert.ok(child !== null, `${name} ended`);
         await using client = await connect({ endpoints: [clientUrl] });
@@ -106,7 +106,7 @@ for (const kind of ["etcd", "quorate"] as const) {
 }
 
 describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 120_000 }, () => {
-  test("a full quota refuses writes, lets deletes and reads pass, and is disarmed", async () => {
+  test("a full quota rejects writes, allows deletes and reads, and its alarm can be disarmed", async () => {
     const cluster = await ProcessCluster.start("quorate", {
       members: 1,
       flags: ["--quota-backend-bytes", "2000000"],
@@ -130,7 +130,7 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
     }
   });
 
-  test("bad certificates are refused, good ones are served", async () => {
+  test("invalid certificates are rejected, and valid ones accepted", async () => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-tls-"));
     const authority = new TestAuthority("quorate test");
     const stranger = new TestAuthority("stranger");
@@ -172,7 +172,7 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
     }
   });
 
-  test("a member of another cluster is refused with the reason", async () => {
+  test("a member of another cluster is rejected with the reason", async () => {
     const cluster = await ProcessCluster.start("quorate", { members: 1 });
     const [clientPort, peerPort] = await freePorts(2);
     const [known] = cluster.members;

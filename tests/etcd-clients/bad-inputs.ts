@@ -1,6 +1,4 @@
-/**
- * Bad inputs: what a careless, an unlucky or a hostile client sends, and what it is answered in one line.
- */
+/** Invalid client requests, each of which summarizes the server's response in one line. */
 
 import { connect as connectSocket } from "node:net";
 import { credentials, Metadata, makeGenericClientConstructor } from "@grpc/grpc-js";
@@ -35,14 +33,14 @@ import {
 /** One bad input. */
 export type BadInput = {
   readonly title: string;
-  /** Sends it to a server (its client URL; the leader's); returns what it was answered. */
+  /** Sends it to the leader's client URL, and returns the response. */
   readonly send: (url: string) => Promise<string>;
 };
 
 const text = new TextEncoder();
 const callTimeoutMs = 10_000;
 
-/** Calls a method with any bytes; the answer is `OK`, or the status' code and text. */
+/** Calls a method with raw bytes. Returns `OK`, or the status code and message. */
 export function callRaw(
   url: string,
   path: string,
@@ -76,7 +74,7 @@ function call<Message extends object>(
   return (url) => callRaw(url, method.path, encode(method.request, message));
 }
 
-/** Sends watch requests on one stream; the answer is what the first so many responses say. */
+/** Sends watch requests on one stream, and summarizes the first responses. */
 function watch(requests: readonly WatchRequest[], responses: number): (url: string) => Promise<string> {
   return (url) => {
     const Client = makeGenericClientConstructor({}, "bad");
@@ -122,7 +120,7 @@ function putOp(key: string): RequestOp {
   return RequestOp.create({ request: { case: "requestPut", value } });
 }
 
-/** Sends bytes to the port; the answer says whether the server closed the connection, and how a healthy call goes on. */
+/** Sends raw bytes. Reports whether the server closed the connection, and the result of a valid call afterwards. */
 function sendBytes(bytes: Uint8Array): (url: string) => Promise<string> {
   return (url) => {
     const { hostname, port } = new URL(url);
@@ -155,7 +153,7 @@ const cluster = clusterService.methods;
 const maintenance = maintenanceService.methods;
 const bytes = (latin1: string): Uint8Array => Uint8Array.from(Buffer.from(latin1, "latin1"));
 
-/** Requests that mean nothing, or too much. */
+/** Malformed and oversized requests. */
 const requests: readonly BadInput[] = [
   { title: "put without a key", send: call(kv.put, PutRequest.create({ value: key })) },
   {

@@ -1,7 +1,4 @@
-/**
- * Users, roles and permissions as an operator makes them with etcdctl, step by step, on one cluster of three members: the
- * tutorial of etcd's documentation, and what goes wrong.
- */
+/** An etcdctl script for users, roles and permissions on three members: etcd's tutorial, plus error cases. */
 
 import { ctl, hideIndexes, type Step } from "./etcdctl-script.ts";
 
@@ -150,8 +147,8 @@ const administration: readonly Step[] = [
   ctl(`${root} auth disable`),
 ];
 
-/** Until authentication is on, and who is refused then. */
+/** The steps that enable authentication, and the requests that are then rejected. */
 export const shortAuthScript: readonly Step[] = [...beforehand, ...strangers];
 
-/** Everything, in order. */
+/** All steps, in order. */
 export const authScript: readonly Step[] = [...shortAuthScript, ...users, ...administration];

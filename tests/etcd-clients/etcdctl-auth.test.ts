@@ -12,7 +12,7 @@ import { differences, runScript } from "./etcdctl-compare.ts";
 const missing = ["etcd", "etcdctl"].filter((command) => !isInstalled(command));
 const skip = missing.length === 0 ? false : `not installed: ${missing.join(", ")} (etcd-server, etcd-client)`;
 
-test("etcdctl's users and roles are with Quorate what they are with etcd", {
+test("etcdctl's user and role commands print the same for Quorate and etcd", {
   skip,
   timeout: 240_000,
 }, async () => {

@@ -11,10 +11,10 @@ import { knownDifferences } from "./known-differences.ts";
 
 const missing = ["etcd", "etcdctl"].filter((command) => !isInstalled(command));
 const skip = missing.length === 0 ? false : `not installed: ${missing.join(", ")} (etcd-server, etcd-client)`;
-/** The timing that etcd has, since some answers depend on it. */
+/** Uses etcd's timing, because some responses depend on it. */
 const flags = ["--heartbeat-interval", "100", "--election-timeout", "1000"];
 
-test("etcdctl prints with Quorate what it prints with etcd", { skip, timeout: 240_000 }, async () => {
+test("etcdctl prints the same for Quorate and etcd", { skip, timeout: 240_000 }, async () => {
   const clusters: ProcessCluster[] = [];
   try {
     const kinds = ["etcd", "quorate"] as const;

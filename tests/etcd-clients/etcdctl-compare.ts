@@ -1,6 +1,4 @@
-/**
- * Runs the script on one cluster and brings what was printed into a form that two clusters share.
- */
+/** Runs the script on one cluster, and normalises the output for comparison. */
 
 import type { ProcessCluster } from "../support/process-cluster.ts";
 import type { Printed } from "./etcdctl.ts";
@@ -26,7 +24,7 @@ export async function runScript(cluster: ProcessCluster, script: readonly Step[]
   return records;
 }
 
-/** Once more if the members were too slow for an answer: that tells of the machine, and not of what they answer. */
+/** Retries after a timeout, which only shows that the machine is slow. */
 async function runPatiently(step: Step, scene: Scene): Promise<Printed> {
   for (let tries = 1; ; tries++) {
     const result = await step.run(scene);
@@ -34,7 +32,7 @@ async function runPatiently(step: Step, scene: Scene): Promise<Printed> {
   }
 }
 
-/** What differs, step by step. */
+/** The differences, by step. */
 export function differences(
   one: readonly Record[],
   other: readonly Record[],
@@ -45,7 +43,7 @@ export function differences(
   });
 }
 
-/** The client's log lines (JSON with a time) say the same as its last line. */
+/** The client's timestamped JSON log lines duplicate its last line. */
 function errorText(stderr: string): string {
   return stderr
     .split("\n")
@@ -66,6 +64,6 @@ function nameThings(text: string, { cluster, names }: Scene): string {
   // Decimal IDs go first: a short one would pass for hexadecimal.
   result = result.replaceAll(/"(cluster_id|member_id|ID|leader|lease)":\d+/g, '"$1":N');
   result = result.replaceAll(/("(ClusterID|MemberID|Lease)" : )\d+/g, "$1N");
-  // What is left of hexadecimal identities: members, clusters, leases.
+  // The remaining hexadecimal IDs: members, clusters and leases.
   return result.replaceAll(/\b[0-9a-f]{10,16}\b/g, "<id>");
 }

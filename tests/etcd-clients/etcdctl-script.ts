@@ -7,10 +7,10 @@ import type { ProcessCluster } from "../support/process-cluster.ts";
 import type { Printed } from "./etcdctl.ts";
 import { etcdctl } from "./etcdctl.ts";
 
-/** What a run of the script knows: the cluster, and names for what differs from cluster to cluster. */
+/** The state of a script run: the cluster, and placeholders for cluster-specific values. */
 export type Scene = {
   readonly cluster: ProcessCluster;
-  /** Values by the name that stands for them in normalised output. */
+  /** Values by their placeholder in normalised output. */
   readonly names: Map<string, string>;
 };
 
@@ -20,7 +20,7 @@ export type Step = {
   readonly run: (scene: Scene) => Promise<Printed>;
   /** Gives a name to the first group of a match in the output. */
   readonly capture?: { readonly name: string; readonly pattern: RegExp };
-  /** Replaces what may differ, beyond the names. */
+  /** Normalises other output that may differ. */
   readonly normalise?: (text: string) => string;
 };
 
@@ -62,7 +62,7 @@ function splitLine(line: string): string[] {
   return [...line.matchAll(/'([^']*)'|(\S+)/g)].map((match) => match[1] ?? match[2] ?? "");
 }
 
-/** IDs of members have 13 hexadecimal digits here and 16 there: columns are narrower. */
+/** Member IDs have 13 hexadecimal digits in Quorate and 16 in etcd, so column widths differ. */
 const squeeze = (text: string): string => text.replaceAll(/ {2,}/g, " ").replaceAll(/-{2,}/g, "--");
 const sortLines = (text: string): string => text.split("\n").toSorted().join("\n");
 const hideNumbers = (text: string): string => text.replaceAll(/\d+(\.\d+)?/g, "N");
@@ -147,7 +147,7 @@ const watches: readonly Step[] = [
           await etcdctl(cluster, ["put", "newer", "not watched"]);
           await etcdctl(cluster, ["del", "new"]);
         };
-        // A watch from a revision that comes soon: nothing is lost, whenever it begins.
+        // Watches from an upcoming revision, so that no event is missed however late the watch starts.
         const begin = async (): Promise<Printed> => {
           const put = await etcdctl(cluster, ["put", "before", "1", "-w", "json"]);
           const { revision } = (JSON.parse(put.stdout) as { header: { revision: number } }).header;
@@ -173,7 +173,7 @@ const leases: readonly Step[] = [
     normalise: (text) => text.replace(/remaining\(\d+s\)/, "remaining(Ns)"),
   }),
   ctl("lease timetolive <lease1> --keys", {
-    // etcd lists the keys in the order of a Go map, which is a new one each time.
+    // etcd lists the keys in a Go map's random order.
     normalise: (text) =>
       text
         .replace(/remaining\(\d+s\)/, "remaining(Ns)")
@@ -232,7 +232,7 @@ const membership: readonly Step[] = [
   ctl("member list", { normalise: sortLines }),
   ctl("member promote <m9>"),
   ctl("member add m10 --learner --peer-urls=http://127.0.0.1:2"),
-  // Within one second etcd calls it the ID that exists, later the URLs.
+  // Within one second etcd reports a duplicate ID, and later duplicate URLs.
   ctl("member add m9 --peer-urls=http://127.0.0.1:1", {
     normalise: (text) => text.replace(/member ID already exist|Peer URLs already exists/, "exists already"),
   }),
@@ -242,7 +242,7 @@ const membership: readonly Step[] = [
   { ...ctl("member list", { normalise: sortLines }), title: "member list, after an update" },
   ctl("member remove <m9>", { normalise: squeeze }),
   ctl("member remove <m9>"),
-  // etcd finds this out, or waits until the client gives up.
+  // etcd either detects this or waits until the client times out.
   ctl("member promote <m9>", {
     normalise: (text) =>
       text.replace(/context deadline exceeded|etcdserver: member not found/, "no such member"),
@@ -257,7 +257,7 @@ const membership: readonly Step[] = [
   ctl("member remove nonsense"),
 ];
 
-/** The list of members in ETCD_INITIAL_CLUSTER is in no order that matters. */
+/** The order of members in ETCD_INITIAL_CLUSTER is irrelevant. */
 function sortMemberLine(text: string): string {
   return text.replace(/ETCD_INITIAL_CLUSTER="([^"]*)"/, (_, list: string) => {
     return `ETCD_INITIAL_CLUSTER="${list.split(",").toSorted().join(",")}"`;
@@ -337,7 +337,7 @@ async function moveLeader({ cluster, names }: Scene): Promise<Printed> {
   };
 }
 
-/** Everything, in order. */
+/** All steps, in order. */
 export const script: readonly Step[] = [
   ...keyValue,
   ...transactions,

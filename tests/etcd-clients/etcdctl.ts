@@ -8,12 +8,12 @@ import type { ProcessCluster } from "../support/process-cluster.ts";
 /** What a run printed. */
 export type Printed = { readonly code: number | null; readonly stdout: string; readonly stderr: string };
 
-/** How to run. */
+/** Options of a run. */
 export type RunOptions = {
   readonly stdin?: string;
-  /** Ends the run by SIGINT when this stands in its output: for commands that never end. */
+  /** Sends SIGINT when this appears in the output, for commands that never exit. */
   readonly until?: string;
-  /** Called once when this stands in its output. */
+  /** Called once when this appears in the output. */
   readonly onText?: { readonly text: string; readonly run: () => void };
   readonly timeoutMs?: number;
   /** Endpoints; default: all of the cluster's. */
@@ -22,7 +22,7 @@ export type RunOptions = {
 
 const timeoutMsDefault = 15_000;
 
-/** Runs etcdctl against a cluster. A run that exceeds its time is killed and says so in its output. */
+/** Runs etcdctl against a cluster. A run that times out is killed, which is noted in its output. */
 export function etcdctl(
   cluster: ProcessCluster,
   args: readonly string[],
@@ -64,13 +64,13 @@ export function runClient(
       stderr += chunk.toString();
     });
     child.stdin.on("error", () => undefined);
-    // At the end of its input `watch -i` ends too, with or without the events.
+    // `watch -i` exits at the end of its input, whether or not the events have arrived.
     if (options.until !== undefined && options.stdin !== undefined) child.stdin.write(options.stdin);
     else child.stdin.end(options.stdin ?? "");
     child.once("error", reject);
     child.once("close", (code) => {
       clearTimeout(timer);
-      // What comes before the signal gets there is a matter of luck.
+      // Further output before the signal arrives depends on timing.
       const end = options.until === undefined ? -1 : stdout.indexOf(options.until);
       const isCut = options.until !== undefined && end >= 0;
       resolve({ code, stdout: isCut ? stdout.slice(0, end + options.until.length) : stdout, stderr });

@@ -1,4 +1,4 @@
-/** Steps of the script where Quorate answers otherwise than etcd 3.4, on purpose, and why. */
+/** The script steps where Quorate intentionally differs from etcd 3.4, with reasons. */
 export const knownDifferences: ReadonlyMap<string, string> = new Map([
   [
     "member list, after an update",

@@ -100,7 +100,7 @@ async function enabled(node: TlsNode): Promise<void> {
     assert.equal(await app.get("app/leased").string(), "z");
     await lease.revoke();
 
-    // Whoever has a token logs in again by itself when it is void.
+    // A client logs in again automatically when its token is invalid.
     await root.user("app").setPassword("app pw");
     assert.equal(await app.get("app/1").string(), "x");
     await node.kill();

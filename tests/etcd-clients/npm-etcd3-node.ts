@@ -1,6 +1,6 @@
 /**
- * One empty node with TLS for the npm package etcd3: Quorate, and in drills etcd too, so that what the tests expect is known to
- * be what etcd does.
+ * An empty TLS server for tests of the npm package etcd3. Drills also run them against etcd, to validate the
+ * expectations.
  */
 
 import { once } from "node:events";
@@ -14,12 +14,12 @@ import { etcdIsAbsent } from "../support/debian-etcd.ts";
 import { onlyInDrills } from "../support/drill.ts";
 import { ProcessCluster, type ServerKind, type ServerProcess } from "../support/process-cluster.ts";
 
-/** Ends a test that waits for what never comes. */
+/** The timeout for a test that hangs. */
 const testTimeoutMs = 120_000;
 
-/** A node of one, with a certificate for its address, and the clients that talk to it. */
+/** A single-member cluster with a certificate for its address, and its clients. */
 export class TlsNode {
-  /** What a client has to trust. */
+  /** The CA that a client must trust. */
   readonly rootCertificate: Buffer;
   private readonly cluster: ProcessCluster;
   private readonly certificates: string;
@@ -57,7 +57,7 @@ export class TlsNode {
     return member;
   }
 
-  /** A client as somebody would make it; the node closes it in the end. */
+  /** Creates an ordinary client, which is closed with the node. */
   connect(options: Partial<IOptions> = {}): Etcd3 {
     const { rootCertificate } = this;
     const client = new Etcd3({ hosts: this.url, credentials: { rootCertificate }, ...options });
@@ -65,7 +65,7 @@ export class TlsNode {
     return client;
   }
 
-  /** Ends the server as a crash would. */
+  /** Kills the server. */
   async kill(): Promise<void> {
     await this.cluster.signal(this.member, "SIGKILL");
   }
@@ -82,7 +82,7 @@ export class TlsNode {
   }
 }
 
-/** Runs scenarios one after the other on one node of every kind that is here; each has keys of its own. */
+/** Runs scenarios sequentially on one node of each available kind. Each scenario uses its own keys. */
 export function withNodes(
   part: string,
   scenarios: Readonly<Record<string, (node: TlsNode) => Promise<void>>>,
@@ -102,7 +102,7 @@ export function withNodes(
   }
 }
 
-/** What a watcher has been told, in order, as `put key=value` and `delete key`. */
+/** The events that a watcher received, in order, as `put key=value` and `delete key`. */
 export class Seen {
   readonly watcher: Watcher;
   readonly events: string[] = [];
@@ -120,14 +120,14 @@ export class Seen {
     watcher.on("delete", (kv) => take(`delete ${kv.key.toString()}`, kv));
   }
 
-  /** Watches; resolves when the server has said so. Nothing is missed, old events neither. */
+  /** Starts a watch, and resolves when the server confirms it. Historical events are recorded too. */
   static async of(builder: WatchBuilder): Promise<Seen> {
     const seen = new Seen(builder.watcher());
     await once(seen.watcher, "connected");
     return seen;
   }
 
-  /** Resolves with all events as soon as there are so many. */
+  /** Resolves with all events once the given number has arrived. */
   until(count: number): Promise<readonly string[]> {
     return new Promise((resolve) => {
       const look = (): void => {

@@ -1,4 +1,4 @@
-/** The npm package etcd3, as it is, on a node with TLS: leases, locks and elections. */
+/** The unmodified npm package etcd3, over TLS: leases, locks and elections. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -41,7 +41,7 @@ async function leaseLife(node: TlsNode): Promise<void> {
   assert.ok(Number(TTL) <= 600);
   const { leases } = await client.leaseClient.leaseLeases();
   assert.ok(leases.some((one) => one.ID === ID));
-  // A put without the lease takes the key away from it.
+  // A put without the lease detaches the key from it.
   await client.put("lease/b").value("free");
   await lease.revoke();
   assert.equal(lease.revoked(), true);
@@ -66,7 +66,7 @@ async function leaseKeptAlive(node: TlsNode): Promise<void> {
   const client = node.connect();
   const lease = client.lease(2);
   await lease.put("kept").value("x");
-  // The package asks three times in the time that the lease has.
+  // The package sends three keep-alives per TTL.
   await new Promise<void>((resolve, reject) => {
     let kept = 0;
     lease.on("keepaliveSucceeded", ({ TTL }) => {
@@ -199,7 +199,7 @@ async function lostLeadership(node: TlsNode): Promise<void> {
   await assert.rejects(campaign.proclaim("still"), NotCampaigningError);
 }
 
-/** Resolves when so many stand for the election `e`. */
+/** Resolves when the election `e` has the given number of candidates. */
 async function candidates(node: TlsNode, count: number): Promise<void> {
   const seen = await Seen.of(node.connect().watch().prefix("election/e/").startRevision("1"));
   const standing = new Set<string>();

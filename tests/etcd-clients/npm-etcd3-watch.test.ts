@@ -1,7 +1,4 @@
-/**
- * The npm package etcd3, as it is, on a node with TLS: watchers, and what becomes of them and of leases when the server is
- * killed and started again.
- */
+/** The unmodified npm package etcd3, over TLS: watchers, and how they and leases survive a server crash. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -135,7 +132,7 @@ async function compactedHistory(node: TlsNode): Promise<void> {
 }
 
 async function resumption(node: TlsNode): Promise<void> {
-  // Late enough that the package meets the new server and does not give the address up for five seconds.
+  // Late enough for the package to reach the new server, instead of backing off for five seconds.
   const watchBackoff = { duration: 2_000, next: () => watchBackoff } as const;
   const client = node.connect({ faultHandling: { watchBackoff } });
   const lease = client.lease(600, { autoKeepAlive: false });

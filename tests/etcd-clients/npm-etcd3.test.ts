@@ -1,7 +1,4 @@
-/**
- * The npm package etcd3, as it is, on a node with TLS: keys and values, transactions, namespaces, the calls for operators,
- * and that it knows our errors for what they are.
- */
+/** The unmodified npm package etcd3, over TLS: keys, transactions, namespaces, administration and error classes. */
 
 import assert from "node:assert/strict";
 import { freePorts } from "@quorate/testkit";
@@ -104,7 +101,7 @@ async function rangesOfKeys(node: TlsNode): Promise<void> {
   ] as const;
   for (const [target, expected] of orders) {
     const found = await all().sort(target, "Ascend").keys();
-    // Both have version 1, and nothing says which comes first.
+    // Both have version 1, so their order is unspecified.
     if (target === "Version") found.splice(0, 2, ...found.slice(0, 2).sort());
     assert.deepEqual(
       found,
@@ -249,7 +246,7 @@ async function softwareTransactions(node: TlsNode): Promise<void> {
 
 async function countingTransactions(node: TlsNode): Promise<void> {
   const [one, other] = [node.connect(), node.connect()];
-  // SerializableSnapshot, Serializable, RepeatableReads: those that promise it.
+  // SerializableSnapshot, Serializable, RepeatableReads: the isolation levels that guarantee it.
   for (const level of [0, 1, 2]) {
     const key = `count/${level}`;
     await one.put(key).value(0);
@@ -298,7 +295,7 @@ async function operatorCalls(node: TlsNode): Promise<void> {
   assert.deepEqual((await client.maintenance.alarm({ action: "Get" })).alarms, []);
   await client.maintenance.defragment();
 
-  // Not hashKV: the package looks for it under a name that its own gRPC client does not give it.
+  // hashKV is omitted: the package calls it by a name that its own gRPC client does not define.
   const { hash } = await client.maintenance.hash();
   assert.ok(Number(hash) > 0);
 
@@ -350,7 +347,7 @@ async function unreachable(node: TlsNode): Promise<void> {
 
 type ErrorClass = abstract new (...parameters: never[]) => Error;
 
-/** For `assert.rejects`: an error of just this class with such a message. */
+/** For `assert.rejects`: matches an error's exact class and its message. */
 function isError(kind: ErrorClass, message: RegExp): (error: unknown) => true {
   return (error) => {
     assert.ok(error instanceof kind, `${String(error)} is no ${kind.name}`);

@@ -57,7 +57,7 @@ suite("three replicas", { timeout: 240_000 }, () => {
     coordinationSuite({ replicas: () => clients, connect: () => open("extra") });
   });
 
-  test("serve the dashboard when asked to", async () => {
+  test("serve the dashboard if it is enabled", async () => {
     const response = await fetch(`${replicas[0].urls[0]}/dashboard`);
     assert.match(await response.text(), /<html/);
   });
@@ -174,7 +174,7 @@ suite("one replica", { timeout: 120_000 }, () => {
     assert.equal(await cluster.counter("watched").add(), 1);
   });
 
-  test("says on standard error whom it waits for, until it is aborted", async (context) => {
+  test("logs the peers that it waits for to standard error, until it is aborted", async (context) => {
     const [port, absent] = await freePorts(2);
     const waiting = new AbortController();
     context.mock.method(process.stderr, "write", (line: string) => {

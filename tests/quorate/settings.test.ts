@@ -76,7 +76,7 @@ test("peers that cannot form the cluster that they describe are rejected", async
   }
 });
 
-test("a server whose data are of a cluster of one warns that it does not join its peers", async (context) => {
+test("a server with single-member data warns that it does not join its peers", async (context) => {
   const base = { name: "a", dataDir: scratch(context).dir, listenClientUrls };
   const a = await address();
   await (await startServer({ ...base, peers: { a } }, { exitOnFailure: false })).stop();
@@ -97,7 +97,7 @@ test("a start that fails because its log throws leaves no port open", async (con
   await (await startServer(settings, { exitOnFailure: false })).stop();
 });
 
-test("each function reports an unknown option once, with the nearest valid one, and goes on", async (context) => {
+test("each function warns once of an unknown option, suggests the nearest one, and continues", async (context) => {
   const { dir, closers } = scratch(context);
   const member = async (name: string) => ({
     name,
@@ -136,7 +136,7 @@ test("each function reports an unknown option once, with the nearest valid one, 
   ]);
 });
 
-test("from JavaScript, nested settings may be partial, and a string in place of a list is named", async (context) => {
+test("from JavaScript, nested settings may be partial, and a string in place of a list is reported", async (context) => {
   const { dir, closers } = scratch(context);
   const settings = { name: "a", peers: { a: await address() }, dataDir: dir, listenClientUrls };
   const asString: object = { listenClientUrls: listenClientUrls[0] };

@@ -12,7 +12,7 @@ const prefix = "kill/";
 const writerCount = 6;
 const watcherCount = 3;
 
-/** What a write came to. Each key is written once. */
+/** The outcome of a write. Each key is written once. */
 type Write = {
   readonly key: string;
   readonly value: string;
@@ -25,7 +25,7 @@ export type KillLoopReport = {
   readonly acked: number;
   readonly refused: number;
   readonly unknown: number;
-  /** Of the unknown ones. */
+  /** Among the writes with an unknown outcome. */
   readonly tookEffect: number;
   readonly eventsPerWatcher: number;
   /** From the kill to the first acknowledged write after it, in milliseconds, sorted. */
@@ -33,7 +33,7 @@ export type KillLoopReport = {
   readonly problems: readonly string[];
 };
 
-/** One watcher's memory. */
+/** The events that one watcher received. */
 class Witness {
   readonly events: WatchEvent[] = [];
   lastRevision = 0;
@@ -52,7 +52,7 @@ class Witness {
   }
 }
 
-/** One loop of kills. */
+/** One run of the kill loop. */
 export class KillLoop {
   private readonly cluster: ProcessCluster;
   private readonly writes: Write[] = [];
@@ -63,7 +63,7 @@ export class KillLoop {
     this.cluster = cluster;
   }
 
-  /** Kills so many leaders; resolves with what was found. */
+  /** Kills the leader the given number of times, and resolves with the results. */
   async run(rounds: number, onRound: (round: number) => void = () => undefined): Promise<KillLoopReport> {
     const endpoints = this.cluster.members.map(({ clientUrl }) => clientUrl);
     const clients = await Promise.all(
@@ -147,7 +147,7 @@ export class KillLoop {
     }
   }
 
-  /** Resolves when a write was acknowledged after a moment; fails after a minute. */
+  /** Resolves when a write is acknowledged after the given time. Fails after a minute. */
   private async nextAck(afterMs: number = performance.now()): Promise<void> {
     while (this.ackedAtMs <= afterMs) {
       if (performance.now() - afterMs > 60_000) throw new Error("no write was acknowledged for a minute");
@@ -219,7 +219,7 @@ export class KillLoop {
     try {
       let revision = 0;
       for (const client of clients) {
-        // A linearizable read first: then the member has everything.
+        // A linearizable read ensures that the member has caught up.
         const { revision: at } = await client.range({ prefix }, { countOnly: true });
         revision = Math.max(revision, at);
       }

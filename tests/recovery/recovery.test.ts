@@ -1,6 +1,4 @@
-/**
- * `verify` and `recover-check`: what is asked after a recovery.
- */
+/** `verify` and `recover-check`: the checks after a recovery. */
 
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -30,7 +28,7 @@ describe("three members", () => {
   after(() => cluster.stop());
   const run = (...args: readonly string[]) => runCommand([...args, "--endpoints", cluster.endpoints]);
 
-  test("verify asks all members, also those that were not named", async () => {
+  test("verify queries all members, including those not given as endpoints", async () => {
     await run("put", "greeting", "hello");
     const [first = ""] = cluster.endpoints.split(",");
     const { code, stdout, stderr } = await runCommand(["verify", "--endpoints", first]);
@@ -42,7 +40,7 @@ describe("three members", () => {
     assert.equal(new Set(members.map(({ sha256 }) => sha256)).size, 1);
   });
 
-  test("a first check keeps its figures, a later one compares with them, and no key is left", async () => {
+  test("the first check saves a baseline, a later one compares with it, and no key is left", async () => {
     const report = join(cluster.scratch, "report.html");
     const data = join(cluster.scratch, "report.json");
     const first = await run(
@@ -62,7 +60,7 @@ describe("three members", () => {
     const { findings, corePaths, figures } = parse(readFileSync(data, "utf8"));
     assert.deepEqual([findings, corePaths.length], [[], 7]);
     assert.ok(figures.writesPerSecond > 0 && figures.memoryMiB > 0 && figures.cpuMsPerThousand > 0);
-    // A cluster that was a thousand times as fast: this one is worse, and the baseline stays as it is.
+    // Against a baseline 1000 times as fast, this run is a regression and the baseline is kept.
     const better = parse(readFileSync(baseline, "utf8"));
     better.figures.writesPerSecond *= 1000;
     writeFileSync(baseline, JSON.stringify(better));
@@ -73,7 +71,7 @@ describe("three members", () => {
     assert.equal((await run("get", "/quorate-recover-check/", "--prefix", "--count-only")).stdout, "0\n");
   });
 
-  test("files that are no baseline, or of another load, are refused before anything is done", async () => {
+  test("an invalid baseline, or one for a different load, is rejected up front", async () => {
     const path = join(cluster.scratch, "other.json");
     writeFileSync(path, "{}");
     const none = await run("recover-check", "--baseline", path);
@@ -85,7 +83,7 @@ describe("three members", () => {
     assert.equal(existsSync("report.pdf"), false);
   });
 
-  test("a report that cannot be written, or would replace the baseline, is refused before the load", async () => {
+  test("a report path that is unwritable or is the baseline's is rejected before the load", async () => {
     const missing = await run("recover-check", "--report", join(cluster.scratch, "none", "AFTER.HTML"));
     assert.equal(missing.code, 6);
     assert.match(missing.stderr, /--report \S+AFTER\.HTML cannot be written: ENOENT/);
@@ -102,7 +100,7 @@ describe("three members", () => {
     assert.throws(() => readBaseline(saved, load), /is not a baseline file/);
   });
 
-  test("a member that is down is named", async () => {
+  test("a member that is down is reported", async () => {
     const [, , lost] = cluster.members;
     assert.ok(lost);
     await cluster.signal(lost, "SIGKILL");
@@ -112,7 +110,7 @@ describe("three members", () => {
     assert.match(stdout, /^The members that responded hold the same data; m3 returned no checksum\.$/m);
   });
 
-  test("a cluster that is not fit does not become the baseline", async () => {
+  test("a failed check does not become the baseline", async () => {
     const unfit = join(cluster.scratch, "unfit.json");
     const { code, stdout, stderr } = await runCommand([
       ...["recover-check", ...shape, "--baseline", unfit],

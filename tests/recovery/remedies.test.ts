@@ -1,6 +1,6 @@
 /**
- * What a message tells people to do can be done: the commands and flags that messages name exist, and each way out that is a
- * command is gone, from the failure that names it to the end.
+ * The remedies in messages work: the commands and flags that they name exist, and each suggested command is run after
+ * the failure that suggests it.
  */
 
 import assert from "node:assert/strict";
@@ -37,7 +37,7 @@ function allFlags(command: Command): string[] {
   return [...command.options.map(({ long }) => long ?? ""), ...command.commands.flatMap(allFlags)];
 }
 
-test("every command and flag that a text of the program names exists", () => {
+test("every command and flag that a message mentions exists", () => {
   const program = wholeProgram();
   const flags = new Set(allFlags(program));
   const isFlag = (name: string): boolean =>
@@ -94,11 +94,11 @@ test("every command and flag that a text of the program names exists", () => {
   assert.ok(commands > 50, `${commands} found`);
 });
 
-/** A failure, the way out as the message has it, and what to see when it was gone. */
+/** A failure, the remedy in its message, and the expected result of applying it. */
 type Walk = {
   readonly fails: readonly string[];
   readonly message: RegExp;
-  /** The arguments that the message's words mean. */
+  /** The arguments that the message describes. */
   readonly remedy: (words: RegExpExecArray) => readonly string[];
   readonly stdin?: string;
   readonly shows: RegExp;
@@ -106,7 +106,7 @@ type Walk = {
 
 const words = (text = ""): string[] => text.split(" ");
 
-test("each command and flag that a client command names as the way out works", async (context) => {
+test("every remedy that a client command suggests works", async (context) => {
   const dir = scratch(context);
   const { flags, client } = await onlyMember(dir);
   await serveHere(context, flags);
@@ -202,7 +202,7 @@ test("each command and flag that a client command names as the way out works", a
   }
 });
 
-test("each command and flag that a refused start names as the way out works", async (context) => {
+test("every remedy that a failed start suggests works", async (context) => {
   const dir = scratch(context);
   const { flags, client } = await onlyMember(dir);
   const etcdDir = join(dir, "etcd");
@@ -260,7 +260,7 @@ test("each command and flag that a refused start names as the way out works", as
   await local.line(/^m1 is the leader/);
 });
 
-test("without repairs, a member whose data are damaged is replaced as its message says", async (context) => {
+test("with repair disabled, a damaged member can be replaced by following its message", async (context) => {
   const dir = scratch(context);
   const ports = await freePorts(6);
   const names = ["a", "b", "c"];

@@ -1,4 +1,4 @@
-/** The page on operations: its commands, as they stand there, get real processes out of real trouble. */
+/** Runs the commands of the operations guide, verbatim, to recover real processes from failures. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -26,7 +26,7 @@ function commandsOf(title: string): string[] {
 
 type Ran = { readonly code: number | null; readonly stdout: string; readonly stderr: string };
 
-/** The machines of the page: their names, ports and directories stand for those of this one. */
+/** Maps the guide's host names, ports and directories to local ones. */
 class Site {
   readonly members = new Map<Name, QuorateProcess>();
   readonly dir: string;
@@ -43,7 +43,7 @@ class Site {
     chmodSync(wrapper, 0o755);
   }
 
-  /** With three members that serve. */
+  /** Starts three members. */
   static async start(context: TestContext): Promise<Site> {
     const site = new Site(context, await freePorts(names.length * 2));
     await Promise.all(names.slice(0, 3).map((name) => site.serve(name)));
@@ -76,7 +76,7 @@ class Site {
     return "n1=http://n1:2380,n2=http://n2:2380,n3=http://n3:2380";
   }
 
-  /** What stands for a text of the page on this machine. */
+  /** Translates a text from the guide to its local equivalent. */
   local(text: string): string {
     return text
       .replaceAll("/var/lib/quorate", join(this.dir, "lib"))
@@ -86,7 +86,7 @@ class Site {
       });
   }
 
-  /** Types a command of the page. `onError` hears of standard error as it comes. */
+  /** Runs a command from the guide. `onError` receives standard error as it arrives. */
   type(command: string, onError: (text: string) => void = () => {}): Promise<Ran> {
     const child = spawn("sh", ["-euc", this.local(command)], {
       stdio: ["ignore", "pipe", "pipe"],
@@ -108,7 +108,7 @@ class Site {
     return new Promise((done) => child.once("close", (code) => done({ code, stdout, stderr })));
   }
 
-  /** The same, and it must work. */
+  /** Runs a command, and asserts that it succeeds. */
   async works(command: string | undefined): Promise<string> {
     assert.ok(command !== undefined);
     const { code, stdout, stderr } = await this.type(command);
@@ -116,7 +116,7 @@ class Site {
     return stdout;
   }
 
-  /** Until a command works, as a person would try again. */
+  /** Retries a command until it succeeds. */
   async finallyWorks(command: string): Promise<string> {
     for (;;) {
       const { code, stdout } = await this.type(command);
@@ -125,19 +125,19 @@ class Site {
   }
 }
 
-test("every section of the page has its place in its table", () => {
+test("runbook: every section is listed in its table", () => {
   const sections = [...page.matchAll(/^## (.*)$/gm)].map(([, title = ""]) => title);
   const linked = [...page.matchAll(/^\| .* \| \[(.*?)\]\(#(.*?)\) \|$/gm)];
   assert.deepEqual(new Set(linked.map(([, title]) => title)), new Set(sections));
   for (const [, title = "", anchor] of linked) assert.equal(title.toLowerCase().replaceAll(" ", "-"), anchor);
 });
 
-test("a running cluster: looked at, a member isolated, leadership handed over, space given back", async (context) => {
+test("runbook: diagnose, isolate a member, transfer leadership and reclaim space", async (context) => {
   const site = await Site.start(context);
   await site.works("quorate put greeting hello");
   const [doctor = ""] = commandsOf("Diagnose a problem");
   const found = await site.type(doctor);
-  // A machine that is busy with tests may be warned of.
+  // The doctor may warn about a machine that is busy with tests.
   assert.ok(found.code === 0 || found.code === 1, found.stdout);
   assert.match(found.stdout, /^ +n3 +n[123] /m);
   for (const command of commandsOf("Slow writes")) await site.works(command);
@@ -169,7 +169,7 @@ test("a running cluster: looked at, a member isolated, leadership handed over, s
   assert.match(await site.works("quorate get greeting"), /again/);
 });
 
-test("a lost member is replaced, and the cluster is fit afterwards", async (context) => {
+test("runbook: a lost member is replaced, and the cluster is healthy", async (context) => {
   const site = await Site.start(context);
   await site.works("quorate put greeting hello");
   await site.end("SIGKILL", "n3");
@@ -194,12 +194,12 @@ test("a lost member is replaced, and the cluster is fit afterwards", async (cont
   assert.ok(existsSync(join(site.dir, "lib/after.html")) && existsSync(join(site.dir, "lib/baseline.json")));
 });
 
-test("two of three disks are lost: the cluster is back with all keys, and the lost members are refused", async (context) => {
+test("runbook: after two of three disks are lost, all keys return and old members are rejected", async (context) => {
   const site = await Site.start(context);
   const written = Array.from({ length: 20 }, (_unused, at) => `key${at}`);
   const endpoints = ["--endpoints", site.local("n1:2379,n2:2379,n3:2379")];
   for (const key of written) assert.equal((await runCommand(["put", key, "value", ...endpoints])).code, 0);
-  // Whoever survives has them all.
+  // Every member has all keys, whichever survives.
   await site.works("quorate get key19 --endpoints n1:2379");
   await site.end("SIGKILL", "n2", "n3");
   await site.end("SIGTERM", "n1");
@@ -219,7 +219,7 @@ test("two of three disks are lost: the cluster is back with all keys, and the lo
     written.toSorted(),
   );
 
-  // One of the lost comes back with its old data, where it was.
+  // A lost member returns with its old data, at its old address.
   const old = site.serve("n2");
   await assert.rejects(old, /another cluster|does not belong|refuse|reject/);
 

@@ -178,7 +178,7 @@ async function runsOnEtcd(context: TestContext, store: Store): Promise<void> {
 
 const limits = { skip: etcdIsAbsent, timeout: 60_000 };
 
-test("etcd compacts a file whose leaves are one more than a branch page holds", limits, (context) =>
+test("etcd compacts a file with one more leaf than a branch page holds", limits, (context) =>
   runsOnEtcd(context, versions(372)),
 );
 

@@ -43,7 +43,7 @@ test("a damaged value fails its reads and watches, is logged, and leaves other k
   assert.equal((await client.get("account"))?.text(), "balance=0");
 });
 
-test("the background scan finds damage that nobody has read, in the log and in the database", async (context) => {
+test("the background scan finds corruption in unread parts of the log and the database", async (context) => {
   const dir = scratch(context);
   const { flags, client: url } = await onlyMember(dir);
   const member = quorate(context, ["serve", ...flags, "--scrub-interval", "200ms"]);
@@ -62,7 +62,7 @@ test("the background scan finds damage that nobody has read, in the log and in t
   await client.put("other", "still served");
 });
 
-test("a read that meets damage is served by another member, and the process repairs itself", async (context) => {
+test("a read of corrupt data is served by another member, and the process repairs itself", async (context) => {
   const cluster = await ProcessCluster.start("quorate", { members: 3 });
   context.after(() => cluster.stop());
   const [member = assert.fail()] = cluster.members;

@@ -1,6 +1,6 @@
 /**
- * Encrypted values in real processes: under load, with a change of the key, compactions, a defragmentation, a member more, snapshots
- * and exports, nothing that is written anywhere holds them; and who lacks a key does not start.
+ * Encryption in real processes. No file contains plaintext after load, key rotation, compaction, defragmentation, a new
+ * member, snapshots and exports. A member without the key does not start.
  */
 
 import assert from "node:assert/strict";
@@ -15,10 +15,10 @@ import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
 
-/** In every value that is to be a secret. */
+/** A marker in every secret value. */
 const marker = "Rapunzel-lets-down-her-hair";
 
-/** What the marker looks like in files, whatever stands before it. */
+/** The marker's encodings in files, at any alignment. */
 function tracesOf(text: string): readonly string[] {
   const base64 = [0, 1, 2].map((shift) => {
     const whole = text.slice(shift, text.length - ((text.length - shift) % 3));
@@ -29,7 +29,7 @@ function tracesOf(text: string): readonly string[] {
   return [text, hex, hex.toUpperCase(), wide, ...base64];
 }
 
-/** Files below a directory that hold something of the marker. */
+/** The files under a directory that contain the marker in any encoding. */
 function filesWith(directory: string): readonly string[] {
   const traces = tracesOf(marker);
   return readdirSync(directory, { recursive: true, withFileTypes: true })
@@ -41,7 +41,7 @@ function filesWith(directory: string): readonly string[] {
     });
 }
 
-test("nothing that is written anywhere holds an encrypted value", { timeout: 240_000 }, async (context) => {
+test("no file ever contains the plaintext of an encrypted value", { timeout: 240_000 }, async (context) => {
   const dir = scratch(context);
   const keys = join(dir, "keys");
   const made = await runCommand(["encryption", "new-key", "first", "--file", keys]);
@@ -74,7 +74,7 @@ test("nothing that is written anywhere holds an encrypted value", { timeout: 240
     isOver = true;
   });
 
-  // What clients do with values.
+  // Client operations on encrypted values.
   await until(async () => writes > 100);
   await ask("put", "/secrets/cas", `${marker} a`);
   const watch = client.watch({ key: "/secrets/cas", withPrevious: true });
@@ -107,10 +107,10 @@ test("nothing that is written anywhere holds an encrypted value", { timeout: 240
   await look("before");
   assert.match(readFileSync(join(cluster.scratch, "before.jsonl"), "utf8"), /"sealed":/);
 
-  // Another key, while all goes on. The members find it by themselves.
+  // Rotates the key under load. The members detect it automatically.
   await ask("encryption", "new-key", "second", "--file", keys);
   await until(async () => {
-    // While some members have not seen it, the exit code says so.
+    // The exit code is non-zero until every member has the key.
     const { stdout } = await runCommand(["encryption", "status", "--cluster", "--endpoints", endpoints]);
     return stdout.match(/not needed any more: first/g)?.length === 3;
   });
@@ -120,7 +120,7 @@ test("nothing that is written anywhere holds an encrypted value", { timeout: 240
   const [second] = readFileSync(keys, "utf8").split("\n");
   writeFileSync(keys, `${second}\n`);
 
-  // A member more, which has the second key only.
+  // Adds a member that has only the second key.
   const [clientPort, peerPort] = await freePorts(2);
   const peer = `http://127.0.0.1:${peerPort}`;
   await ask("member", "add", "m4", "--peer-urls", peer);
@@ -155,7 +155,7 @@ test("nothing that is written anywhere holds an encrypted value", { timeout: 240
   isOver = true;
   await Promise.all(load);
 
-  // Started again without the key that is needed, and with it.
+  // Restarts without the required key, then with it.
   const [member] = cluster.members;
   assert.ok(member);
   await cluster.signal(member, "SIGTERM");
@@ -176,7 +176,7 @@ test("nothing that is written anywhere holds an encrypted value", { timeout: 240
   assert.deepEqual(filesWith(cluster.scratch), []);
 });
 
-test("an export is imported where the key is, and nowhere else", { timeout: 120_000 }, async (context) => {
+test("an encrypted export can be imported only with the key", { timeout: 120_000 }, async (context) => {
   const dir = scratch(context);
   const keys = join(dir, "keys");
   await runCommand(["encryption", "new-key", "only", "--file", keys]);
@@ -210,7 +210,7 @@ test("an export is imported where the key is, and nowhere else", { timeout: 120_
   assert.match(refused.stderr, /encrypted with the key "only", which this member does not have/);
   assert.equal((await runCommand(["import", "--file", plain, "--endpoints", without])).code, 0);
 
-  // A snapshot becomes a new cluster where the key is.
+  // A snapshot is restored as a new cluster that has the key.
   const snapshot = join(dir, "snapshot.db");
   assert.equal((await runCommand(["snapshot", "save", snapshot, "--endpoints", source])).code, 0);
   const { flags, client, peer } = await onlyMember(join(dir, "restored"));
@@ -224,7 +224,7 @@ test("an export is imported where the key is, and nowhere else", { timeout: 120_
   assert.match((await runCommand(["get", "/secrets/a", "--endpoints", client])).stdout, new RegExp(marker));
 });
 
-test("flags about encryption that make no sense, and files that are none", async (context) => {
+test("invalid encryption flags and key files are rejected", async (context) => {
   const dir = scratch(context);
   const { flags } = await onlyMember(dir);
   const keys = join(dir, "keys");

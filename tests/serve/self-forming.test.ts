@@ -1,6 +1,6 @@
 /**
- * Real processes with one command line, which form, grow and heal under a client's writes. Only the environment differs between them,
- * in what a machine would have of its own: its name, its disk and its address.
+ * Real processes with identical command lines form, grow and heal a cluster under a client's writes. Only their
+ * environment differs: name, data directory and address.
  */
 
 import assert from "node:assert/strict";
@@ -47,7 +47,7 @@ async function machinesFor(context: TestContext) {
       context,
       [...args, "--autopilot-stable-time", "1s", "--autopilot-dead-voter-time", "3s"],
       {
-        // In place of one name in DNS.
+        // Stands in for a DNS name.
         QUORATE_JOIN: peerPorts
           .slice(0, 3)
           .map((port) => `localhost:${port}`)
@@ -232,7 +232,7 @@ test("a cluster forms, grows and heals without a command, and loses no write", {
   }
 });
 
-test("the autopilot obeys its commands, a wrong secret stays out, and a removed member joins again", {
+test("the autopilot obeys commands, a wrong secret is rejected, and a removed member rejoins", {
   timeout: 300_000,
 }, async (context) => {
   const { dir, clientUrls, processes, start, kill } = await machinesFor(context);
@@ -277,7 +277,7 @@ test("the autopilot obeys its commands, a wrong secret stays out, and a removed 
   assert.match(await shell.ok("autopilot status"), /^The autopilot is waiting for a leader/);
 });
 
-test("a start that strangers could join, or with flags that contradict each other, is refused", async (context) => {
+test("startup fails if unauthenticated peers could join, or if flags conflict", async (context) => {
   const dir = scratch(context);
   const [port, clientPort] = await freePorts(2);
   writeFileSync(join(dir, "short"), "short\n");

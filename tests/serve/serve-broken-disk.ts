@@ -8,7 +8,7 @@ import { createRequire, syncBuiltinESMExports } from "node:module";
 
 type Sync = (handle: number, done: (error: NodeJS.ErrnoException | null) => void) => void;
 
-/** The environment variable that names the trigger; where it is not set, nothing is touched. */
+/** The environment variable that names the trigger file. If it is unset, nothing is patched. */
 export const breakSyncVariable = "BREAK_SYNC";
 
 const trigger = process.env[breakSyncVariable];

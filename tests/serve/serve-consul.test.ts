@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { refusal, settings } from "@quorate/testkit/fixtures/server/given";
 import { onlyMember, quorate, run, scratch } from "../support/serve-process.ts";
 
-test("DNS is answered where somebody asks for it, as Consul does", () => {
+test("DNS is disabled by default, and its flags have Consul's defaults", () => {
   assert.equal(settings({}).consul, null);
   const { consul } = settings({ args: "--listen-dns 127.0.0.1:8600,[::1]:0" });
   assert.deepEqual([consul?.urls, consul?.datacenter], [[], "dc1"]);
@@ -37,7 +37,7 @@ test("DNS is answered where somebody asks for it, as Consul does", () => {
   });
 });
 
-test("Consul's HTTP API has the certificates of other clients", () => {
+test("Consul's HTTP API uses the client listener's certificates", () => {
   const http = settings({ args: "--listen-consul-urls http://127.0.0.1:8500" }).consul;
   assert.deepEqual([http?.urls, http?.tls, http?.dns], [["http://127.0.0.1:8500"], null, null]);
   const https = settings({ args: "--listen-consul-urls https://a:8501 --cert-file c --key-file k" });
@@ -49,7 +49,7 @@ test("Consul's HTTP API has the certificates of other clients", () => {
   );
 });
 
-test("what DNS cannot do is refused, whether it is answered or not", () => {
+test("invalid DNS flags are rejected, even if DNS is disabled", () => {
   const table: readonly (readonly [string, RegExp])[] = [
     ["--listen-dns 8600", /"8600" must be HOST:PORT, as in 127\.0\.0\.1:8600$/],
     ["--listen-dns ::1:8600", /must be HOST:PORT/],

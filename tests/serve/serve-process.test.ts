@@ -25,7 +25,7 @@ import { breakSyncVariable } from "./serve-broken-disk.ts";
 const ready = /ready to serve client requests/;
 const because = (reason: FailureReason): string => ` (event=start-failed reason=${reason})`;
 
-test("a member starts, takes a key, stops in order, and has the key when it is started again", async (context) => {
+test("a member stores a key, stops gracefully, and has the key after a restart", async (context) => {
   const { flags, client } = await onlyMember(scratch(context));
   const endpoints = ["--endpoints", client];
   const first = quorate(context, ["serve", ...flags, "--max-wals", "3"], { ETCD_NAME: "shadowed" });
@@ -58,7 +58,7 @@ test("a member starts, takes a key, stops in order, and has the key when it is s
   assert.deepEqual(await second.ended, { code: 0, signal: null });
 });
 
-test("a member's process is one that was begun with its settings of memory, unless somebody chose others", {
+test("a member runs with tuned memory settings, unless the user has set others", {
   skip: process.platform === "linux" ? false : "it takes /proc",
 }, async (context) => {
   const dir = scratch(context);
@@ -84,7 +84,7 @@ test("a member saves its compile cache without having to exit", async (context) 
   assert.ok(readdirSync(join(dir, "cache"), { recursive: true }).length > 10);
 });
 
-test("a member that is told to stop while it waits for the others ends at once", async (context) => {
+test("a member that is waiting for its peers exits immediately on a stop signal", async (context) => {
   const { flags, peer } = await onlyMember(scratch(context));
   const alone = quorate(context, ["serve", ...flags, "--initial-cluster", `a=${peer},b=http://127.0.0.1:1`]);
   await alone.line(/"event":"bootstrap-waiting"/);
@@ -92,7 +92,7 @@ test("a member that is told to stop while it waits for the others ends at once",
   assert.deepEqual(await alone.ended, { code: 0, signal: null });
 });
 
-test("what keeps a member from starting is told in one line with the remedy", async (context) => {
+test("a startup failure is reported in one line, with a remedy", async (context) => {
   const dir = scratch(context);
   const { flags, client, peer } = await onlyMember(dir);
   const place = (url: string): string => url.replace("http://", "");
@@ -169,7 +169,7 @@ test("what keeps a member from starting is told in one line with the remedy", as
   assert.ok(foreign.startsWith(`quorate: ${dir}/a belongs to another member or another cluster: `), foreign);
 });
 
-test("a directory that may not be written is refused", {
+test("an unwritable data directory is rejected", {
   skip: process.getuid?.() === 0 ? "root may write everywhere" : false,
 }, async (context) => {
   const dir = scratch(context);
@@ -181,7 +181,7 @@ test("a directory that may not be written is refused", {
   ]);
 });
 
-test("a member whose disk fails ends with exit code 70 and one clear line", async (context) => {
+test("a member whose disk fails exits with code 70 and one clear line", async (context) => {
   const dir = scratch(context);
   const { flags, client } = await onlyMember(dir);
   const trigger = join(dir, "broken");
@@ -199,7 +199,7 @@ test("a member whose disk fails ends with exit code 70 and one clear line", asyn
   assert.deepEqual(member.stderr, [`quorate: ${String(last["msg"])} (event=member-failed reason=io-error)`]);
 });
 
-test("SIGHUP opens a log file again", async (context) => {
+test("SIGHUP reopens the log file", async (context) => {
   const dir = scratch(context);
   const { flags } = await onlyMember(dir);
   const file = join(dir, "log", "a.log");
@@ -249,7 +249,7 @@ test("SIGHUP does not kill a member that is starting", {
   assert.match(member.stderr.join("\n"), /sideways/);
 });
 
-test("versions are told as etcd's harness wants them", async (context) => {
+test("the version is printed in the format that etcd's test harness expects", async (context) => {
   for (const args of [["--version"], ["version"], ["serve", "--version"], ["serve", "-version"]]) {
     const { code, stdout } = await run(context, args);
     assert.equal(code, 0);
@@ -259,7 +259,7 @@ test("versions are told as etcd's harness wants them", async (context) => {
   }
 });
 
-test("the program says what it can do, and what it cannot", async (context) => {
+test("--help lists commands, and a wrong command or misplaced flag gets a hint", async (context) => {
   const help = await run(context, ["--help"]);
   assert.equal(help.code, 0);
   for (const command of ["serve", "cluster", "put", "completion", "version"])
@@ -276,7 +276,7 @@ test("the program says what it can do, and what it cannot", async (context) => {
   );
 });
 
-test("initial flags count until there is a member, and not afterwards", async (context) => {
+test("--initial-cluster is ignored once the member has data", async (context) => {
   const { flags } = await onlyMember(scratch(context));
   const wrong = ["--initial-cluster", "b=http://127.0.0.1:1"];
   const refused = await run(context, ["serve", ...flags, ...wrong]);
@@ -289,7 +289,7 @@ test("initial flags count until there is a member, and not afterwards", async (c
   await second.line(ready);
 });
 
-test("answers carry the cluster's ID of the data, whatever the token is now", async (context) => {
+test("responses carry the stored cluster ID, even after the token changes", async (context) => {
   const { flags, client } = await onlyMember(scratch(context));
   const clusterId = async (token: string): Promise<string> => {
     const member = quorate(context, ["serve", ...flags, "--initial-cluster-token", token]);
@@ -305,7 +305,7 @@ test("answers carry the cluster's ID of the data, whatever the token is now", as
   assert.equal(await clusterId("two"), first);
 });
 
-test("clients are told the port that the system chose", async (context) => {
+test("with port 0, the assigned port is advertised to clients", async (context) => {
   const { flags } = await onlyMember(scratch(context));
   const anyPort = [
     "--listen-client-urls",
@@ -317,7 +317,7 @@ test("clients are told the port that the system chose", async (context) => {
   const { clientUrls } = JSON.parse(await member.line(ready)) as { readonly clientUrls: readonly string[] };
   const [url = ""] = clientUrls;
   assert.match(url, /^http:\/\/127\.0\.0\.1:[1-9]\d*$/);
-  // A member tells the others where clients find it when it serves already.
+  // A member publishes its client URLs only after it has started serving.
   let told: string | undefined;
   while (told === undefined) {
     const { code, stdout, stderr } = await runCommand(["member", "list", "--endpoints", url]);
@@ -327,7 +327,7 @@ test("clients are told the port that the system chose", async (context) => {
   assert.equal(told, url.replace("127.0.0.1", "localhost"));
 });
 
-test("a socket's file that a killed member left is replaced, and one in use is not", async (context) => {
+test("a stale Unix socket file is replaced, and one in use is not", async (context) => {
   const dir = scratch(context);
   const path = join(dir, "client.sock");
   const socket = ["--listen-client-urls", `unix://${path}`];
@@ -349,7 +349,7 @@ test("a socket's file that a killed member left is replaced, and one in use is n
   assert.equal(answer.statusCode, 200);
 });
 
-test("a file that stands where a socket should be is named with the remedy", async (context) => {
+test("a regular file at the socket path is reported with a remedy", async (context) => {
   const dir = scratch(context);
   const { flags } = await onlyMember(dir);
   const url = `unix://${join(dir, "file")}`;
@@ -362,7 +362,7 @@ test("a file that stands where a socket should be is named with the remedy", asy
   );
 });
 
-test("HTTP is served at URLs of its own, and gRPC alone at the others", async (context) => {
+test("with separate HTTP URLs, the other client URLs serve only gRPC", async (context) => {
   const { flags, client } = await onlyMember(scratch(context));
   const [port] = await freePorts(1);
   const http = `http://127.0.0.1:${port}`;
@@ -372,7 +372,7 @@ test("HTTP is served at URLs of its own, and gRPC alone at the others", async (c
   assert.equal((await runCommand(["put", "--endpoints", client, "k", "v"])).code, 0);
 });
 
-test("a member finds its cluster again whatever its token is now", async (context) => {
+test("a member rejoins its cluster after its token changes", async (context) => {
   const dir = scratch(context);
   const members = [await onlyMember(join(dir, "a")), await onlyMember(join(dir, "b"))] as const;
   const cluster = `a=${members[0].peer},b=${members[1].peer}`;

@@ -8,7 +8,7 @@ import { onlyMember, type QuorateProcess, quorate, run, scratch } from "../suppo
 
 const ready = /ready to serve client requests/;
 
-/** Says who sent each message, as systemd learns it: from the kernel. */
+/** Reports each message's sender from kernel credentials, as systemd does. */
 const receiver = `
 import socket, struct, sys
 name = sys.argv[1]
@@ -26,7 +26,7 @@ const cannotHear =
     ? "it takes Linux and python3 to receive such messages"
     : false;
 
-/** Messages to a socket of this name, each behind its sender's process ID. */
+/** The messages sent to the named socket, each prefixed with its sender's process ID. */
 async function listen(context: TestContext, address: string): Promise<AsyncIterator<string>> {
   const child = spawn("python3", ["-c", receiver, address], { stdio: ["ignore", "pipe", "inherit"] });
   context.after(() => child.kill());
@@ -35,7 +35,7 @@ async function listen(context: TestContext, address: string): Promise<AsyncItera
   return lines;
 }
 
-/** Messages up to the wanted one, without the senders, who must all be this process. */
+/** Reads messages up to the expected one, and asserts that the given process sent them all. */
 async function until(
   lines: AsyncIterator<string>,
   { child }: QuorateProcess,
@@ -52,7 +52,7 @@ async function until(
   }
 }
 
-test("systemd hears from the member itself when it is ready, alive, reloading and stopping", {
+test("the member process notifies systemd that it is ready, alive, reloading and stopping", {
   skip: cannotHear,
 }, async (context) => {
   const dir = scratch(context);
@@ -74,14 +74,14 @@ test("systemd hears from the member itself when it is ready, alive, reloading an
   }
 });
 
-test("a member that cannot tell systemd anything says so and serves", async (context) => {
+test("a member that cannot notify systemd logs that and keeps serving", async (context) => {
   const { flags } = await onlyMember(scratch(context));
   const member = quorate(context, ["serve", ...flags], { NOTIFY_SOCKET: "vsock:2:1" });
   await member.line(ready);
   if (process.platform === "linux") await member.line(/cannot notify systemd that this member is ready/);
 });
 
-test("a member that was removed ends in order and says why, also when it is started again", async (context) => {
+test("a removed member exits gracefully with the reason, also after a restart", async (context) => {
   const dir = scratch(context);
   const [first, second] = [await onlyMember(join(dir, "1")), await onlyMember(join(dir, "2"))];
   const a = quorate(context, ["serve", ...first.flags]);

@@ -88,7 +88,7 @@ describe("@grpc/grpc-js", () => {
     assert.deepEqual(Buffer.from(large.prevKv?.value ?? []), Buffer.from(value));
   });
 
-  test("reads streams and speaks on both sides", async () => {
+  test("uses server streams and bidirectional streams", async () => {
     const { url } = await serve();
     const { client, to, from } = grpcClient(url);
     const chunks: object[] = [];
@@ -194,7 +194,7 @@ test("etcdctl finds the members of a cluster and dials their URLs", {
   assert.ok(stdout.startsWith(`${url}, `) && stdout.includes("3.5.0"), stdout);
 });
 
-test("node:http2 may enlarge its windows within an answer", async () => {
+test("node:http2 may enlarge its windows during a response", async () => {
   const value = new Uint8Array(2_000_000).fill(7);
   const answer = RangeResponse.create({ kvs: [KeyValue.create({ value })] });
   const { url } = await serve({ range: () => answer });
@@ -216,7 +216,7 @@ test("node:http2 may enlarge its windows within an answer", async () => {
 });
 
 describe("other clients of HTTP/2 without TLS", () => {
-  test("curl", { skip: missing("curl") }, async () => {
+  test("curl is served", { skip: missing("curl") }, async () => {
     const { url } = await serveHttp();
     const call = ["-s", "-m", "20", "--http2-prior-knowledge", "-d", '{"limit":7}', `${url}/v3/kv/range`];
     assert.equal((await run("curl", call)).stdout, '{"count":"7"}');
@@ -224,7 +224,7 @@ describe("other clients of HTTP/2 without TLS", () => {
     assert.equal((await run("curl", upgrade)).stdout, '{"count":"7"}');
   });
 
-  test("nghttp", { skip: missing("nghttp") }, async () => {
+  test("nghttp is served", { skip: missing("nghttp") }, async () => {
     const { url } = await serveHttp();
     assert.match((await run("nghttp", ["-t", "20", `${url}/version`])).stdout, /etcdserver/);
   });

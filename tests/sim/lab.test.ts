@@ -1,4 +1,4 @@
-/** `quorate lab` on real processes, and the commands of its guides. Thresholds are times, and so no verdict here. */
+/** `quorate lab` on real processes, and the commands of its guides. Timing thresholds are not asserted. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -34,7 +34,7 @@ async function quorate(line: string) {
   return { code: child.exitCode, said: out + errors };
 }
 
-/** Runs the lab, whose checks must hold; gives the records. */
+/** Runs the lab, asserts that its checks pass, and returns the records. */
 async function passing(line: string): Promise<readonly RunRecord[]> {
   const { code, said } = await quorate(`${line} --report report --out runs`);
   assert.ok(code === 0 || code === 6, said);
@@ -51,7 +51,7 @@ async function passing(line: string): Promise<readonly RunRecord[]> {
 
 for (const line of commandsOf("guide-failure-handling")) {
   const skip = line.includes("--target etcd") && !isInstalled("etcd") && "etcd is not installed";
-  test(`the guide: quorate ${line}`, { skip }, async (t) => {
+  test(`guide command works: quorate ${line}`, { skip }, async (t) => {
     if (line.startsWith("sim")) return assert.equal((await quorate(line)).code, 0);
     if (!line.includes("--endpoints")) {
       const [run] = await passing(line);
@@ -71,7 +71,7 @@ for (const line of commandsOf("guide-failure-handling")) {
   });
 }
 
-test("the commands of what happens when name scenarios that pass", async () => {
+test("the scenarios in what-happens-when.md exist and pass", async () => {
   const lines = commandsOf("what-happens-when");
   assert.equal(lines.length, 7);
   const { said: book } = await quorate("sim --list");
@@ -79,7 +79,7 @@ test("the commands of what happens when name scenarios that pass", async () => {
   for (const line of isDrill ? lines : lines.slice(0, 1)) assert.equal((await quorate(line)).code, 0, line);
 });
 
-test("a member that acknowledges before its disk has it is caught, and its data are kept", {
+test("the lab catches a member that acknowledges before syncing, and keeps its data", {
   skip: needs("strace"),
 }, async () => {
   writeFileSync(
@@ -125,19 +125,21 @@ test("soak reports a violation, and keeps the trace and the logs", { timeout: 60
   assert.ok(kept.includes("trace.log") && kept.includes("a.log"));
 });
 
-test("all eight, and hanging disks, and a busy machine", {
+test("the default, killed-while-writing and busy-machine scenarios pass", {
   skip: onlyDrills || needs("strace"),
 }, async () => {
   assert.equal((await passing("lab")).length, 8);
   await passing("lab --scenario killed-while-writing --scenario busy-machine");
 });
 
-test("the kernel cuts links between network namespaces", { skip: onlyDrills || needs("nft") }, async () => {
+test("the lab partitions network namespaces in the kernel", {
+  skip: onlyDrills || needs("nft"),
+}, async () => {
   const [run] = await passing("lab --scenario one-way-links --network namespaces");
   assert.ok((run?.measurement?.elections.leaderChanges ?? 0) >= 2);
 });
 
-test("what the lab cannot do is refused with the remedy", async () => {
+test("the lab rejects unsupported requests with a remedy", async () => {
   for (const [line, remedy] of [
     ["--scenario fast-clock", /x-clock-drift.* can only be simulated/],
     ["--scenario leader-lost --endpoints 127.0.0.1:1", /needs access to the members' machines/],

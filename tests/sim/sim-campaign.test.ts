@@ -1,4 +1,4 @@
-/** Campaigns of `quorate sim` on several processes: the same results, whoever runs them, dies, or is interrupted. */
+/** Multi-process campaigns of `quorate sim`: determinism, worker crashes and interruption. */
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
@@ -22,7 +22,7 @@ function sim(...args: readonly string[]) {
   return { status, stdout, stderr };
 }
 
-// Seeds with little to do: 318 to 322 take a fifth of the time of the first five.
+// Cheap seeds: 318 to 322 take a fifth of the time of the first five.
 
 type Report = {
   readonly title: string;
@@ -33,7 +33,7 @@ type Report = {
 const readReport = (directory: string): Report =>
   JSON.parse(readFileSync(join(directory, "report.json"), "utf8")) as Report;
 
-/** Ends the process with the signal when the named seed is run. */
+/** Kills the process with the signal when the given seed runs. */
 function deadly(seed: number): string {
   const path = join(folder, `deadly-${seed}.js`);
   const begin = `({ world }) => { if (world.plan.seed === ${seed}) process.kill(process.pid, "SIGKILL"); return () => {}; }`;
@@ -44,7 +44,7 @@ function deadly(seed: number): string {
   return path;
 }
 
-test("a campaign comes to the same on one process as on three", () => {
+test("a campaign has the same results on one process as on three", () => {
   const [one, three] = ["1", "3"].map((jobs) => {
     const report = join(folder, `jobs-${jobs}`);
     const { status, stdout, stderr } = sim(
@@ -67,7 +67,7 @@ test("a campaign comes to the same on one process as on three", () => {
   assert.deepEqual(three.summary, one.summary);
 });
 
-test("a worker that dies is a crash of its seed, and the others go on", () => {
+test("a worker's death is reported as a crash of its seed, and other seeds continue", () => {
   const report = join(folder, "death");
   const { status, stdout } = sim(
     ...["--seeds", "318..322", "--members", "1", "--jobs", "2", "--keep-going", "--report", report],
@@ -81,17 +81,17 @@ test("a worker that dies is a crash of its seed, and the others go on", () => {
   assert.deepEqual(failed, [false, true, false, false, false]);
 });
 
-/** Waits for most of its time: it does so beside the other tests. */
+/** This mostly waits, so it runs concurrently with the other tests. */
 const endless = simulateEndless();
 
-/** A campaign of which one run never ends. */
+/** A campaign in which one run hangs. */
 async function simulateEndless(): Promise<{ readonly status: number | null; readonly stdout: string }> {
   const plugin = join(folder, "endless.js");
-  // It hears nothing any more, as in an endless loop, and leaves the processor to the others.
+  // Blocks like an infinite loop, but without using the CPU.
   const sleep = "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)";
   const user = `({ world }) => ({ start() { if (world.plan.seed === 320) ${sleep}; }, stop() {} })`;
   writeFileSync(plugin, `export default { name: "endless", workloads: { "no-way-out": ${user} } };\n`);
-  // The others are over in a moment, also where many want the processor.
+  // The other runs finish quickly, even on a busy machine.
   const seeds = ["--seeds", "319..322", "--members", "1", "--no-faults", "--jobs", "2", "--keep-going"];
   const args = [program, "sim", ...seeds, "--run-timeout", "25", "--plugin", plugin];
   const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
@@ -101,14 +101,14 @@ async function simulateEndless(): Promise<{ readonly status: number | null; read
   return { status, stdout };
 }
 
-test("a run that never ends is ended, a crash of its seed, and the others go on", async () => {
+test("a hung run is killed and reported as a crash, and other seeds continue", async () => {
   const { status, stdout } = await endless;
   assert.equal(status, 2, stdout);
   assert.match(stdout, /^seed 320, .* crash at 0\.000000 s: the run did not finish within 25 s/);
   assert.match(stdout, /\n4 runs, 1 failed \(1 crash\);/);
 });
 
-test("without --keep-going nothing behind the first failure counts", () => {
+test("without --keep-going, seeds after the first failure are not counted", () => {
   const { status, stdout } = sim(
     ...["--seeds", "318..322", "--members", "1", "--jobs", "3", "--plugin", deadly(319)],
   );
@@ -135,14 +135,14 @@ export default { name: "marker" };\n`,
     stdout += text;
   });
   const ended = new Promise<number | null>((resolve) => child.on("close", resolve));
-  // A worker has loaded the plugin: by then the campaign listens.
+  // Once a worker has loaded the plugin, the campaign handles signals.
   while (!existsSync(marker)) await delay(20);
   child.kill("SIGINT");
   assert.equal(await ended, 130);
   assert.match(stdout, /^interrupted: \d+ runs?, all passed; /);
 });
 
-test("options that would do nothing are refused", async () => {
+test("options that would have no effect are rejected", async () => {
   const cases: readonly (readonly [args: readonly string[], remedy: RegExp])[] = [
     [["--seed", "1", "--jobs", "2"], /--jobs 2 applies to campaigns: use it with --seeds A\.\.B/],
     [["--seeds", "1..2", "--jobs", "0"], /must be a number from 1 to 99/],
@@ -161,7 +161,7 @@ test("options that would do nothing are refused", async () => {
   }
 });
 
-test("a report that cannot be written is told before anything is run", () => {
+test("an unwritable report path fails before any run", () => {
   const file = join(folder, "a-file");
   writeFileSync(file, "");
   const { status, stdout, stderr } = sim("--seeds", "1..1000000", "--report", file);
@@ -170,7 +170,7 @@ test("a report that cannot be written is told before anything is run", () => {
   assert.match(stderr, /^quorate: the report cannot be written to .*; choose another --report\n$/);
 });
 
-test("a scenario above a threshold has failed, and the report compares", () => {
+test("a scenario that exceeds a threshold fails, and the report shows a comparison", () => {
   const path = join(folder, "strict.json");
   const thresholds = { writeP99Ms: 0, lagMaxEntries: 1000 };
   writeFileSync(
@@ -186,7 +186,7 @@ test("a scenario above a threshold has failed, and the report compares", () => {
   assert.match(readFileSync(join(report, "junit.xml"), "utf8"), /type="not as expected"/);
 });
 
-test("a run that a campaign directed at a pair is replayed by the command that it names", () => {
+test("--flavour replays a run that targets a pair of state and fault", () => {
   const { status, stdout } = sim("--seed", "318", "--flavour", "transferring/killed", "--members", "3");
   assert.equal(status, 0);
   assert.match(stdout, /faults planned, pairs/);

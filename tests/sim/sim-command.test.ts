@@ -1,4 +1,4 @@
-/** `quorate sim` as a process: what it prints, what it writes, and how it ends. */
+/** `quorate sim` as a process: its output, files and exit codes. */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -21,7 +21,7 @@ function sim(...args: readonly string[]) {
   return { status, stdout, stderr };
 }
 
-test("a seed is told in detail, twice the same", () => {
+test("a single seed prints a detailed, deterministic report", () => {
   const first = sim("--seed", "364", "--no-faults", "--members", "3");
   assert.equal(first.status, 0, first.stderr);
   assert.match(first.stdout, /^3 members, \S+, 0 faults planned\n/);
@@ -32,7 +32,7 @@ test("a seed is told in detail, twice the same", () => {
   assert.equal(/hash +(\d+)/.exec(second.stdout)?.[1], hash);
 });
 
-test("a campaign sums up, with what it never tried", () => {
+test("a campaign's summary lists what it never exercised", () => {
   const { status, stdout } = sim("--seeds", "215..216", "--no-faults", "--members", "1", "--coverage");
   assert.equal(status, 0);
   assert.match(stdout, /^2 runs, all passed/);
@@ -68,7 +68,7 @@ test("scenarios are listed, and run by name", () => {
   assert.match(stdout, /^bridge: pass, as expected, after \d+\.\d virtual seconds; hash \d+\n$/);
 });
 
-test("a failure is told, shrunk and written, and the file replays it", () => {
+test("a failure is reported, shrunk and saved, and the file replays it", () => {
   const path = join(folder, "stuck.yaml");
   const faults = "faults:\n  - {kind: network-delay, atMs: 100, latencyMs: 20}\n";
   writeFileSync(path, `name: stuck\nmembers: 3\nsafetyMs: 1000\nlivenessMs: 1\n${faults}`);
@@ -87,7 +87,7 @@ test("a failure is told, shrunk and written, and the file replays it", () => {
   assert.equal(sim("--scenario", written).status, 3);
 });
 
-test("a scenario that does not come to what it expects is not decided", () => {
+test("a scenario whose expected event never happens exits with code 6", () => {
   const path = join(folder, "eager.json");
   const workload = { clients: 1 };
   const expect = { happened: ["life wiped"] };
@@ -97,7 +97,7 @@ test("a scenario that does not come to what it expects is not decided", () => {
   assert.equal(stdout, "eager: never happened: life wiped\n");
 });
 
-test("what is wrong with the command or a file is told in one line", async () => {
+test("an invalid argument or file is reported in one line", async () => {
   assert.match(sim().stderr, /^quorate: give one of --seed N, .*\n$/);
   assert.match((await runRejected("sim", "--seed", "1", "--list")).stderr, /^quorate: give one of/);
   assert.match((await runRejected("sim", "--seeds", "9..1")).stderr, /It must be a range such as 1\.\.2000/);
@@ -179,7 +179,7 @@ test("a lab that cannot start leaves no empty report behind", async () => {
   assert.deepEqual([readdirSync(report), readdirSync(out)], [[], []]);
 });
 
-test("the election study tells percentiles and a histogram", () => {
+test("the election study prints percentiles and a histogram", () => {
   const { status, stdout } = sim("--election-study", "--kills", "3");
   assert.equal(status, 0);
   assert.match(stdout, /^5 members, leader killed 3 times, seed 1: pass\n/);

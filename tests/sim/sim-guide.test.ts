@@ -1,4 +1,6 @@
-/** The guide to simulating one's own machine does what it says; and its examples fail by the seeds and invariants it names. */
+/**
+ * The guide to simulating a custom state machine works, and its examples fail with the documented seeds and invariants.
+ */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -24,7 +26,7 @@ function run(args: readonly string[]) {
   return { status, stdout, stderr };
 }
 
-/** Whether lines of what should be printed are there, in this order; `…` stands for anything. */
+/** Whether the expected lines appear in order. `…` is a wildcard. */
 function assertPrinted(stdout: string, expected: string): void {
   const lines = stdout.split("\n");
   let at = 0;
@@ -42,10 +44,10 @@ for (const [, name = "", source = ""] of guide.matchAll(/^```ts\n\/\/ (\S+)\n(.*
 
 const steps = [...guide.matchAll(/^```sh\n(.*?)\n```\n```text\n(.*?)\n```$/gms)];
 
-test("every command of the guide prints what it says", () => {
+test("every command of the guide prints the documented output", () => {
   assert.equal(steps.length, 8);
   for (const [, command = "", expected = ""] of steps) {
-    // Of the campaigns that pass, and of the failures that are found, one is enough for every day.
+    // Outside drills, one passing campaign and one failure are enough.
     if (!isDrill && /--seeds 1\.\.2|--no-shrink/.test(command)) continue;
     const [, words = ""] = /^npm run quorate -- (.*)$/.exec(command) ?? [];
     const args = words.replaceAll("./", `${folder}/`).split(" ");
@@ -55,7 +57,7 @@ test("every command of the guide prints what it says", () => {
   }
 });
 
-test("what is wrong with modules is told in one line", async () => {
+test("an invalid user module is reported in one line", async () => {
   const example = (name: string): string => join(root, "examples/simulated-machine", name);
   const complains = async (args: readonly string[], expected: RegExp, code = 2): Promise<void> => {
     const refused = await runRejected("sim", ...args);

@@ -1,6 +1,4 @@
-/**
- * A page in headless Chromium, as its reader has it: looked at, clicked, typed into. Driven over a pipe, by the DevTools protocol.
- */
+/** Reads, clicks and types in a page in headless Chromium, through the DevTools protocol over a pipe. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +7,7 @@ import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import type { Readable, Writable } from "node:stream";
 
-/** Why tests of pages are left out; false: they run. */
+/** The reason to skip browser tests, or false. */
 export const noChromium: string | false = (process.env["PATH"] ?? "")
   .split(delimiter)
   .some((folder) => folder !== "" && existsSync(join(folder, "chromium")))
@@ -27,7 +25,7 @@ type Message = {
   readonly error?: { readonly message: string };
 };
 
-/** How large the window is, in pixels. */
+/** The window size in pixels. */
 export type WindowSize = { readonly width: number; readonly height: number; readonly isDark?: boolean };
 
 type Waiting = { readonly resolve: (value: unknown) => void; readonly reject: (error: Error) => void };
@@ -37,7 +35,7 @@ export class Browser {
   private readonly child: ChildProcess;
   private readonly profile: string;
   private readonly answers = new Map<number, Waiting>();
-  /** What the page complained about. */
+  /** The errors that the page reported. */
   readonly complaints: string[] = [];
   private session = "";
   private last = 0;
@@ -56,7 +54,7 @@ export class Browser {
     });
   }
 
-  /** Starts it with an empty page. */
+  /** Starts the browser with an empty page. */
   static async start(): Promise<Browser> {
     const profile = mkdtempSync(join(tmpdir(), "quorate-browser-"));
     const flags = [
@@ -104,12 +102,12 @@ export class Browser {
     return result.value;
   }
 
-  /** What a reader sees of an element, or of the whole page; empty if it is not there. */
+  /** The visible text of an element or of the whole page. Empty if the element does not exist. */
   text(selector = "body"): Promise<string> {
     return this.evaluate(`document.querySelector(${JSON.stringify(selector)})?.innerText ?? ""`);
   }
 
-  /** Resolves with the text of an element as soon as the pattern fits it. */
+  /** Resolves with an element's text once it matches the pattern. */
   async sees(pattern: RegExp, selector = "body"): Promise<string> {
     const untilMs = performance.now() + waitMs;
     for (;;) {
@@ -121,7 +119,7 @@ export class Browser {
     }
   }
 
-  /** Presses the button or link whose name fits, once it is there and can be pressed. */
+  /** Clicks the button or link with a matching name, once it exists and is enabled. */
   async press(name: RegExp, within = "body"): Promise<void> {
     const find = `[...document.querySelectorAll(${JSON.stringify(`${within} :is(button, a, summary)`)})]
       .find((one) => !one.disabled && ${name}.test(one.getAttribute("aria-label") ?? one.textContent))`;
@@ -144,7 +142,7 @@ export class Browser {
     await this.send("Input.insertText", { text });
   }
 
-  /** A picture of the page, all of it or as much as the window shows. */
+  /** Takes a screenshot of the full page or of the viewport. */
   async picture(isWhole = true, format: "png" | "webp" = "png"): Promise<Buffer> {
     const options = { format, captureBeyondViewport: isWhole, ...(format === "webp" ? { quality: 80 } : {}) };
     const { cssContentSize } = (await this.send("Page.getLayoutMetrics")) as {
@@ -160,7 +158,7 @@ export class Browser {
     return Buffer.from(data, "base64");
   }
 
-  /** Ends it. */
+  /** Stops the browser. */
   async stop(): Promise<void> {
     const isOver = this.child.exitCode !== null || this.child.signalCode !== null;
     const ended = isOver ? null : once(this.child, "exit");

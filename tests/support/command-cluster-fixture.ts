@@ -27,7 +27,7 @@ export function commandNames(parent: Command = makeWholeProgram()): readonly str
   );
 }
 
-/** Words between single spaces, or the arguments themselves. */
+/** A space-separated command line, or an array of arguments. */
 export type Line = string | readonly string[];
 
 /** Runs commands against some endpoints. */
@@ -40,7 +40,7 @@ export class Shell {
     this.env = { QUORATE_ENDPOINTS: endpoints, ...env };
   }
 
-  /** The same, as `name:password`. */
+  /** The same shell, authenticated as `name:password`. */
   as(user: string): Shell {
     return new Shell(this.endpoints, { ...this.env, QUORATE_USER: user });
   }
@@ -100,12 +100,12 @@ export type TestCluster<Names extends readonly string[]> = {
   readonly shell: Shell;
 };
 
-/** Starts one; resolves when every member serves and has published its URLs. */
+/** Starts a cluster, and resolves when every member serves and has published its URLs. */
 export async function startCluster<const Names extends readonly string[]>(
   names: Names,
   changes: Partial<ServerSettings> = {},
 ): Promise<TestCluster<Names>> {
-  // Leadership is to move when a test says so, not when the machine is busy.
+  // Prevents spurious elections on a busy machine.
   const timing = names.length > 1 ? { heartbeatMs: 100, electionMinMs: 1000, electionMaxMs: 1500 } : {};
   const all = await clusterSettings(names, { ...timing, ...changes });
   const members = await Promise.all(

@@ -27,19 +27,19 @@ function hasProgram(name: string): boolean {
 export type DebianEtcd = {
   /** As `127.0.0.1:port`. */
   readonly endpoint: string;
-  /** Ends it, with its data. */
+  /** Stops it and deletes its data. */
   stop(): Promise<void>;
-  /** Ends the process and starts it again with the same data and ports. */
+  /** Restarts the process with the same data and ports. */
   restart(): Promise<void>;
 };
 
-/** What makes a cluster's identity: two with the same answer with the same IDs. */
+/** The settings that determine a cluster's IDs. */
 export type EtcdIdentity = { readonly name: string; readonly peerUrl: string };
 
-/** Two etcds that are alike in everything, IDs included: what one answers the other answers, too. */
+/** Two identical etcds, IDs included, which give the same responses. */
 export const twins: EtcdIdentity = { name: "twin", peerUrl: "http://127.0.0.1:2380" };
 
-/** Starts an etcd on free ports and waits until it serves. `given`: its data; it goes with them when it is stopped. */
+/** Starts an etcd on free ports and waits until it serves. `given`: its data, deleted when it stops. */
 export async function startEtcd(
   identity: EtcdIdentity = twins,
   given: string | null = null,
@@ -85,7 +85,7 @@ async function launch(args: readonly string[]): Promise<ChildProcess> {
     });
     child.once("exit", (code) => reject(new Error(`etcd ended with ${code}: ${log.slice(-2000)}`)));
   });
-  // What it logs later is let go, so that it does not wait for us.
+  // Discards later output, so that a full pipe does not block it.
   child.stderr.removeAllListeners("data").resume();
   return child;
 }
@@ -97,7 +97,7 @@ async function end(child: ChildProcess): Promise<void> {
   await once(child, "exit");
 }
 
-/** Runs etcdctl. `onOutput` hears what it prints, and may end it by a signal. */
+/** Runs etcdctl. `onOutput` receives its output, and may stop it with a signal. */
 export async function runEtcdctl(
   endpoint: string,
   args: readonly string[],

@@ -1,9 +1,9 @@
-/** Tests that everyday runs do without. */
+/** Drills: slow tests that the default run skips. */
 
-/** Whether this is a run of `npm run test:drills`, which takes all. */
+/** Whether this is `npm run test:drills`, which skips none. */
 export const isDrill: boolean = process.env["QUORATE_LONG_TESTS"] !== undefined;
 
-/** For the `skip` of a test that only drills have. `reason`: who else proves the same every day. */
+/** The `skip` option of a drill. `reason`: what covers the same behaviour in the default run. */
 export function onlyInDrills(reason: string): string | false {
   return !isDrill && `${reason}: npm run test:drills`;
 }

@@ -1,12 +1,12 @@
-/** Clients that write all the time, while something is done to their cluster. */
+/** Background writers for tests that disrupt a cluster. */
 
 import { setTimeout as delay } from "node:timers/promises";
 import type { Client } from "@quorate/client";
 
-/** Between two writes of a hand. Without it members are busy with them alone, and start slowly. */
+/** The delay between a writer's puts. Without it the load makes members start slowly. */
 const pauseMs = 5;
 
-/** Lets several hands write through a client. Returns how to end that, which gives the writes that failed. */
+/** Starts concurrent writers. Returns a function that stops them and returns the failed writes. */
 export function keepWriting(client: Client, hands: number): () => Promise<readonly unknown[]> {
   let isOver = false;
   const failures: unknown[] = [];

@@ -21,16 +21,16 @@ export function isInstalled(command: string): boolean {
   return spawnSync("sh", ["-c", `command -v ${command}`]).status === 0;
 }
 
-/** One member's place, and its process while it runs. */
+/** One member's configuration, and its process while it runs. */
 export type ServerProcess = {
   readonly name: string;
   readonly clientUrl: string;
   readonly peerUrl: string;
   readonly dataDir: string;
-  /** Whether it came after the cluster's birth. */
+  /** Whether it was added after bootstrap. */
   readonly isAdded?: boolean;
   child: ChildProcess | null;
-  /** What it wrote in its present life; the last part of it. */
+  /** The tail of its current process's output. */
   output: string;
 };
 
@@ -44,7 +44,7 @@ export type ClusterOptions = {
   readonly clientScheme?: "http" | "https";
 };
 
-/** A cluster of processes. Stop it in the end. */
+/** A cluster of processes. The caller must stop it. */
 export class ProcessCluster {
   readonly kind: ServerKind;
   members: readonly ServerProcess[];
@@ -90,19 +90,19 @@ export class ProcessCluster {
     return this.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",");
   }
 
-  /** A directory that goes when the cluster stops. */
+  /** A directory that is deleted when the cluster stops. */
   get scratch(): string {
     return this.root;
   }
 
-  /** A place for one more member, of which the cluster must be told before it is started. */
+  /** Configures another member, which must be added to the cluster before it starts. */
   async addPlace(): Promise<ServerProcess> {
     const member = { ...(await placeOf(this.root, this.members.length, "http")), isAdded: true };
     this.members = [...this.members, member];
     return member;
   }
 
-  /** Starts a member that is down; resolves when it says that it is ready, or another text. */
+  /** Starts a stopped member, and resolves when it logs that it is ready, or the given text. */
   async startMember(member: ServerProcess, text = readyText, timeoutMs = startTimeoutMs): Promise<void> {
     if (member.child !== null) throw new Error(`${member.name} runs already`);
     const args = [
@@ -141,7 +141,7 @@ export class ProcessCluster {
     if (signal !== "SIGSTOP" && signal !== "SIGCONT") await ended;
   }
 
-  /** Sends a signal; resolves when the member says a text because of it. */
+  /** Sends a signal, and resolves when the member logs the given text. */
   async signalAndWaitFor(member: ServerProcess, signal: NodeJS.Signals, text: string): Promise<void> {
     const { child } = member;
     if (child === null) throw new Error(`${member.name} does not run`);
@@ -150,7 +150,7 @@ export class ProcessCluster {
     await told;
   }
 
-  /** Ends everything and removes the data. */
+  /** Stops all members and deletes their data. */
   async stop(): Promise<void> {
     await Promise.all(this.members.map((member) => this.signal(member, "SIGKILL")));
     rmSync(this.root, { recursive: true, force: true });

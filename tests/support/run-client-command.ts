@@ -1,25 +1,22 @@
-/**
- * Client commands in this process, with streams of their own: tests see what a shell would see, without the time that a
- * process takes to start.
- */
+/** Runs client commands in this process with captured streams, which avoids the startup time of a process. */
 
 import { PassThrough, Writable } from "node:stream";
 import { Command, CommanderError } from "commander";
 import type { CommandIo } from "../../packages/cli/src/client-commands/command-io.ts";
 import { registerClientCommands } from "../../packages/cli/src/client-commands/register-client-commands.ts";
 
-/** What a command left behind. Standard output is a byte string: one character per byte. */
+/** A command's result. Standard output is a byte string: one character per byte. */
 export type CommandResult = { readonly stdout: string; readonly stderr: string; readonly code: number };
 
-/** A command that runs. */
+/** A running command. */
 export type RunningCommand = {
   readonly stdin: PassThrough;
   readonly result: Promise<CommandResult>;
-  /** Resolves when standard output, so far, fulfils the condition; rejects if the command ends before. */
+  /** Resolves when standard output satisfies the condition. Rejects if the command exits first. */
   printed(condition: (stdout: string) => boolean): Promise<void>;
   /** The same for standard error. */
   reported(condition: (stderr: string) => boolean): Promise<void>;
-  /** As Ctrl-C. */
+  /** Simulates Ctrl-C. */
   interrupt(): void;
 };
 
@@ -34,7 +31,7 @@ export type RunOptions = {
   readonly isOutputTerminal?: boolean;
 };
 
-/** Runs a command to its end. */
+/** Runs a command to completion. */
 export function runCommand(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
   return startCommand(args, options).result;
 }
@@ -96,7 +93,7 @@ export function startCommand(args: readonly string[], options: RunOptions = {}):
   };
 }
 
-/** Keeps what is written. */
+/** Collects the written output. */
 class Collector {
   readonly stream: Writable;
   private chunks: Buffer[] = [];

@@ -1,6 +1,6 @@
 /**
- * A member in this process, from the flags of `quorate serve`: for questions that are not about processes, without the time that
- * one takes to start. Whoever blocks this process while he talks to it waits for ever.
+ * An in-process member, configured by the flags of `quorate serve`. It starts faster than a process, but a synchronous
+ * call to it deadlocks.
  */
 
 import { readFileSync } from "node:fs";
@@ -10,7 +10,10 @@ import { readConfigText, readGiven } from "@quorate/daemon/config";
 import { startServer } from "@quorate/daemon/start-server";
 import type { Server } from "@quorate/server";
 
-/** Starts it for a test, which stops it; resolves when it serves. @throws Error with what `quorate serve` would say */
+/**
+ * Starts a member that stops with the test, and resolves when it serves.
+ * @throws Error with the message that `quorate serve` would print
+ */
 export async function serveHere(context: TestContext, flags: readonly string[]): Promise<Server> {
   const given = readGiven(flags, {}, readConfigText);
   if (given.wants !== "server") throw new Error(`${given.wants} is wanted`);

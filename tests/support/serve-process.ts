@@ -1,4 +1,4 @@
-/** A `quorate` process for tests: its lines, what it was waited for, its end. */
+/** A `quorate` process for tests, with its output and exit status. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -9,7 +9,7 @@ import type { TestContext } from "node:test";
 import { freePorts } from "@quorate/testkit";
 import { cheapPasswords, memberStart, program } from "./program.ts";
 
-/** How a process ended. */
+/** A process's exit status. */
 export type Ended = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
 /** A server in a process of its own. */
@@ -29,7 +29,7 @@ export class QuorateProcess {
     launcher: string = program,
   ) {
     const { PATH, HOME, NODE_COMPILE_CACHE } = process.env;
-    // Whoever says what Node is told has a member begin as users do.
+    // If the test sets NODE_OPTIONS, the member starts as it does for users.
     const { flags, environment } =
       args[0] === "serve" && env["NODE_OPTIONS"] === undefined ? memberStart : { flags: [], environment: {} };
     const shell = limits === "" ? [] : ["sh", "-c", `${limits} && exec "$@"`, "sh"];
@@ -54,7 +54,7 @@ export class QuorateProcess {
     });
   }
 
-  /** Resolves with the first line that the pattern fits, on either output, counted from `from`. */
+  /** Resolves with the first matching line on either stream, starting at `from`. */
   line(pattern: RegExp, from = 0): Promise<string> {
     return new Promise((resolve_, reject) => {
       const look = (): void => {
@@ -76,7 +76,7 @@ export class QuorateProcess {
   }
 }
 
-/** Starts it for a test, which ends it. */
+/** Starts a process that stops with the test. */
 export function quorate(
   context: TestContext,
   args: readonly string[],
@@ -92,7 +92,7 @@ export function quorate(
   return started;
 }
 
-/** Runs it to its end. */
+/** Runs a process to completion. */
 export async function run(
   context: TestContext,
   args: readonly string[],
@@ -107,15 +107,15 @@ export async function run(
   return { code, stdout: started.stdout, stderr: started.stderr };
 }
 
-/** A directory that goes with the test. */
+/** A directory that is deleted after the test. */
 export function scratch(context: TestContext): string {
   const dir = mkdtempSync(join(tmpdir(), "quorate-cli-"));
-  // Behind the hooks that end whoever has it: they are run in the order in which they were made.
+  // Hooks run in registration order, and this must follow those that stop the directory's users.
   context.after(() => context.after(() => rmSync(dir, { recursive: true, force: true })));
   return dir;
 }
 
-/** Flags of the only member of a cluster, and where its clients find it. */
+/** The flags and client URL of a single-member cluster. */
 export async function onlyMember(
   dir: string,
 ): Promise<{ readonly flags: readonly string[]; readonly client: string; readonly peer: string }> {

@@ -1,6 +1,4 @@
-/**
- * The dashboard as somebody on call has it: a page in Chromium, and members in processes of their own.
- */
+/** The dashboard in Chromium, against member processes. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -29,7 +27,7 @@ function base64(text: string): string {
   return Buffer.from(text).toString("base64");
 }
 
-/** The address that other members know: connections to it are handed on, until the way is closed. */
+/** A proxy at the advertised peer address, which forwards connections until it is closed. */
 async function openWay(context: TestContext, port: number, target: number): Promise<() => void> {
   const open = new Set<Socket>();
   let isClosed = false;
@@ -74,7 +72,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
   describe("of three members", () => {
     let cluster: ProcessCluster;
     before(async () => {
-      // Leadership is to move when a test says so, not when the machine is busy.
+      // Prevents spurious elections on a busy machine.
       cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
     });
     after(() => cluster.stop());
@@ -96,12 +94,12 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       assert.equal(await browser.evaluate("document.title"), "m1 · Quorate");
     });
 
-    test("has a playground beside it, which runs under the member's policy", async () => {
+    test("serves a playground that runs under the member's Content Security Policy", async () => {
       await browser.open(`${cluster.members[0]?.clientUrl}/dashboard/playground`);
       await browser.sees(/becomes the leader in term/, ".story");
     });
 
-    test("shows that the leader was killed, who leads instead, and why", async () => {
+    test("shows a killed leader, its successor and the reason for the election", async () => {
       await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
       const [, first = ""] =
         /(m\d) is the leader/.exec(
@@ -124,7 +122,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       await browser.sees(/tolerates the failure of one/, ".verdict");
     });
 
-    test("hands leadership over, unless a follower does not answer", async () => {
+    test("transfers leadership, unless a follower is unresponsive", async () => {
       await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
       const [, first = ""] =
         /(m\d) is the leader/.exec(
@@ -158,7 +156,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       );
     });
 
-    test("isolates a member and takes it back", async () => {
+    test("isolates and reinstates a member", async () => {
       await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
       const [, leader = ""] =
         /(m\d) is the leader/.exec(
@@ -184,7 +182,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       await browser.open("about:blank");
     });
 
-    test("says that its own member is gone, and where the others are", async () => {
+    test("reports that its own member is down, and lists the others' addresses", async () => {
       const [first, second] = cluster.members;
       assert.ok(first !== undefined && second !== undefined);
       await browser.open(`${first.clientUrl}/dashboard`);
@@ -224,7 +222,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     const deaf = names[at] ?? "";
     await browser.open(`${urlOf(clients[at])}/dashboard`);
     await browser.sees(/tolerates the failure of one/, ".verdict");
-    // Nobody gets through to it, and it gets through to everybody.
+    // Its inbound connections fail, and its outbound ones work.
     ways[at]?.();
     const pattern = new RegExp(
       `${deaf} receives nothing from ${leader}, but ${leader} receives from ${deaf}: the link works in one direction`,
@@ -237,7 +235,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     );
   });
 
-  test("shows nothing before somebody has logged in, and then what that user may", async (context) => {
+  test("shows nothing before login, and then only what the user may see", async (context) => {
     const dir = scratch(context);
     const [client = 0, peer = 0] = await freePorts(2);
     const [url, peerUrl] = [`http://127.0.0.1:${client}`, `http://127.0.0.1:${peer}`];

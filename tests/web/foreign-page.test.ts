@@ -37,7 +37,7 @@ const attempts = `async (url) => {
   return fetch(url + "/v3/maintenance/snapshot", { method: "POST", body: "{}" }).then(({ ok }) => ok, () => false);
 }`;
 
-test("a page uses keys under --cors *, and administers only under its name", {
+test("under --cors * a page can use keys, but administers only if its origin is listed", {
   skip: noChromium,
   timeout: 200_000,
 }, async (context) => {
@@ -79,7 +79,7 @@ test("a page uses keys under --cors *, and administers only under its name", {
 const range = JSON.stringify({ key: btoa("a") });
 const pageAt = (host: string) => ({ host, origin: `http://${host}` });
 
-test("join() rejects foreign and rebound pages, and serves its own page, named ones and programs", async (context) => {
+test("join() rejects foreign and DNS-rebound pages, and serves its own, listed ones and programs", async (context) => {
   for (const hostWhitelist of [null, ["*"]]) {
     const server = { corsOrigins: ["http://proxy.example"], ...(hostWhitelist && { hostWhitelist }) };
     const cluster = await join({ clientPort: 0, server });
@@ -98,7 +98,7 @@ test("join() rejects foreign and rebound pages, and serves its own page, named o
   }
 });
 
-test("a member warns of pages that only * allows, until authentication is enabled", async () => {
+test("a member warns of origins allowed only by *, until authentication is enabled", async () => {
   const warned: unknown[] = [];
   const server = await startTestServer(await singleSettings({ corsOrigins: ["*", "http://named.example"] }), {
     log: {

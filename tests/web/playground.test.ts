@@ -1,4 +1,4 @@
-/** The playground in a browser. With QUORATE_PICTURES a picture of each step goes into that folder. */
+/** The playground in a browser. If QUORATE_PICTURES is set, a screenshot of each step is saved in that folder. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -38,7 +38,7 @@ describe("the playground", { skip: noChromium }, () => {
     const pictures = process.env["QUORATE_PICTURES"];
     if (pictures !== undefined) writeFileSync(join(pictures, `${name}.png`), await browser.picture());
   }
-  /** Within the first 2.5 s; gives the hash there. */
+  /** Seeks to a time within the first 2.5 s, and returns the state hash. */
   async function scrubTo(seconds: number): Promise<string> {
     await browser.evaluate(
       `{ const range = document.querySelector("[type=range]"); range.value = ${seconds * 400}; range.dispatchEvent(new Event("input")); }`,
@@ -56,7 +56,7 @@ describe("the playground", { skip: noChromium }, () => {
     browser.evaluate(`{ const chosen = new DataTransfer(); chosen.items.add(new File([${JSON.stringify(text)}], "${name}"));
       Object.assign(document.querySelector("[type=file]"), { files: chosen.files }).dispatchEvent(new Event("change")); }`);
 
-  test("a run, a kill, an election, back in time, a fork, and its link in a new page", async () => {
+  test("runs, elects after a kill, rewinds, forks, and reopens the run from its link", async () => {
     await openAnew(`${address}#tour=none`);
     await browser.sees(/e becomes the leader in term 2/, ".story");
     const hash = await scrubTo(0.6);
@@ -92,7 +92,7 @@ describe("the playground", { skip: noChromium }, () => {
     assert.deepEqual(browser.complaints, []);
   });
 
-  test("the command's page begins with its run; what cannot be opened is named, and text stays text", async () => {
+  test("opens the command's run, reports invalid files and links, and escapes HTML", async () => {
     await openAnew(address);
     await browser.sees(/The leader is killed and restarts/, ".caption");
     await openFile("wrong.json", '{"name":"x","members":99}');
@@ -103,7 +103,7 @@ describe("the playground", { skip: noChromium }, () => {
     await browser.sees(/truncated or damaged/, ".caption");
   });
 
-  test("a failing run is opened at its violation, with the entry marked, where the code has the bug", async () => {
+  test("opens a buggy build's failing run at its violation, with the entry marked", async () => {
     const bug = JSON.parse(
       readFileSync(new URL("../mutation/mutants/21-ack-before-durable.json", import.meta.url), "utf8"),
     ) as Parameters<typeof playgroundWithBug>[0];
@@ -126,7 +126,7 @@ describe("the playground", { skip: noChromium }, () => {
     await picture("7-violation");
   });
 
-  test("a tour fits a phone", async () => {
+  test("fits a tour on a phone screen", async () => {
     await browser.resize({ width: 390, height: 800, isDark: true });
     await openAnew(`${address}#tour=log-repair`);
     await browser.sees(/accepts three writes/, ".caption");

@@ -61,7 +61,7 @@ test("a wide terminal shows more, a narrow one less, and no line is wider than i
       assert.ok(line.length < columns, `${columns}`);
 });
 
-test("colours say who leads and who is dead, and take no room", () => {
+test("colours mark the leader and dead members without changing the layout", () => {
   const coloured = statusTable(rows, { columns: 80, isColoured: true });
   assert.ok(coloured[2]?.startsWith("\u001b[32m> m2"));
   assert.ok(coloured[3]?.startsWith("\u001b[31m  m3"));
@@ -71,7 +71,7 @@ test("colours say who leads and who is dead, and take no room", () => {
   );
 });
 
-test("a status is read from the gateway's JSON, where zeros are left out", () => {
+test("a status is parsed from gateway JSON that omits zero values", () => {
   assert.deepEqual(
     readStatus({
       header: { member_id: "3" },
@@ -104,7 +104,7 @@ test("a status is read from the gateway's JSON, where zeros are left out", () =>
   });
 });
 
-test("keys are orders", () => {
+test("key presses are parsed into commands", () => {
   assert.deepEqual(commandsOfKeys("k"), [{ kind: "kill", name: null }]);
   assert.deepEqual(commandsOfKeys("2k\u001b[B\u001b[A\u001bRx"), [
     { kind: "choose", position: 1 },
@@ -117,7 +117,7 @@ test("keys are orders", () => {
   assert.deepEqual(commandsOfKeys("\u0003q"), [{ kind: "quit" }, { kind: "quit" }]);
 });
 
-test("lines are orders", () => {
+test("input lines are parsed into commands", () => {
   assert.deepEqual(commandOfLine("kill m2"), { kind: "kill", name: "m2" });
   assert.deepEqual(commandOfLine(" S "), { kind: "stop", name: null });
   assert.deepEqual(commandOfLine("quit"), { kind: "quit" });
@@ -126,7 +126,7 @@ test("lines are orders", () => {
   assert.equal(commandOfLine(""), null);
 });
 
-test("a member that tells its status to users only is asked for its metrics", async (context) => {
+test("the status is read from /metrics if the status call needs authentication", async (context) => {
   const metrics = [
     "# TYPE etcd_server_id gauge",
     'etcd_server_id{server_id="a1"} 1',

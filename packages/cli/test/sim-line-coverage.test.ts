@@ -39,7 +39,7 @@ const coverageOf = (running: readonly Block[]): LineCoverage =>
     ["store/src/backend/lmdb-map.ts", classifyLines(code, [], [])],
   ]);
 
-test("only code counts, and loading and adapters are shown apart", () => {
+test("line coverage counts only code, and lists module loading and adapters separately", () => {
   const coverage = coverageOf(belowLimit);
   assert.match(coverageTable(coverage)[2] ?? "", /^store \* +6 +4 +66\.6 % +1 +60\.0 % +6$/);
   assert.deepEqual(uncoveredListing(coverage), ["packages/store/src/clamp.ts: 2 of 6 not executed: 10-12"]);
@@ -52,7 +52,7 @@ test("a line is executed if any worker executed it", () => {
   assert.deepEqual(uncoveredListing(total), []);
 });
 
-test("the report says so if workers ended without reporting their lines", () => {
+test("the report warns if workers exited without reporting their coverage", () => {
   const coverage = coverageOf(belowLimit);
   assert.deepEqual(coverageReport(coverage, 0), coverageTable(coverage));
   assert.match(coverageReport(coverage, 1).at(-1) ?? "", /^line coverage is incomplete: 1 worker process /);

@@ -1,6 +1,4 @@
-/**
- * A start builds only the command that was asked for: it must be the same as in the whole program.
- */
+/** The CLI builds only the requested command at startup. It must match the same command in the full program. */
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -21,7 +19,7 @@ const whole = makeWholeProgram();
 for (const command of whole.commands) {
   const name = command.name();
   if (name === "completion" || name === "version") continue;
-  test(`${name} by itself is the whole program's`, async () => {
+  test(`${name} built alone matches the same command in the full program`, async () => {
     const program = await makeSingleCommand([name]);
     const single = program?.commands.find((each) => each.name() === name);
     assert.ok(single);
@@ -29,7 +27,7 @@ for (const command of whole.commands) {
   });
 }
 
-test("flags of the connection may stand in front", async () => {
+test("connection flags may precede the command", async () => {
   const ways = [
     ["--endpoints", "get", "--hex", "put", "key"],
     ["--endpoints=get", "--command-timeout=1s", "--debug=true", "put"],
@@ -40,13 +38,13 @@ test("flags of the connection may stand in front", async () => {
   }
 });
 
-test("what is about all commands, or not plain, takes the whole program", async () => {
+test("help, completion and unrecognized arguments need the full program", async () => {
   const ways = [[], ["help", "put"], ["--help"], ["pt"], ["--no-such-flag", "put"], ["-w", "json", "put"]];
   for (const args of [...ways, ["completion", "bash"], ["--", "put"], ["--endpoints"], ["constructor"]])
     assert.equal(await makeSingleCommand(args), null);
 });
 
-test("no start loads Node's fetch, which takes longer than the rest of a short command", () => {
+test("startup does not load Node's fetch, which is slow to import", () => {
   const modules = ["serve/serve", "cluster/register-cluster", "client-commands/register-client-commands"];
   const program = `
     for (const module of ${JSON.stringify(modules)}) await import("./packages/cli/src/" + module + ".ts");

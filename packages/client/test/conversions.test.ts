@@ -1,6 +1,4 @@
-/**
- * How things are said: selections, endpoints, errors.
- */
+/** Conversions of key selections, endpoints and errors. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -12,7 +10,7 @@ import { parseEndpoint } from "../src/settings.ts";
 
 const plain = ({ key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }) => [[...key], [...rangeEnd]];
 
-test("selections end where they should", () => {
+test("keys, prefixes and ranges convert to the right wire ranges", () => {
   assert.deepEqual([...prefixEnd(new Uint8Array([1, 2]))], [1, 3]);
   assert.deepEqual([...prefixEnd(new Uint8Array([1, 255, 255]))], [2]);
   assert.deepEqual([...prefixEnd(new Uint8Array([255]))], [0]);
@@ -24,7 +22,7 @@ test("selections end where they should", () => {
   assert.deepEqual(plain(toWireRange({ from: "a", to: "c" })), [[97], [99]]);
 });
 
-test("endpoints are URLs, or host and port", () => {
+test("an endpoint is parsed from a URL or from host:port", () => {
   const target = (text: string, isSecure = false) => {
     const { target, isSecure: secure } = parseEndpoint(text, isSecure);
     return [target, secure];
@@ -40,7 +38,7 @@ test("endpoints are URLs, or host and port", () => {
   assert.throws(() => createClient({ endpoints: ["a:1"], dialTimeoutMs: 0 }), { code: "invalid" });
 });
 
-test("refused is only what certainly did not happen", () => {
+test("an error's outcome is 'refused' only if the request certainly had no effect", () => {
   const outcome = (code: number, text: string): string => {
     const error = statusError(code, text, null);
     return `${error.code} ${error.outcome}${error.isTransient ? " transient" : ""}`;
@@ -87,7 +85,7 @@ test("refused is only what certainly did not happen", () => {
   }
 });
 
-test("errors say what to do, and keep the server's words", () => {
+test("errors include a remedy and the server's message", () => {
   const error = statusError(14, "etcdserver: no leader", "http://a:1");
   assert.ok(error instanceof ClientError);
   assert.match(error.message, /^etcdserver: no leader \(http:\/\/a:1\); check the cluster's health/);

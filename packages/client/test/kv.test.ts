@@ -20,7 +20,7 @@ suite("keys", { skip: noEtcd }, () => {
     await etcd.stop();
   });
 
-  test("what is put is got, with its revisions", async () => {
+  test("get returns the value that was put, with its revisions", async () => {
     assert.equal(await client.get("kv/a"), null);
     const first = await client.put("kv/a", "one");
     const second = await client.put("kv/a", new Uint8Array([0, 255]), { withPrevious: true });
@@ -40,7 +40,7 @@ suite("keys", { skip: noEtcd }, () => {
     assert.equal((await client.get("kv/a", { revision: first.revision }))?.text(), "one");
   });
 
-  test("a range is sorted, cut and counted", async () => {
+  test("a range read supports sorting, limits and counts", async () => {
     for (const key of ["b", "a", "c"]) await client.put(`range/${key}`, JSON.stringify({ key }));
     const all = await client.range(
       { prefix: "range/" },
@@ -56,7 +56,7 @@ suite("keys", { skip: noEtcd }, () => {
   });
 
   for (const options of [{}, { revision: 0 }, { revision: -1 }]) {
-    test(`pages are of one revision, whatever is written between them (${JSON.stringify(options)})`, async () => {
+    test(`all pages come from one revision despite concurrent writes (${JSON.stringify(options)})`, async () => {
       const keys = Array.from({ length: 25 }, (_, index) => `page/${String(index).padStart(2, "0")}`);
       await client.delete({ prefix: "page/" });
       for (const key of keys) await client.put(key, "old");
@@ -73,7 +73,7 @@ suite("keys", { skip: noEtcd }, () => {
     });
   }
 
-  test("a transaction does one side, and tells each result in its type", async () => {
+  test("a transaction runs one branch and returns typed results", async () => {
     const txn = (expected: number) =>
       client
         .txn()
@@ -91,7 +91,7 @@ suite("keys", { skip: noEtcd }, () => {
     assert.equal(refused.results[0].count, 1);
   });
 
-  test("a transaction in a transaction", async () => {
+  test("transactions can be nested", async () => {
     const inner = client
       .txn()
       .if(compare.missing("nest/k"))
@@ -106,7 +106,7 @@ suite("keys", { skip: noEtcd }, () => {
     assert.equal(second.results[1].deleted, 0);
   });
 
-  test("errors have a code, etcd's words and an outcome", async () => {
+  test("errors have a code, etcd's message and an outcome", async () => {
     await assert.rejects(client.put("", "x"), (error: unknown) => {
       assert.ok(error instanceof ClientError);
       assert.deepEqual(
@@ -123,14 +123,14 @@ suite("keys", { skip: noEtcd }, () => {
     await assert.rejects(client.get("kv/b", { endpoint: "http://127.0.0.1:1" }), { code: "invalid" });
   });
 
-  test("any call can be made whole", async () => {
+  test("rpc() returns the raw response with its header", async () => {
     const request = RangeRequest.create({ key: new TextEncoder().encode("kv/none") });
     const { header, count } = await client.rpc(kvService.methods.range, request);
     assert.ok(header !== null && header.clusterId > 0n && header.raftTerm > 0);
     assert.equal(count, 0);
   });
 
-  test("a signal ends a call, a closed client takes none", async () => {
+  test("an abort signal cancels a call, and a closed client rejects calls", async () => {
     await assert.rejects(client.get("a", { signal: AbortSignal.abort() }), {
       code: "canceled",
       outcome: "refused",
@@ -142,7 +142,7 @@ suite("keys", { skip: noEtcd }, () => {
     await assert.rejects(other.get("a"), { code: "closed" });
   });
 
-  test("connecting to nobody says why, in time", async () => {
+  test("connecting to a dead endpoint fails in time with the reason", async () => {
     const options = { endpoints: ["http://127.0.0.1:1"], dialTimeoutMs: 300 };
     await assert.rejects(connect(options), (error: unknown) => {
       assert.ok(error instanceof ClientError);

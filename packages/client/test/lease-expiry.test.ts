@@ -1,6 +1,4 @@
-/**
- * How long a lease counts as held, in manual time.
- */
+/** How long the client considers a lease held, on a manual clock. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -19,7 +17,7 @@ function hold(ttlSeconds = 9): { clock: ManualClock; expiry: LeaseExpiry; told: 
   return { clock, expiry, told };
 }
 
-test("is due after a third of its time, and counts from when the renewal was sent", () => {
+test("a renewal is due after a third of the TTL, counted from when the last one was sent", () => {
   const { clock, expiry, told } = hold();
   clock.advance(3_000);
   assert.deepEqual(told, ["due 3000"]);
@@ -31,7 +29,7 @@ test("is due after a third of its time, and counts from when the renewal was sen
   assert.deepEqual(told, ["due 3000", "due 6000"]);
 });
 
-test("is lost when nobody has answered for its whole time, to the millisecond", () => {
+test("a lease is lost after exactly one TTL without a response", () => {
   const { clock, expiry, told } = hold();
   clock.advance(8_999);
   assert.equal(expiry.signal.aborted, false);
@@ -43,7 +41,7 @@ test("is lost when nobody has answered for its whole time, to the millisecond", 
   assert.equal(clock.timers, 0);
 });
 
-test("after a pause of the process it is lost as soon as somebody looks, before any timer has run", () => {
+test("after a process pause, an expired lease reads as lost before any timer has run", () => {
   const { clock, expiry, told } = hold();
   clock.freeze(9_000);
   assert.equal(expiry.remainingMs(), 0);
@@ -51,7 +49,7 @@ test("after a pause of the process it is lost as soon as somebody looks, before 
   assert.deepEqual(told, ["lost 9000"]);
 });
 
-test("an answer that was waiting through a pause does not bring it back", () => {
+test("a response that was delayed by a pause does not revive a lost lease", () => {
   const { clock, expiry } = hold();
   clock.advance(3_000);
   expiry.sent();
@@ -60,7 +58,7 @@ test("an answer that was waiting through a pause does not bring it back", () => 
   assert.ok(expiry.signal.aborted);
 });
 
-test("silence is told while there is time to ask elsewhere, once per question", () => {
+test("a renewal without a response is reported once, in time to try another member", () => {
   const { clock, expiry, told } = hold();
   clock.advance(3_000);
   expiry.sent();
@@ -75,7 +73,7 @@ test("silence is told while there is time to ask elsewhere, once per question", 
   assert.equal(expiry.remainingMs(), 8_900);
 });
 
-test("an answer of zero is the end", () => {
+test("a response with TTL 0 marks the lease as lost", () => {
   const { clock, expiry, told } = hold();
   clock.advance(3_000);
   expiry.sent();
@@ -83,7 +81,7 @@ test("an answer of zero is the end", () => {
   assert.deepEqual(told, ["due 3000", "lost 3000"]);
 });
 
-test("given back, it is over without a word, and leaves no timer", () => {
+test("a released lease emits no event and leaves no timer", () => {
   const { clock, expiry, told } = hold();
   expiry.release(new ClientError("closed", "given back"));
   clock.advance(20_000);

@@ -1,6 +1,4 @@
-/**
- * Leases against etcd: kept, lost and told, granted again.
- */
+/** Leases: renewal, loss and regranting. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -23,7 +21,7 @@ async function deleted(client: Client, key: string, startRevision: number): Prom
 }
 
 suite("leases", { skip: noEtcd }, () => {
-  test("outlives its time to live, and the stream's server; one that nobody renews does not", async (t) => {
+  test("a renewed lease outlives its TTL and a server restart; an unrenewed one expires", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     await using client = await connect({ endpoints: etcd.endpoints });
@@ -50,7 +48,7 @@ suite("leases", { skip: noEtcd }, () => {
     assert.deepEqual(await client.leaseIds(), []);
   });
 
-  test("is told lost while its server is silent, and another takes its place when it speaks again", async (t) => {
+  test("a lease is reported lost while its server is paused, and replaced when it resumes", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     const [member] = etcd.members;
@@ -84,7 +82,7 @@ suite("leases", { skip: noEtcd }, () => {
     assert.equal(await client.get("again"), null);
   });
 
-  test("moves to another member when its own falls silent", async (t) => {
+  test("renewal fails over to another member when the current one stops responding", async (t) => {
     const etcd = await startEtcd(3);
     t.after(() => etcd.stop());
     await using client = await connect({ endpoints: etcd.endpoints, random: () => 0 });
@@ -100,7 +98,7 @@ suite("leases", { skip: noEtcd }, () => {
     assert.notEqual(await other.get("kept"), null);
   });
 
-  test("that somebody else ends is told, and those of a closed client are not held", async (t) => {
+  test("a lease's signal aborts when another client revokes it or its own client closes", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     await using client = await connect({ endpoints: etcd.endpoints });

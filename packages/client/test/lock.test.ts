@@ -1,6 +1,4 @@
-/**
- * Locks and elections against etcd: the queue, the fence, and company from other clients.
- */
+/** Locks and elections: queueing, fencing and interoperation with other clients. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -94,7 +92,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.equal(await client.count({ prefix: "kept/" }), 1);
   });
 
-  test("a key that a failed release left under a shared lease is not taken for a new hold", async () => {
+  test("a key left by a failed release under a shared lease is not mistaken for a new acquisition", async () => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const third = await connect({ endpoints: etcd.endpoints });
     const first = await third.lock("left", { lease });
@@ -149,7 +147,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.ok(lease.isHeld());
   });
 
-  test("everybody gets it in the order of asking, with a growing token", async () => {
+  test("waiters acquire the lock in request order, with increasing tokens", async () => {
     const order: number[] = [];
     const tokens: number[] = [];
     const first = await client.lock("queue");
@@ -173,7 +171,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.equal(await client.count({ prefix: "queue/" }), 0);
   });
 
-  test("who waits in vain leaves the queue", async () => {
+  test("a waiter that gives up leaves the queue", async () => {
     await using held = await client.lock("vain");
     await assert.rejects(other.lock("vain", { waitMs: 0 }), { code: "lock-timeout" });
     await assert.rejects(other.lock("vain", { waitMs: 30 }), { code: "lock-timeout" });
@@ -186,7 +184,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.ok(held.isHeld());
   });
 
-  test("the store refuses what a former holder guards", async () => {
+  test("the store rejects a guarded write from a former holder", async () => {
     const former = await client.lock("fence");
     const write = (lock: Lock, value: string) =>
       lock.guard(client.txn()).do(op.put("fenced", value)).commit();
@@ -200,7 +198,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     assert.equal((await client.get("fenced"))?.text(), "theirs");
   });
 
-  test("a key that somebody deletes ends the lock, and work under it is told", async () => {
+  test("deleting the lock's key ends the lock and aborts the work under it", async () => {
     const started = Promise.withResolvers<Lock>();
     const work = client.withLock("deleted", async (lock) => {
       started.resolve(lock);
@@ -211,7 +209,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     await outcome;
   });
 
-  test("a lease of one's own serves for many locks, and stays", async () => {
+  test("a caller's lease can back several locks, and survives their release", async () => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const locks = [await client.lock("many/1", { lease }), await client.lock("many/2", { lease })];
     await Promise.all(locks.map((lock) => lock.release()));
@@ -223,7 +221,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     );
   });
 
-  test("one queue with those who use the server's own lock service", async () => {
+  test("the lock shares its queue with users of the server's lock service", async () => {
     const theirs = await client.rpc(lockService.methods.lock, LockRequest.create({ name: bytes("mixed") }));
     const ours = other.lock("mixed");
     await queued("mixed", 2);
@@ -237,7 +235,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     await client.delete(key);
   });
 
-  test("an election has one leader, whom everybody sees", async () => {
+  test("an election has one leader, which observers see", async () => {
     const seen: (string | null)[] = [];
     const enough = Promise.withResolvers<void>();
     const stop = new AbortController();

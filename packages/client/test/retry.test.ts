@@ -1,6 +1,4 @@
-/**
- * What is sent again and what is not, with a proxy that breaks connections; signing in again.
- */
+/** Which calls are retried when a proxy breaks connections, and automatic re-login. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -11,7 +9,7 @@ import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/c
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { connect, createClient } from "../src/index.ts";
 
-suite("trying again", { skip: noEtcd }, () => {
+suite("retries", { skip: noEtcd }, () => {
   let etcd: EtcdCluster;
   let proxy: Proxy;
   before(async () => {
@@ -24,7 +22,7 @@ suite("trying again", { skip: noEtcd }, () => {
     await etcd.stop();
   });
 
-  test("a write is not sent again when its answer was lost, and says that nobody knows", async () => {
+  test("a write whose response is lost is not retried, and reports an unknown outcome", async () => {
     await using client = await connect({ endpoints: [proxy.url] });
     await client.put("once", "");
     proxy.cutsLeft = 1;
@@ -34,7 +32,7 @@ suite("trying again", { skip: noEtcd }, () => {
     assert.ok(version === 1 || version === 2, `it happened ${version} times`);
   });
 
-  test("a write that says that it may be is sent again, and so are reads", async () => {
+  test("reads, and writes marked as safe to repeat, are retried", async () => {
     await using client = await connect({ endpoints: [proxy.url] });
     await client.put("twice", "");
     proxy.cutsLeft = 1;
@@ -70,7 +68,7 @@ suite("trying again", { skip: noEtcd }, () => {
     await late.stop();
   });
 
-  test("an endpoint that is down is passed over", async () => {
+  test("an endpoint that is down is skipped", async () => {
     await using client = createClient({
       endpoints: ["http://127.0.0.1:1", proxy.url],
       random: () => 0,
@@ -93,7 +91,7 @@ suite("trying again", { skip: noEtcd }, () => {
 });
 
 suite("other calls", { skip: noEtcd }, () => {
-  test("cluster and maintenance", async (t) => {
+  test("cluster and maintenance calls return their results", async (t) => {
     const etcd = await startEtcd(3);
     t.after(() => etcd.stop());
     await using client = await connect({ endpoints: etcd.endpoints });
@@ -112,7 +110,7 @@ suite("other calls", { skip: noEtcd }, () => {
     assert.deepEqual(await client.maintenance.alarms(), []);
   });
 
-  test("signs in, and again when the server has forgotten", async (t) => {
+  test("the client logs in, and logs in again when its token is invalid", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     const root = { username: "root", password: "secret" };
@@ -154,8 +152,8 @@ suite("other calls", { skip: noEtcd }, () => {
   });
 });
 
-suite("whole answers", { skip: noEtcd }, () => {
-  test("a stream both ways shows every message", async (t) => {
+suite("raw calls and shutdown", { skip: noEtcd }, () => {
+  test("a bidirectional stream yields every response", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     await using client = await connect({ endpoints: etcd.endpoints });
@@ -176,7 +174,7 @@ suite("whole answers", { skip: noEtcd }, () => {
     ]);
   });
 
-  test("a closed client leaves nothing that would keep the process", async (t) => {
+  test("a closed client does not keep the process alive", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     const program = `

@@ -108,14 +108,14 @@ test("a clock that is set back repeats no slot", () => {
   );
 });
 
-test("a changed expression has missed nothing before its deploy", () => {
+test("a changed cron expression has no missed slots from before its deploy", () => {
   const old = scheduler({ cron: "0 2 * * *" });
   old.at(0);
   const changed = scheduler({ missed: "all" }, old.state(), 55);
   assert.deepEqual([changed.at(56), changed.at(60)], [null, "60#1"]);
 });
 
-test("the latest slot is found among a decade of seconds", () => {
+test("the latest slot of a per-second schedule is found after a ten-year gap", () => {
   const untilMs = Date.parse("2030-06-01T12:00:00.500Z");
   assert.equal(new Slots("* * * * * *", "UTC", 0).last(Date.parse("2020-01-01"), untilMs), untilMs - 500);
 });

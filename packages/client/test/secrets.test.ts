@@ -1,4 +1,4 @@
-/** Whoever logs what this package gives him logs no password, key or token. */
+/** Logging this package's objects reveals no password, key or token. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +15,7 @@ test("a client that is logged shows neither password nor key", async () => {
   assert.doesNotMatch(inspect(client, { depth: Infinity }), /hunter2/);
 });
 
-test("nothing of a client that holds a token shows it", async () => {
+test("inspecting a client does not reveal its token", async () => {
   const source = new TokenSource(async () => "hunter2");
   assert.equal(await source.get(), "hunter2");
   assert.doesNotMatch(inspect(source, { depth: Infinity }), /hunter2/);

@@ -1,6 +1,4 @@
-/**
- * Streams that go on: a session opens another one when its own ends, where that helps.
- */
+/** A session reopens its stream after an interruption that a retry can fix. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +7,9 @@ import { noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { connect, type SessionStream } from "../src/index.ts";
 
-test("a session is opened again when its endpoint is gone, or is left", { skip: noEtcd }, async () => {
+test("a session reopens its stream after its endpoint fails, and after leave()", {
+  skip: noEtcd,
+}, async () => {
   const etcd = await startEtcd();
   const [target = ""] = etcd.endpoints;
   const ways = [new Proxy(target), new Proxy(target)];

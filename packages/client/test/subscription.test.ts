@@ -1,6 +1,4 @@
-/**
- * What a watch makes of the server's messages, however they are cut.
- */
+/** How a watch assembles the server's messages, however they are fragmented. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -16,7 +14,7 @@ function put(modRevision: number, key = modRevision): Event {
   return Event.create({ type: EventType.PUT, kv });
 }
 
-test("revisions are whole however the answers are cut, in order, each once", async () => {
+test("revisions are delivered complete, in order and once, however responses are fragmented", async () => {
   const plan = fc.record({
     /** Events of each revision. */
     sizes: fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 12 }),
@@ -54,7 +52,7 @@ test("revisions are whole however the answers are cut, in order, each once", asy
   );
 });
 
-test("what the stream left half-way is forgotten and asked for again", async () => {
+test("a partly received revision is discarded and requested again", async () => {
   const subscription = new Subscription({ prefix: "", startRevision: 5 }, bounds, () => {});
   subscription.take([put(5), put(6, 1)], true);
   assert.equal(subscription.nextRevision, 6);
@@ -67,7 +65,7 @@ test("what the stream left half-way is forgotten and asked for again", async () 
   );
 });
 
-test("what was seen is not taken again, and progress never goes back", async () => {
+test("duplicate events are ignored, and progress never decreases", async () => {
   const subscription = new Subscription({ prefix: "", withProgress: true }, bounds, () => {});
   subscription.confirm(10);
   assert.equal(await subscription.started, 11);
@@ -79,7 +77,7 @@ test("what was seen is not taken again, and progress never goes back", async () 
   assert.equal(subscription.nextRevision, 21);
 });
 
-test("over its bound it is full, and calls when it is half empty again", async () => {
+test("the buffer is full at its limit, and calls back once it is half empty", async () => {
   let drained = 0;
   const subscription = new Subscription({ prefix: "" }, { eventsMax: 4, bytesMax: 1e9 }, () => {
     drained += 1;
@@ -93,7 +91,7 @@ test("over its bound it is full, and calls when it is half empty again", async (
   assert.equal(drained, 1);
 });
 
-test("an error comes after what is in the buffer, once; a close comes at once", async () => {
+test("an error is delivered once, after buffered events; a close takes effect immediately", async () => {
   const failing = new Subscription({ prefix: "" }, bounds, () => {});
   failing.take([put(1)], false);
   failing.end(new ClientError("compacted", "gone"));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { timeoutText } from "../src/calls/grpc-connection.ts";
 
-test("a time limit of any length has at most eight digits, and is never cut short", () => {
+test("an encoded gRPC timeout has at most eight digits and is never rounded down", () => {
   const hourMs = 3_600_000;
   const table: readonly (readonly [number, string])[] = [
     [0, "1m"],

@@ -1,6 +1,4 @@
-/**
- * Watches against etcd: what is promised about loss, repetition, slow readers and compaction.
- */
+/** Watches: guarantees about loss, duplicates, slow readers and compaction. */
 
 import assert from "node:assert/strict";
 import { after, before, suite, test } from "node:test";
@@ -75,7 +73,7 @@ suite("watches", { skip: noEtcd }, () => {
     );
   });
 
-  test("sees changes from the moment it has started, with what was before", async () => {
+  test("a watch delivers changes from its start, with previous values", async () => {
     await client.put("w/old", "1");
     const watch = client.watch({ prefix: "w/", withPrevious: true });
     assert.equal(await watch.started, ((await client.get("w/old"))?.modRevision ?? 0) + 1);
@@ -92,7 +90,7 @@ suite("watches", { skip: noEtcd }, () => {
     ]);
   });
 
-  test("starts in the past, and leaves out what it is told to", async () => {
+  test("a watch can start at a past revision and filter events", async () => {
     const { revision } = await client.put("past/a", "1");
     await client.delete("past/a");
     await client.put("past/a", "2");
@@ -125,7 +123,7 @@ suite("watches", { skip: noEtcd }, () => {
     assert.deepEqual([...byRevision.values()], [1, 1, 1, 1, 4]);
   });
 
-  test("ends quietly when it is closed, aborted, or the client is", async () => {
+  test("a watch ends without an error when it is closed or aborted, or the client closes", async () => {
     const stop = new AbortController();
     const other = await connect({ endpoints: etcd.endpoints });
     const watches = [
@@ -142,7 +140,7 @@ suite("watches", { skip: noEtcd }, () => {
     assert.deepEqual(await done[2], []);
   });
 
-  test("a slow reader is parked at its bound, and misses nothing; others are not held up", async () => {
+  test("a slow reader is paused at its buffer limit, misses nothing and does not block others", async () => {
     const parked: number[] = [];
     const onEvent = (event: ClientEvent): void => {
       if (event.type === "watch-parked") parked.push(event.nextRevision);
@@ -160,7 +158,7 @@ suite("watches", { skip: noEtcd }, () => {
     await other.close();
   });
 
-  test("compacted revisions are an error, or a gap that is told", async () => {
+  test("compacted revisions cause an error or a reported gap", async () => {
     const { revision } = await client.put("comp/a", "1");
     await client.put("comp/a", "2");
     const last = await client.put("comp/a", "3");
@@ -184,7 +182,7 @@ suite("watches", { skip: noEtcd }, () => {
     ]);
   });
 
-  test("tells progress when asked", async () => {
+  test("a watch reports progress on request", async () => {
     const watch = client.watch({ key: "quiet", withProgress: true });
     await watch.started;
     const { revision } = await client.put("something/else", "");
@@ -199,7 +197,7 @@ suite("watches", { skip: noEtcd }, () => {
     }
   });
 
-  test("asking for progress while others write loses no event, and nothing comes behind its progress", async () => {
+  test("progress requests during writes lose no event, and never overtake one", async () => {
     const writes = 400;
     const watches = [0, 1].map(() => client.watch({ prefix: "busy/", withProgress: true }));
     const reading = watches.map(async (watch) => {
@@ -226,7 +224,7 @@ suite("watches", { skip: noEtcd }, () => {
     for (const seen of await Promise.all(reading)) assert.deepEqual(seen, expected);
   });
 
-  test("a watch sees what the program does after it, without a wait for its start", async () => {
+  test("a watch sees the client's later writes even if its start is not awaited", async () => {
     for (let round = 0; round < 20; round += 1) {
       const other = createClient({ endpoints: etcd.endpoints });
       const watch = other.watch({ prefix: "after/" });
@@ -241,7 +239,7 @@ suite("watches", { skip: noEtcd }, () => {
     }
   });
 
-  test("what is read after a watch was begun and what the watch tells have no gap between them", async () => {
+  test("no change is missed between a watch and a read issued after it", async () => {
     const writer = await connect({ endpoints: etcd.endpoints });
     let isWriting = true;
     let last = 0;
@@ -259,7 +257,7 @@ suite("watches", { skip: noEtcd }, () => {
     await writer.close();
   });
 
-  test("a watch that cannot start holds up no stale read, and is named to what waits for it", async () => {
+  test("a watch that cannot start is named in a blocked write's error, and blocks no serializable read", async () => {
     const dead = createClient({ endpoints: ["http://127.0.0.1:1"], dialTimeoutMs: 100 });
     dead.watch({ key: "a" });
     await assert.rejects(dead.put("a", "1", { timeoutMs: 300 }), (error: unknown) => {
@@ -272,15 +270,15 @@ suite("watches", { skip: noEtcd }, () => {
     await dead.close();
   });
 
-  test("what the server does not accept is an error", async () => {
+  test("a watch that the server rejects fails with an error", async () => {
     const watch = client.watch({ from: "b", to: "a" });
     await assert.rejects(take(watch, 1), { name: "ClientError" });
     await assert.rejects(watch.started, { name: "ClientError" });
   });
 });
 
-suite("watches in trouble", { skip: noEtcd }, () => {
-  test("a watch goes on after its server was killed and came back: nothing lost, nothing twice", async (t) => {
+suite("watches under faults", { skip: noEtcd }, () => {
+  test("a watch resumes after a server crash without lost or duplicate events", async (t) => {
     const etcd = await startEtcd();
     t.after(() => etcd.stop());
     const [member] = etcd.members;
@@ -300,7 +298,7 @@ suite("watches in trouble", { skip: noEtcd }, () => {
     assert.deepEqual(await seen, written);
   });
 
-  test("a watch leaves a member that is gone, and one that has lost the leader", async (t) => {
+  test("a watch fails over from a member that is down or has no leader", async (t) => {
     const etcd = await startEtcd(3);
     t.after(() => etcd.stop());
     const interruptions: string[] = [];
@@ -321,7 +319,7 @@ suite("watches in trouble", { skip: noEtcd }, () => {
     assert.equal(interruptions[0], "unavailable");
   });
 
-  test("a watch leaves a member that has fallen silent", async (t) => {
+  test("a watch fails over from an unresponsive member", async (t) => {
     const etcd = await startEtcd(3);
     t.after(() => etcd.stop());
     const keepalive = { keepaliveTimeMs: 300, keepaliveTimeoutMs: 300 };

@@ -1,6 +1,4 @@
-/**
- * The front on real sockets: its life beside a member, bodies and their bounds, both kinds of HTTP, TLS.
- */
+/** The Consul listener on real sockets: lifecycle, body limits, HTTP/1.1, HTTP/2 and TLS. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -44,8 +42,8 @@ async function serving(
   return { consul, url: consul.urls[0] as string };
 }
 
-describe("the front", () => {
-  it("listens before there is a member, and says that there is no leader", async () => {
+describe("the Consul listener", () => {
+  it("reports no leader until its member has started", async () => {
     const consul = await listen();
     const [url = ""] = consul.urls;
     const early = await fetch(`${url}/v1/status/leader`);
@@ -79,7 +77,7 @@ describe("the front", () => {
     }
   });
 
-  it("answers HEAD, and takes bodies up to a bound", async () => {
+  it("supports HEAD, and limits the body size", async () => {
     const { url } = await serving();
     const head = await fetch(`${url}/v1/catalog/nodes`, { method: "HEAD" });
     assert.deepEqual([head.status, await head.text()], [200, ""]);
@@ -102,7 +100,7 @@ describe("the front", () => {
     assert.equal((await fetch(`${url}/v1/echo`, { method: "DELETE" })).status, 200);
   });
 
-  it("speaks HTTP/2 to who begins with it", async () => {
+  it("serves HTTP/2 with prior knowledge", async () => {
     const { url } = await serving();
     const session = connectHttp2(url);
     const stream = session.request({ ":method": "PUT", ":path": "/v1/echo" });
@@ -113,7 +111,7 @@ describe("the front", () => {
     session.close();
   });
 
-  it("answers who waits when it stops, and closes", async () => {
+  it("responds to blocking queries on shutdown, then closes", async () => {
     const { consul, url } = await serving();
     const index = (await fetch(`${url}/v1/catalog/nodes`)).headers.get("X-Consul-Index");
     const agent = new HttpAgent({ keepAlive: true });
@@ -131,7 +129,7 @@ describe("the front", () => {
     await assert.rejects(fetch(`${url}/v1/status/leader`));
   });
 
-  it("has TLS by the credentials of a server", async () => {
+  it("serves TLS with the server's credentials", async () => {
     const directory = await temporaryDirectory();
     const tls = {
       certFile: join(directory, "a.crt"),
@@ -149,7 +147,9 @@ describe("the front", () => {
 });
 
 describe("failures", () => {
-  it("of a route, of writing its answer and of the log end one request", { timeout: 20_000 }, async () => {
+  it("an exception in a route, its serialization or the logger fails only that request", {
+    timeout: 20_000,
+  }, async () => {
     const errors: string[] = [];
     const log = {
       write(level: string, _message: string, fields?: Readonly<Record<string, unknown>>): never {
@@ -168,7 +168,7 @@ describe("failures", () => {
     assert.equal((await fetch(`${url}/v1/status/leader`)).status, 200);
   });
 
-  it("a body is measured before it is parsed", { timeout: 20_000 }, async () => {
+  it("a body is checked against the limits before it is parsed", { timeout: 20_000 }, async () => {
     const { url } = await serving();
     const register = async (body: string): Promise<string> => {
       const answer = await fetch(`${url}/v1/catalog/register`, { method: "PUT", body });

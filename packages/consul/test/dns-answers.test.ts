@@ -1,6 +1,4 @@
-/**
- * What names are answered, as values: names, types, the difference between nothing of this kind and nothing at all.
- */
+/** DNS records by name and type, and the difference between NODATA and NXDOMAIN. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -16,8 +14,8 @@ const nobody = ["NXDOMAIN", soa];
 /** There is, but not with a record of this type. */
 const nothingOfThisType = ["NOERROR", soa];
 
-describe("a service", () => {
-  test("has the addresses of its instances, or of their hosts, each once", () => {
+describe("a DNS service lookup", () => {
+  test("returns each instance's address, or its node's, once", () => {
     const kit = new DnsKit();
     kit.register("a");
     kit.register("b", { port: 81 });
@@ -38,7 +36,7 @@ describe("a service", () => {
     assert.equal(kit.ask("web.service.consul", "ANY").length, 5);
   });
 
-  test("has both addresses of a dual-stack instance or node", () => {
+  test("returns both addresses of a dual-stack instance or node", () => {
     const kit = new DnsKit();
     const at = (address: string) => ({ address, port: 80 });
     kit.register("a", {
@@ -60,7 +58,7 @@ describe("a service", () => {
       assert.deepEqual(kit.ask(name), ["NOERROR", `${name} 0 A 10.0.0.8`]);
   });
 
-  test("has ports, with names that can be asked for, and their addresses", () => {
+  test("returns SRV records with ports, resolvable targets and their addresses", () => {
     const kit = new DnsKit();
     const only = (address: string, node = ""): readonly string[] => {
       kit.register("a", { address, node, port: 8080 });
@@ -85,7 +83,7 @@ describe("a service", () => {
     assert.deepEqual(kit.ask("0a000009.addr.consul", "AAAA"), nothingOfThisType);
   });
 
-  test("with a host name for an address has another name, if nobody has a real address", () => {
+  test("returns a CNAME for a host name only if no instance has an IP address", () => {
     const kit = new DnsKit();
     kit.register("a", { address: "web.example.com" });
     kit.register("b", { address: "other.example.com" });
@@ -99,7 +97,7 @@ describe("a service", () => {
     assert.deepEqual(kit.ask("web.service.consul", "AAAA"), nothingOfThisType);
   });
 
-  test("is found by tags, dots and capitals in them included", () => {
+  test("filters by tag, including tags with dots and capitals", () => {
     const kit = new DnsKit();
     kit.register("a", { address: "10.0.0.7", tags: ["v1.2", "Blue"] });
     kit.register("b", { address: "10.0.0.8", tags: ["green"] });
@@ -115,7 +113,7 @@ describe("a service", () => {
     assert.deepEqual(kit.ask("2.web.service.consul"), nothingOfThisType);
   });
 
-  test("is found by RFC 2782, whatever its tags", () => {
+  test("accepts RFC 2782 names, whatever the service's tags", () => {
     const kit = new DnsKit();
     kit.register("a", { address: "10.0.0.7", tags: ["v1"] });
     for (const name of ["_web._tcp.service.consul", "_web._udp.service.dc1.consul", "_web._tcp.consul"]) {
@@ -125,7 +123,7 @@ describe("a service", () => {
     assert.deepEqual(kit.ask("_db._tcp.service.consul", "SRV"), nobody);
   });
 
-  test("is one with others that differ only in the case of letters", () => {
+  test("merges services whose names differ only in case", () => {
     const kit = new DnsKit();
     kit.register("a", { service: "Web", address: "10.0.0.7" });
     kit.register("b", { service: "web", address: "10.0.0.8" });
@@ -136,7 +134,7 @@ describe("a service", () => {
     ]);
   });
 
-  test("of another namespace is found by that", () => {
+  test("finds a service in the namespace that the query names", () => {
     const kit = new DnsKit();
     kit.register("a", { namespace: "Staging", address: "10.0.0.7" });
     const name = "web.service.staging.ns.dc1.dc.consul";
@@ -146,8 +144,8 @@ describe("a service", () => {
   });
 });
 
-describe("health", () => {
-  test("leaves out what is critical, and keeps warnings unless they are not wanted", () => {
+describe("health in DNS responses", () => {
+  test("critical instances are omitted, and those with warnings only if configured", () => {
     const kit = new DnsKit();
     for (const status of ["passing", "warning", "critical"] as const)
       kit.register(status, { address: `${status}.example.com`, checks: [stated(status)] });
@@ -158,7 +156,7 @@ describe("health", () => {
     assert.deepEqual(ports(true), [record("passing")]);
   });
 
-  test("is that of the host, too", async () => {
+  test("an instance inherits its node's health", async () => {
     const kit = new DnsKit();
     kit.register("a");
     kit.register("b", { node: "m2" });
@@ -167,14 +165,14 @@ describe("health", () => {
     assert.deepEqual(kit.ask("web.service.consul"), ["NOERROR", "web.service.consul 0 A 10.0.0.2"]);
   });
 
-  test("of none means that there is no such name", () => {
+  test("a service without a healthy instance gets NXDOMAIN", () => {
     const kit = new DnsKit();
     kit.register("a", { checks: [stated("critical")] });
     assert.deepEqual(kit.ask("web.service.consul"), nobody);
     assert.deepEqual(kit.ask("web.service.consul", "SRV"), nobody);
   });
 
-  test("decides between two weights", () => {
+  test("health selects the passing or the warning weight", () => {
     const kit = new DnsKit();
     const weights = { passing: 10, warning: 2 };
     kit.register("a", { address: "a.example.com", weights, checks: [stated("warning")] });
@@ -194,7 +192,7 @@ describe("health", () => {
 });
 
 describe("a drain", () => {
-  test("hides an instance, and lasts until answers that were given have run out", async () => {
+  test("hides an instance, and lasts until the TTL of earlier responses has expired", async () => {
     const kit = new DnsKit();
     kit.register("a");
     kit.ask("WEB.service.consul", "A", { ttls: new Map([["web", 5]]) });
@@ -206,8 +204,8 @@ describe("a drain", () => {
   });
 });
 
-describe("how long an answer may be used", () => {
-  test("is said by service: its name, the longest beginning, or all", () => {
+describe("a record's TTL", () => {
+  test("is chosen by exact service name, then longest prefix, then wildcard", () => {
     const kit = new DnsKit();
     const ttls = new Map([
       ["*", 1],
@@ -234,8 +232,8 @@ describe("how long an answer may be used", () => {
   });
 });
 
-describe("hosts", () => {
-  test("have their addresses, and texts about them", () => {
+describe("nodes in DNS", () => {
+  test("have address and TXT records", () => {
     const kit = new DnsKit();
     assert.deepEqual(kit.ask("M1.node.dc1.consul"), ["NOERROR", "M1.node.dc1.consul 0 A 10.0.0.1"]);
     assert.deepEqual(kit.ask("m1.node.consul", "AAAA"), nothingOfThisType);
@@ -248,7 +246,7 @@ describe("hosts", () => {
     assert.deepEqual(kit.ask("m1.node.consul", "ANY"), ["NOERROR", "m1.node.consul 0 A 10.0.0.1", ...texts]);
   });
 
-  test("have texts of any length, in pieces that a record can hold", () => {
+  test("have long TXT values split into strings that fit a record", () => {
     const kit = new DnsKit();
     const text = `${"x".repeat(300)}${"ä€😀".repeat(60)}y`;
     kit.addHost("m9", "10.0.0.9", { "rfc1035-long": text });
@@ -262,7 +260,7 @@ describe("hosts", () => {
     assert.ok(record.data.every((piece) => Buffer.byteLength(piece) <= 255));
   });
 
-  test("and services are found by address", () => {
+  test("are found by reverse lookup, as are services", () => {
     const kit = new DnsKit();
     kit.register("a", { address: "10.0.0.9" });
     kit.register("b", { address: "10.0.0.9", service: "db" });
@@ -282,7 +280,7 @@ describe("hosts", () => {
 });
 
 describe("the domain", () => {
-  test("says who answers for it", () => {
+  test("has SOA and NS records", () => {
     const kit = new DnsKit();
     kit.addHost("m8", "10.0.0.8");
     assert.deepEqual(kit.ask("consul", "SOA"), ["NOERROR", soa]);
@@ -297,7 +295,7 @@ describe("the domain", () => {
     assert.deepEqual(kit.ask("consul"), nothingOfThisType);
   });
 
-  test("has no wrong word about what is above its names", () => {
+  test("returns NODATA, not NXDOMAIN, for empty non-terminals", () => {
     const kit = new DnsKit();
     kit.addHost("db.Example.com", "10.0.0.8");
     for (const name of [
@@ -322,7 +320,7 @@ describe("the domain", () => {
       assert.deepEqual([name, ...kit.ask(`${name}.consul`)], [name, ...nothingOfThisType]);
   });
 
-  test("does not have what is asked of other parts of Consul, or of other data centers", () => {
+  test("returns NXDOMAIN for unsupported lookups and other data centers", () => {
     const kit = new DnsKit();
     kit.register("a");
     const names = [
@@ -338,7 +336,7 @@ describe("the domain", () => {
       assert.deepEqual([name, ...kit.ask(`${name}.consul`)], [name, ...nobody]);
   });
 
-  test("has its members as a service", () => {
+  test("lists the cluster's members as a service", () => {
     const record = "consul.service.consul 0 SRV 1 1 2380";
     assert.deepEqual(new DnsKit().ask("consul.service.consul", "SRV").slice(1, 4).toSorted(), [
       `${record} m1.node.dc1.consul`,
@@ -347,7 +345,7 @@ describe("the domain", () => {
     ]);
   });
 
-  test("may have a second name, and answers for no other", () => {
+  test("may have an alternative name, and no other domain is served", () => {
     const kit = new DnsKit();
     kit.register("a", { address: "10.0.0.9" });
     const domains = ["consul", "corp.example"];

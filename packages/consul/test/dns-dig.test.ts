@@ -1,6 +1,4 @@
-/**
- * What a person sees who asks with dig.
- */
+/** DNS queries with the real dig. */
 
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
@@ -48,7 +46,7 @@ describe("dig", { skip }, () => {
     assert.deepEqual(await dig("m1.node.consul", "TXT", "+short"), ['"zone=a"', '"a text"']);
   });
 
-  test("comes again over TCP for what was cut", async () => {
+  test("retries over TCP after a truncated response", async () => {
     const all = await dig("web.service.consul", "SRV", "+answer");
     assert.match(all.join("\n"), /Truncated, retrying in TCP mode/);
     assert.equal(all.filter((line) => line.includes(" IN SRV ")).length, 50);
@@ -56,7 +54,7 @@ describe("dig", { skip }, () => {
     assert.match(first.join("\n"), /flags: qr aa tc rd; QUERY: 1, ANSWER: 3, AUTHORITY: 0, ADDITIONAL: 3/);
   });
 
-  test("tells a name that is not there from one without that kind of record", async () => {
+  test("distinguishes NXDOMAIN from NODATA", async () => {
     assert.match((await dig("no.service.consul")).join("\n"), /status: NXDOMAIN.* AUTHORITY: 1/s);
     assert.match(
       (await dig("db.service.consul", "AAAA")).join("\n"),

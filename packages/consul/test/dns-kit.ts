@@ -1,6 +1,4 @@
-/**
- * A registry to ask by DNS, and answers as lines.
- */
+/** A registry to query by DNS, with responses formatted as lines. */
 
 import type { Registration } from "@quorate/registry";
 import { clockOf } from "@quorate/testkit/fixtures/consul/api-kit";

@@ -1,6 +1,4 @@
-/**
- * Messages as bytes: what fits, what is cut and says so, and what nobody should send.
- */
+/** DNS wire messages: size limits, truncation and malformed queries. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -50,8 +48,8 @@ function outline(answer: Buffer | null): string {
   return `${codes[answer.readUInt8(3) & 0xf]} ${answers.length}+${glue.length}${isCut ? " cut" : ""}`;
 }
 
-describe("an answer", () => {
-  test("repeats the question as it was asked, and what goes with it", () => {
+describe("a DNS response", () => {
+  test("echoes the query's ID, RD flag and question, preserving case", () => {
     const message = question("wEb.SerVice.conSUL", "A", 1232);
     const answer = asker(1)(message);
     assert.ok(answer !== null);
@@ -62,7 +60,7 @@ describe("an answer", () => {
     assert.equal(answers?.[0]?.name, "wEb.SerVice.conSUL");
   });
 
-  test("of fifty instances is cut over UDP and says so, and is whole over TCP", () => {
+  test("with fifty instances is truncated over UDP and complete over TCP", () => {
     const ask = asker(50);
     assert.equal(outline(ask(question("web.service.consul", "SRV"))), "NOERROR 3+3 cut");
     assert.equal(outline(ask(question("web.service.consul", "A"))), "NOERROR 3+0 cut");
@@ -75,7 +73,7 @@ describe("an answer", () => {
     assert.equal(outline(ask(question("web.service.consul", "A", 1232))), "NOERROR 50+0");
   });
 
-  test("takes no more bytes than its asker, but 512 at least", () => {
+  test("fits the client's advertised size, which counts as at least 512 bytes", () => {
     const ask = asker(100);
     for (const [takes, most] of [
       [100, 512],
@@ -88,7 +86,7 @@ describe("an answer", () => {
     }
   });
 
-  test("is cut over TCP, too, where a message ends", () => {
+  test("is truncated over TCP at 65,535 bytes", () => {
     const ask = asker(3000);
     const all = ask(question("web.service.consul", "A"), "tcp");
     assert.equal(outline(all), "NOERROR 3000+0");
@@ -97,7 +95,7 @@ describe("an answer", () => {
     assert.ok(cut !== null && cut.length <= 65_535 && cut.length > 65_400);
   });
 
-  test("points at names, wherever they stand, and they are read as they were", () => {
+  test("compresses names correctly at any offset", () => {
     const answer = asker(600)(question("web.service.consul", "SRV"), "tcp");
     assert.ok(answer !== null && answer.length > 2 ** 15);
     const { answers = [], additionals = [] } = decode(answer);
@@ -115,7 +113,7 @@ describe("EDNS", () => {
   const optOf = (answer: Buffer | null): OptAnswer | undefined =>
     (answer === null ? [] : (decode(answer).additionals ?? [])).find((record) => record.type === "OPT");
 
-  test("is answered to those who speak it", () => {
+  test("is used in the response if the query used it", () => {
     const ask = asker(1);
     assert.equal(optOf(ask(question("web.service.consul", "A"))), undefined);
     const { udpPayloadSize, flag_do } =
@@ -124,14 +122,14 @@ describe("EDNS", () => {
     assert.notEqual(optOf(ask(question("no.service.consul", "A", 4096))), undefined);
   });
 
-  test("has one version", () => {
+  test("supports only version 0", () => {
     const answer = asker(1)(question("web.service.consul", "A", 4096, { ednsVersion: 1 }));
     assert.equal(outline(answer), "NOERROR 0+0");
     const { extendedRcode, ednsVersion } = optOf(answer) ?? {};
     assert.deepEqual([extendedRcode, ednsVersion], [1, 0]);
   });
 
-  test("says that a client's subnet changes nothing", () => {
+  test("marks a response as independent of the client's subnet", () => {
     const data = Buffer.from([0, 1, 24, 24, 10, 1, 2]);
     const options = [
       { code: 8, ip: undefined, data },
@@ -146,7 +144,7 @@ describe("EDNS", () => {
   });
 });
 
-describe("what is not answered with records", () => {
+describe("invalid DNS input", () => {
   const ask = asker(1);
   const message = question("web.service.consul", "A", 1232);
   const changed = (at: number, byte: number): Buffer => {
@@ -155,7 +153,7 @@ describe("what is not answered with records", () => {
     return copy;
   };
 
-  test("is refused in the words of DNS", () => {
+  test("an unsupported or malformed query gets the matching error code", () => {
     assert.equal(outline(ask(question("example.com", "A"))), "REFUSED 0+0");
     assert.equal(outline(ask(question(".", "NS"))), "REFUSED 0+0");
     for (const type of ["AXFR", "IXFR"]) assert.equal(outline(ask(question("consul", type))), "NOTIMP 0+0");
@@ -174,7 +172,7 @@ describe("what is not answered with records", () => {
     assert.equal(outline(broken), "SERVFAIL 0+0");
   });
 
-  test("is let go if nobody waits for an answer", () => {
+  test("a response packet or an incomplete header is dropped", () => {
     assert.equal(ask(changed(2, 0x81)), null);
     for (let end = 0; end < message.length; end++) {
       const answer = ask(message.subarray(0, end));
@@ -184,7 +182,7 @@ describe("what is not answered with records", () => {
     assert.equal(outline(ask(Buffer.alloc(12, 0xff).fill(0, 2, 4))), "FORMERR 0+0");
   });
 
-  test("does no harm, whatever it is", () => {
+  test("arbitrary bytes cause no exception", () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 20_000; round++) {
       const noise = Buffer.from(message);

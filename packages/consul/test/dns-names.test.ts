@@ -70,7 +70,7 @@ describe("the target of an SRV, NS or PTR record resolves to its address", () =>
     });
   }
 
-  test("so a service that has no name has no PTR record", () => {
+  test("a service without a valid DNS name has no PTR record", () => {
     const kit = new DnsKit();
     kit.register("a", { address: "10.0.0.9", checks: [stated("critical")] });
     kit.register("b", { address: "10.0.0.9", service: "v1.db" });
@@ -101,7 +101,7 @@ describe("an address that is a name in our domain", () => {
     ]);
   });
 
-  test("is followed as far as our domain goes", () => {
+  test("is followed until the chain leaves our domain", () => {
     const kit = new DnsKit();
     kit.addHost("far", "db.example.com");
     kit.register("a", { address: "far.node.consul" });
@@ -111,7 +111,7 @@ describe("an address that is a name in our domain", () => {
     ]);
   });
 
-  test("is left out if it leads nowhere or into a loop", () => {
+  test("is omitted if it is dangling or loops", () => {
     const kit = new DnsKit();
     for (const name of ["gone", "web", "back"]) kit.register(name, { address: `${name}.service.consul` });
     kit.register("b", { service: "back", address: "web.service.consul" });

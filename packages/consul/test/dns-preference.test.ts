@@ -1,6 +1,4 @@
-/**
- * Whom callers are sent to first: priorities, and the order of addresses for those that look at nothing else.
- */
+/** Which instances DNS prefers: SRV priorities, and address order for clients that ignore them. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -25,8 +23,8 @@ function priorities(kit: DnsKit, zone: string): string {
   return pairs.toSorted().join(" ");
 }
 
-describe("the own zone", () => {
-  test("comes first, and others take over only when nobody there answers", () => {
+describe("the local zone", () => {
+  test("is preferred, and other zones take over only when it has no healthy instance", () => {
     const kit = new DnsKit();
     fill(kit, "a", 2);
     fill(kit, "b", 2);
@@ -36,7 +34,7 @@ describe("the own zone", () => {
     assert.equal(priorities(kit, ""), "a0:1 a1:1 b0:1 b1:1");
   });
 
-  test("shares its calls when it has less than half of what would be its part", () => {
+  test("shares traffic with other zones when it has less than half the average capacity", () => {
     const kit = new DnsKit();
     fill(kit, "a", 4);
     fill(kit, "b", 12);
@@ -47,7 +45,7 @@ describe("the own zone", () => {
     assert.match(priorities(kit, "b"), /^a0:2 .*b0:1/);
   });
 
-  test("is judged by what its instances can take", () => {
+  test("has its capacity measured by instance weights", () => {
     const kit = new DnsKit();
     fill(kit, "a", 1, { weights: { passing: 10, warning: 1 } });
     fill(kit, "b", 10);
@@ -56,7 +54,7 @@ describe("the own zone", () => {
     assert.match(priorities(kit, "a"), /^a0:1 b0:1/);
   });
 
-  test("comes first among addresses, too", () => {
+  test("comes first in address records too", () => {
     const kit = new DnsKit();
     for (let at = 0; at < 40; at++)
       kit.register(`${at}`, { address: `10.0.${at % 2}.${at}`, zone: `z${at % 2}` });
@@ -74,7 +72,7 @@ describe("the own zone", () => {
 });
 
 describe("an instance", () => {
-  test("may say its priority itself", () => {
+  test("can set its own SRV priority", () => {
     const kit = new DnsKit();
     fill(kit, "a", 1);
     fill(kit, "b", 1, { meta: { priority: "0" } });
@@ -82,7 +80,7 @@ describe("an instance", () => {
     assert.equal(priorities(kit, "a"), "a0:1 b0:0 c0:2");
   });
 
-  test("that is kept only by protection comes last, unless they are too many", () => {
+  test("that is listed only through protection comes last, unless too many are protected", () => {
     const kit = new DnsKit();
     fill(kit, "a", 4);
     const protect = (id: string): void => {
@@ -99,8 +97,8 @@ describe("an instance", () => {
   });
 });
 
-describe("the order", () => {
-  test("is another each time, and follows the weights", () => {
+describe("record order", () => {
+  test("is shuffled for each query according to the weights", () => {
     const kit = new DnsKit();
     for (const weight of [0, 1, 3])
       kit.register(`w${weight}`, {

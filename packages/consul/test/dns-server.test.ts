@@ -1,6 +1,4 @@
-/**
- * The DNS server on real sockets: both ways to ask, and bounds on those who hold something.
- */
+/** The DNS server on real sockets: UDP, TCP and connection limits. */
 
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
@@ -81,8 +79,8 @@ async function nextIds(socket: Socket, count: number): Promise<readonly (number 
   return ids;
 }
 
-describe("over UDP", () => {
-  test("questions are answered, and what is none is let go", async (context) => {
+describe("DNS server over UDP", () => {
+  test("responds to queries, and drops a packet that is not a query", async (context) => {
     const { port } = await serving(context);
     const noise = [Buffer.alloc(0), Buffer.from("hello?"), question().subarray(0, 20)];
     const answer = decode(await askUdp(port, ...noise, question("web.service.consul", 9)));
@@ -126,7 +124,7 @@ describe("over UDP", () => {
     });
   });
 
-  test("a server without a registry says that it cannot answer", async (context) => {
+  test("returns SERVFAIL while it has no registry", async (context) => {
     const server = await DnsServer.listen({ addresses: [{ host, port: 0 }] });
     context.after(() => server.stop());
     const answer = await askUdp(Number(server.addresses[0]?.split(":")[1]), question());
@@ -134,7 +132,7 @@ describe("over UDP", () => {
   });
 });
 
-test("a fault inside is told to the log, and to who asks that another server may know", async (context) => {
+test("DNS server: logs an internal error and returns SERVFAIL", async (context) => {
   const lines: string[] = [];
   const log = { write: (_level: string, text: string) => void lines.push(text) };
   const { server, kit, port } = await serving(context, { log });
@@ -148,8 +146,8 @@ test("a fault inside is told to the log, and to who asks that another server may
   assert.equal(lines.at(-1), "DNS: a query failed");
 });
 
-describe("over TCP", () => {
-  test("one connection takes many questions, however they are cut into pieces", async (context) => {
+describe("DNS server over TCP", () => {
+  test("serves many queries on one connection, however they are fragmented", async (context) => {
     const { port } = await serving(context);
     const socket = await connected(context, port);
     const ids = Array.from({ length: 100 }, (_, id) => id);
@@ -162,7 +160,7 @@ describe("over TCP", () => {
     await closed(socket);
   });
 
-  test("who sends what is no question is left", async (context) => {
+  test("closes a connection that sends something other than a query", async (context) => {
     const { port } = await serving(context);
     for (const noise of [framed(Buffer.from("no question")), Buffer.from([0xff, 0xff, 1, 2, 3])]) {
       const socket = await connected(context, port);
@@ -171,7 +169,7 @@ describe("over TCP", () => {
     }
   });
 
-  test("who asks nothing is left after a time, whatever bytes come", async (context) => {
+  test("closes a connection that completes no query in time, even if bytes arrive", async (context) => {
     const { port } = await serving(context, { idleMs: 50 });
     const socket = await connected(context, port);
     const drip = setInterval(() => socket.write("\0"), 10);
@@ -179,7 +177,7 @@ describe("over TCP", () => {
     await closed(socket);
   });
 
-  test("who has asked nothing for longest makes room for others", async (context) => {
+  test("evicts the longest-idle connection at the connection limit", async (context) => {
     const { port } = await serving(context, { connectionsMax: 2 });
     const first = await connected(context, port);
     const second = await connected(context, port);
@@ -197,8 +195,8 @@ describe("over TCP", () => {
   });
 });
 
-describe("a server", () => {
-  test("says which port is in use, and ends with its connections", async (context) => {
+describe("DNS server", () => {
+  test("reports a port in use, and closes its connections on shutdown", async (context) => {
     const { server, port } = await serving(context);
     await assert.rejects(DnsServer.listen({ addresses: [{ host, port }] }), { code: "EADDRINUSE", port });
     const socket = await connected(context, port);
@@ -217,7 +215,7 @@ describe("a server", () => {
       await assert.rejects(DnsServer.listen({ addresses: [], domains: [domain] }), /at most 215 characters/);
   });
 
-  test("warns once of services that DNS has no name for", async (context) => {
+  test("warns once about services without a valid DNS name", async (context) => {
     const lines: string[] = [];
     const log = { write: (level: string, text: string) => void lines.push(`${level} ${text}`) };
     const { kit } = await serving(context, { log });
@@ -232,7 +230,9 @@ describe("a server", () => {
   });
 });
 
-test("a registry and a log that throw cost one answer", { timeout: 10_000 }, async (context) => {
+test("DNS server: exceptions from the registry and the logger affect only one query", {
+  timeout: 10_000,
+}, async (context) => {
   const lines: string[] = [];
   const log = {
     write(_level: string, message: string): never {

@@ -1,6 +1,4 @@
-/**
- * The language of filters: what it says, what it refuses and where, and that no pattern takes longer than the text is long.
- */
+/** Filter expressions: evaluation, errors with their positions, and linear-time pattern matching. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -96,11 +94,11 @@ describe("a filter", () => {
     '"\\x77eb" in ID': true,
   };
   for (const [expression, expected] of Object.entries(cases))
-    it(`${expected ? "keeps" : "drops"} by ${JSON.stringify(expression)}`, () => {
+    it(`${expected ? "keeps" : "drops"} an item for ${JSON.stringify(expression)}`, () => {
       assert.equal(isKept(expression), expected);
     });
 
-  it("takes what an answer leaves out for empty", () => {
+  it("treats an omitted field as empty", () => {
     for (const expression of [
       "Port == 0",
       "Enabled == false",
@@ -144,20 +142,20 @@ describe("a filter", () => {
     [`${"not ".repeat(5000)}ID == a`]: /nested too deeply/,
   };
   for (const [expression, error] of Object.entries(refused))
-    it(`refuses ${JSON.stringify(expression.slice(0, 40))}`, () => {
+    it(`rejects ${JSON.stringify(expression.slice(0, 40))}`, () => {
       assert.throws(
         () => new Filter(expression, shape),
         (thrown) => thrown instanceof FilterError && error.test(thrown.message),
       );
     });
 
-  it("gives up on a pattern that costs too much for so many values", () => {
+  it("rejects a pattern that is too expensive for the number of values", () => {
     const filter = new Filter("ID matches `[01]*1[01]{900}[23]`", shape);
     const long = { ID: (7n ** 1400n).toString(2) };
     assert.throws(() => filter.keep(Array.from({ length: 1000 }, () => long)), /takes too long/);
   });
 
-  it("gives up on a pattern that costs too much to compile, and works afterwards", () => {
+  it("rejects a pattern that is too expensive to compile, and works afterwards", () => {
     for (const source of ["a{1000}".repeat(1000), "(?i)[B-\\x{1e942}]".repeat(3000)])
       assert.throws(() => new Filter(`ID matches \`${source}\``, shape), /takes too long|too large/);
     assert.ok(isKept("ID matches `(?i)^\\pL+-[B-Z1]$`"));
@@ -169,7 +167,7 @@ describe("a pattern", () => {
     return compilePattern(source)(text);
   }
 
-  it("says the same as JavaScript's own engine", () => {
+  it("matches the same strings as JavaScript's RegExp", () => {
     const atom = fc.constantFrom(
       "a",
       "b",
@@ -214,7 +212,7 @@ describe("a pattern", () => {
     );
   });
 
-  it("has what RE2 has", () => {
+  it("supports RE2 syntax", () => {
     const cases: readonly (readonly [string, string, boolean])[] = [
       ["(?i)WEB", "my web", true],
       ["(?i:W)EB", "web", false],
@@ -244,7 +242,7 @@ describe("a pattern", () => {
     for (const [source, text, expected] of cases) assert.equal(isFound(source, text), expected, source);
   });
 
-  it("refuses what cannot be had in linear time, and what it does not know", () => {
+  it("is rejected if it needs backtracking or has unknown syntax", () => {
     const refused = [
       "(a)\\1",
       "(?=a)",
@@ -265,7 +263,7 @@ describe("a pattern", () => {
       assert.throws(() => compilePattern(source), PatternError, source);
   });
 
-  it("matches within the filter's limit where backtracking takes for ever", () => {
+  it("that would backtrack catastrophically matches within the filter's limit", () => {
     for (const source of ["(a+)+$", "(a|aa)+$", "(.*)*x", "^(a?){100}a{100}$"])
       assert.equal(isKept(`ID matches \`${source}\``, { ID: `${"a".repeat(4000)}!` }), false, source);
   });

@@ -1,6 +1,6 @@
 /**
- * Over every route of Consul's API, and DNS: who is let in, and that no request costs more than in proportion to its size.
- * Routes come from the running server; their parameters and body fields are those that they are seen to read.
+ * Access control and linear request cost, for every route of Consul's API and for DNS. Routes come from the running
+ * server; their parameters and body fields are those that they are seen to read.
  */
 
 import assert from "node:assert/strict";
@@ -81,7 +81,7 @@ describe("access", () => {
     assert.deepEqual(waited, []);
   });
 
-  test("a page needs a named origin for every change but those of keys and sessions", {
+  test("a web page needs an explicitly allowed origin for all writes except keys and sessions", {
     timeout,
   }, async () => {
     const rejecting = (headers: Readonly<Record<string, string>>) =>
@@ -198,7 +198,7 @@ async function bodyCases(
   return cases;
 }
 
-describe("work grows no faster than the request", () => {
+describe("work is at most linear in the request size", () => {
   const send = (route: Route, path: string, body: string | null = null, headers = {}) =>
     ask(`${url}${path}`, route.method, body, { "x-consul-token": guarded.root, ...headers });
   const plain = ({ path }: Route): string => path.replace(/:\w+/, "a");

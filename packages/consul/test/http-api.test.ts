@@ -31,7 +31,7 @@ async function told(kit: ApiKit, line: string, extras: Extras = {}): Promise<str
 describe("paths", () => {
   const kit = new ApiKit(routes);
 
-  it("may end with a name, which has slashes, or is empty", async () => {
+  it("may end with a name that contains slashes or is empty", async () => {
     assert.equal(await told(kit, "GET /v1/kv/a"), '200 "a"');
     assert.equal(await told(kit, "GET /v1/kv/a/b//c/d/e/f/g/h/"), '200 "a/b//c/d/e/f/g/h/"');
     assert.equal(await told(kit, "GET /v1/kv/a%2Fb%20c+%C3%A4%25?x"), '200 "a/b c+ä%"');
@@ -41,13 +41,13 @@ describe("paths", () => {
     assert.equal(await told(kit, "GET /v1/agent/health/service/id/web-1"), '200 "web-1"');
   });
 
-  it("are refused with a sentence", async () => {
+  it("that are unknown or malformed are rejected with an explanation", async () => {
     assert.equal(await told(kit, "GET /v1/kvs"), "404 Invalid URL path: there is nothing at /v1/kvs");
     assert.match(await told(kit, "PUT /v1/acl/bootstrap"), /^404 Quorate does not implement Consul's API at/);
     assert.match(await told(kit, "GET /v1/kv/%ff"), /^400 Invalid URL path: /);
   });
 
-  it("have methods", async () => {
+  it("accept only their own HTTP methods", async () => {
     const wrong = await kit.send("POST /v1/kv/a");
     assert.deepEqual([wrong.status, wrong.text], [405, "method POST not allowed"]);
     assert.equal(wrong.headers["Allow"], "OPTIONS,GET,PUT");
@@ -60,14 +60,14 @@ describe("paths", () => {
 describe("parameters of every route", () => {
   const kit = new ApiKit(routes);
 
-  it("name a data center, a namespace and a partition of which there is one", async () => {
+  it("dc, ns and partition accept only the local or default value", async () => {
     assert.equal(await told(kit, "GET /v1/kv/a?dc=dc1&ns=default&partition=&peer="), '200 "a"');
     assert.equal(await told(kit, "GET /v1/kv/a?dc=dc2"), "500 No path to datacenter");
     assert.match(await told(kit, "GET /v1/kv/a?ns=team"), /^400 .*"ns"/);
     assert.match(await told(kit, "GET /v1/kv/a?partition=p"), /^400 .*"partition"/);
   });
 
-  it("indent what is answered", async () => {
+  it("pretty indents the response", async () => {
     const listed = new ApiKit([
       { method: "GET", path: "/v1/a", handle: ({ isPretty }) => jsonResponse({ a: [1] }, isPretty) },
     ]);
@@ -85,7 +85,7 @@ describe("credentials", () => {
   };
   const basic = `Basic ${Buffer.from("ann:a b:c").toString("base64")}`;
 
-  it("are the parameter, else the header, else the authorization", async () => {
+  it("come from the query parameter, then the token header, then Authorization", async () => {
     assert.equal(
       await shown("?token=one", { "x-consul-token": "two", authorization: "Bearer three" }),
       '"one"',
@@ -109,7 +109,7 @@ describe("errors", () => {
       },
     ]);
 
-  it("of a cluster without a leader are the words by which clients try again", async () => {
+  it("of a leaderless cluster use the message on which clients retry", async () => {
     assert.equal(await told(failing(definiteError("no-quorum", "x")), "GET /v1/a"), "500 No cluster leader");
     assert.match(
       await told(failing(indeterminateError("timeout", "x")), "GET /v1/a"),
@@ -130,7 +130,7 @@ describe("errors", () => {
     }
   });
 
-  it("that nobody foresaw are told to the log, not to the client", async () => {
+  it("that are unexpected are logged and hidden from the client", async () => {
     const kit = failing(new Error("secret"));
     const answer = await told(kit, "GET /v1/a");
     assert.match(answer, /^500 /);
@@ -142,7 +142,7 @@ describe("errors", () => {
 describe("bodies", () => {
   const read = (text: string): Fields => new Fields(parseBody(Buffer.from(text)));
 
-  it("have fields in any way of writing; null is as good as nothing", () => {
+  it("have case-insensitive field names, and null counts as absent", () => {
     const fields = read(
       '{"name":"web","Enable_Tag_Override":true,"Check":null,"CHECKS":[{"TTL":"10s"}],"x":1}',
     );
@@ -154,7 +154,7 @@ describe("bodies", () => {
     assert.equal(read("").text("Name"), null);
   });
 
-  it("may have numbers of 64 bits, and so may answers", () => {
+  it("keep 64-bit integers exact, as do responses", () => {
     const fields = read('{"Flags":3304740253564472344,"LockDelay":15000000000}');
     assert.equal(fields.whole("Flags"), 0x2ddc_cbc0_58a5_0c18n);
     assert.equal(fields.durationMs("LockDelay"), 15_000);
@@ -165,7 +165,7 @@ describe("bodies", () => {
     assert.equal(Buffer.from(body).toString(), '{"Flags":3304740253564472344,"small":42}');
   });
 
-  it("are refused with the name of the field", async () => {
+  it("with an invalid field are rejected with its name", async () => {
     const reading = (use: (fields: Fields) => unknown): Route => ({
       method: "PUT",
       path: "/v1/a",

@@ -65,7 +65,7 @@ async function timed(thing: Thing, line: string, connection = {}): Promise<strin
 }
 
 describe("a blocking query", () => {
-  it("is answered at once without an index, with 0, with a negative one and with an older one", async () => {
+  it("returns immediately if the index is absent, 0, negative or old", async () => {
     const thing = new Thing();
     for (const query of ["", "?index=0", "?index=-1", "?index=6", "?wait=10s"])
       assert.equal(await timed(thing, `GET /v1/thing${query}`), '"first" 7 after 0 s', query);
@@ -81,7 +81,7 @@ describe("a blocking query", () => {
     assert.equal(thing.watchers.size, 0);
   });
 
-  it("sleeps on when it is woken for nothing", async () => {
+  it("keeps waiting after a spurious wake-up", async () => {
     const thing = new Thing();
     const answer = thing.kit.begin("GET /v1/thing?index=7&wait=60s");
     await thing.kit.time.advance(1000);
@@ -92,19 +92,19 @@ describe("a blocking query", () => {
     assert.equal(thing.kit.time.nowMs, 2000);
   });
 
-  it("comes back with the same index after its time, and a sixteenth at most", async () => {
+  it("returns the same index after its wait time plus at most 1/16 jitter", async () => {
     const thing = new Thing();
     assert.equal(await timed(thing, "GET /v1/thing?index=7&wait=16s"), '"first" 7 after 17 s');
     assert.equal(await timed(thing, "GET /v1/thing?index=7&wait=160ms"), '"first" 7 after 0.2 s');
   });
 
-  it("waits for five minutes if it does not say how long, and for ten at most", async () => {
+  it("waits five minutes by default, and ten at most", async () => {
     const thing = new Thing();
     assert.equal(await timed(thing, "GET /v1/thing?index=7"), '"first" 7 after 318.8 s');
     assert.equal(await timed(thing, "GET /v1/thing?index=7&wait=2h"), '"first" 7 after 637.5 s');
   });
 
-  it("does not hang when its index is from elsewhere, nor spin", async () => {
+  it("neither hangs nor spins on an index that this member did not issue", async () => {
     const thing = new Thing();
     const connection = {};
     const line = "GET /v1/thing?index=999&wait=5m";
@@ -138,21 +138,21 @@ describe("a blocking query", () => {
       assert.equal(await timed(thing, "GET /v1/thing?index=9&wait=16s"), '"third" 9 after 17 s');
     });
 
-    it("is told of a change that stays below its index", async () => {
+    it("is woken by a change whose index is below its own", async () => {
       const thing = lagging();
       thing.kit.time.at(2000, () => thing.set("second"));
       assert.equal(await timed(thing, "GET /v1/thing?index=9&wait=16s"), '"second" 8 after 3 s');
     });
   });
 
-  it("keeps the client's index where that is of the same log, and nothing has changed since", async () => {
+  it("returns the client's index if it is from the same log and nothing has changed", async () => {
     const thing = new Thing();
     thing.newest = 20;
     assert.equal(await timed(thing, "GET /v1/thing?index=12&wait=16s"), '"first" 12 after 17 s');
     assert.equal(await timed(thing, "GET /v1/thing?index=21&wait=16s"), '"first" 7 after 0 s');
   });
 
-  it("says what is wrong with its parameters", async () => {
+  it("rejects invalid parameters with the reason", async () => {
     const thing = new Thing();
     const told = async (query: string): Promise<string> => {
       const { status, text } = await thing.kit.send(`GET /v1/thing?${query}`);
@@ -166,7 +166,7 @@ describe("a blocking query", () => {
     );
   });
 
-  it("leaves nothing behind when its client hangs up", async () => {
+  it("is cleaned up when its client disconnects", async () => {
     const thing = new Thing();
     const answer = thing.kit.begin("GET /v1/thing?index=7");
     await thing.kit.time.advance(1000);
@@ -177,7 +177,7 @@ describe("a blocking query", () => {
     assert.equal(thing.kit.time.nowMs, 1000);
   });
 
-  it("is answered when the server stops", async () => {
+  it("gets a response when the server stops", async () => {
     const thing = new Thing();
     const answer = thing.kit.begin("GET /v1/thing?index=7");
     await thing.kit.time.advance(1000);
@@ -186,7 +186,7 @@ describe("a blocking query", () => {
   });
 });
 
-it("ten thousand who wait are answered in portions, with one look and one text", async () => {
+it("10,000 blocking queries wake in batches, and share one read and one serialization", async () => {
   const thing = new Thing();
   const { kit } = thing;
   const count = 10_000;

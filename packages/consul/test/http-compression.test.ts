@@ -1,6 +1,4 @@
-/**
- * gzip of responses: negotiation, and one compression for all who share a body.
- */
+/** gzip of responses: negotiation, and compressing a shared body once. */
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";

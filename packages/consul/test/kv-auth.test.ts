@@ -1,6 +1,4 @@
-/**
- * Keys and sessions while authentication is on: who asks, and what it may do.
- */
+/** Keys and sessions with authentication enabled: credentials and permissions. */
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
@@ -52,7 +50,7 @@ async function start(): Promise<{
   return { kit, told };
 }
 
-it("who does not say who it is, or says it wrongly, is refused with a sentence", async () => {
+it("missing or wrong credentials are rejected with an explanation", async () => {
   const { told } = await start();
   for (const line of ["GET /v1/kv/app/a", "PUT /v1/kv/app/a", "GET /v1/session/list", "PUT /v1/txn"])
     assert.match(
@@ -63,7 +61,7 @@ it("who does not say who it is, or says it wrongly, is refused with a sentence",
   assert.match(await told("rita:wrong", "GET /v1/kv/app/a"), /^403 authentication failed/);
 });
 
-it("keys are those that the user's roles permit", async () => {
+it("a user can access only the keys that its roles permit", async () => {
   const { told } = await start();
   assert.equal(await told("rita", "PUT /v1/kv/app/a?flags=5", "x"), "200 true");
   assert.match(await told("rita", "GET /v1/kv/app/?recurse"), /^200 .*"Flags":5/);
@@ -81,7 +79,7 @@ it("keys are those that the user's roles permit", async () => {
   assert.equal(await told("root", "GET /v1/kv/?keys"), '200 ["app/a"]');
 });
 
-it("sessions and locks take a permission of their own, and are released all the same", async () => {
+it("sessions and locks need their own permission, and locks are still released", async () => {
   const { kit, told } = await start();
   const create = (): Promise<string> =>
     told("rita", "PUT /v1/session/create", '{"TTL":"10s","LockDelay":"0s"}');

@@ -49,7 +49,7 @@ describe("keys", () => {
     assert.equal(await cluster.told("GET /v1/kv/none?keys"), "404");
   });
 
-  it("are written only as expected, if that is asked for", async () => {
+  it("are written with check-and-set only if the index matches", async () => {
     const cluster = await ConsulCluster.started(one);
     assert.equal(await cluster.told("PUT /v1/kv/a?cas=1", "x"), "200 false");
     assert.equal(await cluster.told("PUT /v1/kv/a?cas=0", "1"), "200 true");
@@ -66,7 +66,7 @@ describe("keys", () => {
     assert.equal(await cluster.entry("a"), null);
   });
 
-  it("have flags of 64 bits, which the next put without any takes away", async () => {
+  it("have 64-bit flags, which a put without flags clears", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told(`PUT /v1/kv/a?flags=${lockFlags}`, "x");
     assert.match((await cluster.send("GET /v1/kv/a")).text, /"Flags":3304740253564472344,/);
@@ -74,7 +74,7 @@ describe("keys", () => {
     assert.equal((await cluster.entry("a"))?.Flags, 0);
   });
 
-  it("keep their index when they are put as they are", async () => {
+  it("keep their index after a put that changes nothing", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/a?flags=1", "x");
     const before = await cluster.entry("a");
@@ -84,7 +84,7 @@ describe("keys", () => {
     assert.ok(((await cluster.entry("a"))?.ModifyIndex ?? 0) > (before?.ModifyIndex ?? 0));
   });
 
-  it("are refused with a sentence", async () => {
+  it("invalid requests are rejected with an explanation", async () => {
     const cluster = await ConsulCluster.started(one);
     assert.equal(await cluster.told("GET /v1/kv/"), "400 Missing key name");
     assert.equal(await cluster.told("PUT /v1/kv/"), "400 Missing key name");
@@ -94,8 +94,8 @@ describe("keys", () => {
   });
 });
 
-describe("clients of etcd", () => {
-  it("read and write values as they are", async () => {
+describe("etcd clients", () => {
+  it("read and write Consul's values without an encoding", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/app/a?flags=7", "from Consul's client");
     assert.equal(await cluster.getRaw("consul/kv/app/a"), "from Consul's client");
@@ -106,7 +106,7 @@ describe("clients of etcd", () => {
     assert.equal(await cluster.told("GET /v1/kv/new?raw"), "200 x");
   });
 
-  it("may leave something behind, or write nonsense, and nobody is confused by it", async () => {
+  it("may leave orphaned or malformed metadata, which is ignored", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/a?flags=7", "x");
     await cluster.deleteRaw("consul/kv/a");
@@ -121,10 +121,10 @@ describe("clients of etcd", () => {
   });
 });
 
-describe("a client that waits", () => {
+describe("a blocking KV query", () => {
   const wait = "wait=60s";
 
-  it("is told of a key that comes, changes and goes, each time with a greater index", async () => {
+  it("wakes with a higher index when a key is created, changed or deleted", async () => {
     const cluster = await ConsulCluster.started(one);
     let { index } = await cluster.send("GET /v1/kv/a");
     const next = async (line: string): Promise<string> => {
@@ -146,7 +146,7 @@ describe("a client that waits", () => {
     assert.equal(await next("PUT /v1/kv/a"), "200");
   });
 
-  it("is told that the last key of a list has gone", async () => {
+  it("wakes when the last key under a prefix is deleted", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/app/a");
     await cluster.told("PUT /v1/kv/app/b");
@@ -165,7 +165,7 @@ describe("a client that waits", () => {
     assert.equal((await cluster.send("GET /v1/kv/app?recurse")).index, nothing.index);
   });
 
-  it("sleeps while others' keys change, and its index stays", async () => {
+  it("keeps waiting, with the same index, while other keys change", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/app/a");
     for (const line of [
@@ -183,7 +183,7 @@ describe("a client that waits", () => {
     }
   });
 
-  it("is not held by an index that the cluster has not reached", async () => {
+  it("does not block on an index that the cluster has not reached", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/a");
     const beganAtMs = cluster.nowMs;
@@ -200,7 +200,7 @@ describe("a transaction", () => {
       '"$1Index":N',
     );
 
-  it("does everything, in order, or nothing", async () => {
+  it("applies its operations in order and atomically", async () => {
     const cluster = await ConsulCluster.started(one);
     const done = await transact(
       cluster,
@@ -240,7 +240,7 @@ describe("a transaction", () => {
     assert.equal(await cluster.entry("c"), null);
   });
 
-  it("may delete all below a name and put something there", async () => {
+  it("may delete a tree and then put a key under it", async () => {
     const cluster = await ConsulCluster.started(one);
     for (const key of ["app/a", "app/b", "app/c", "apple"])
       await cluster.told(`PUT /v1/kv/${key}?flags=1`, key);
@@ -282,7 +282,7 @@ describe("a transaction", () => {
     );
   });
 
-  it("only reads without being written into the log", async () => {
+  it("that only reads adds no log entry", async () => {
     const cluster = await ConsulCluster.started(one);
     await cluster.told("PUT /v1/kv/a", "x");
     const [host] = cluster.hosts;
@@ -293,7 +293,7 @@ describe("a transaction", () => {
   });
 });
 
-it("many who count at once lose nothing", async () => {
+it("concurrent increments of a counter lose no update", async () => {
   const cluster = await ConsulCluster.started();
   await cluster.told("PUT /v1/kv/count", "0");
   const increments = 10;

@@ -1,6 +1,4 @@
-/**
- * Sessions and locks: what ends a session, what becomes of its locks, and that it does so whoever dies.
- */
+/** Sessions and locks: what invalidates a session and what happens to its locks, including when members crash. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -30,7 +28,7 @@ async function freedAfter(cluster: ConsulCluster, key: string, host?: Host): Pro
 }
 
 describe("a session", () => {
-  it("is told of until it is destroyed", async () => {
+  it("can be read until it is destroyed", async () => {
     const cluster = await ConsulCluster.started({ names: ["a"] });
     const id = await cluster.session({ Name: "me", LockDelay: 5, Behavior: "delete", TTL: "10s" });
     const [session] = JSON.parse((await cluster.send(`GET /v1/session/info/${id}`)).text) as [
@@ -57,7 +55,7 @@ describe("a session", () => {
     assert.equal(await cluster.told(`PUT /v1/session/renew/${id}`), `404 Session id '${id}' not found`);
   });
 
-  it("is refused with a sentence", async () => {
+  it("with invalid parameters is rejected with an explanation", async () => {
     const cluster = await ConsulCluster.started({ names: ["a"] });
     const refusal = (fields: object): Promise<string> =>
       cluster.told("PUT /v1/session/create", JSON.stringify(fields));
@@ -68,7 +66,7 @@ describe("a session", () => {
     assert.equal(await refusal({ NodeChecks: ["dne"] }), "500 Missing check 'dne' registration");
   });
 
-  it("with a TTL lives while it is renewed, at whichever member, and twice the TTL after that", async () => {
+  it("with a TTL can be renewed at any member, and expires twice the TTL after the last renewal", async () => {
     const cluster = await ConsulCluster.started();
     const id = await cluster.session(ttl);
     for (let round = 0; round < 6; round++) {
@@ -82,7 +80,7 @@ describe("a session", () => {
     assert.equal(await cluster.told(`GET /v1/session/info/${id}`), "200 []");
   });
 
-  it("without a TTL lives as long as its node, and over a quick restart of that", async () => {
+  it("without a TTL lasts as long as its node, and survives a quick restart", async () => {
     const cluster = await ConsulCluster.started();
     const [node, other] = cluster.all.cluster.followers() as [Host, Host];
     const id = await cluster.session({ LockDelay: "0s" }, node);
@@ -114,7 +112,7 @@ describe("a session", () => {
   });
 });
 
-it("a session ends with a check that it names, whoever renews it", async () => {
+it("a session is invalidated when its health check fails, even if it is renewed", async () => {
   const cluster = await ConsulCluster.started();
   cluster.setCheck("web:alive", true);
   // Members that have just started may not know of all checks.
@@ -132,7 +130,7 @@ it("a session ends with a check that it names, whoever renews it", async () => {
   assert.equal(refused, "500 Missing check 'web:alive' registration");
 });
 
-it("a session ends with its check while its member is down, and when nobody runs the check", async () => {
+it("a session's check invalidates it while its member is down, or when no member runs the check", async () => {
   const cluster = await ConsulCluster.started();
   const [home, other] = cluster.hosts as readonly [Host, Host];
   for (const ID of ["failing", "unchecked", "passing"]) {
@@ -157,7 +155,7 @@ it("a session ends with its check while its member is down, and when nobody runs
   assert.equal(await namesAfter(15_000), "passing");
 });
 
-it("a new session ends with its check also at a member that has just started", async () => {
+it("a new session's check also invalidates it at a member that has just started", async () => {
   const cluster = await ConsulCluster.started();
   cluster.setCheck("disk", true);
   await cluster.session({ NodeChecks: ["disk"] });
@@ -192,7 +190,7 @@ describe("a lock", () => {
     assert.equal(await cluster.told("PUT /v1/kv/lock?acquire="), "500 missing session");
   });
 
-  it("of many who want it at once goes to one", async () => {
+  it("is granted to exactly one of many concurrent callers", async () => {
     const cluster = await ConsulCluster.started();
     const ids: string[] = [];
     while (ids.length < 12) ids.push(await cluster.session(ttl));
@@ -205,7 +203,7 @@ describe("a lock", () => {
     assert.equal((await cluster.entry("lock"))?.LockIndex, 1);
   });
 
-  it("is free when its session is destroyed, and who waits is told", async () => {
+  it("is released when its session is destroyed, which wakes blocking queries", async () => {
     const cluster = await ConsulCluster.started();
     const id = await cluster.session(ttl);
     await acquire(cluster, "lock", id);
@@ -232,7 +230,7 @@ describe("a lock", () => {
     assert.equal(await acquire(cluster, "lock", next), true);
   });
 
-  it("goes with its key, if the session wants that", async () => {
+  it("has its key deleted if the session's behavior is delete", async () => {
     const cluster = await ConsulCluster.started();
     const id = await cluster.session({ ...ttl, Behavior: "delete" });
     await acquire(cluster, "lock", id);
@@ -242,7 +240,7 @@ describe("a lock", () => {
     assert.equal(await cluster.getRaw("consul/kv-meta/lock"), null);
   });
 
-  it("is held by nobody from the place in the log on at which its session ended", async () => {
+  it("has no holder from the log entry that ended its session", async () => {
     const cluster = await ConsulCluster.started();
     const [released, deleted] = [
       await cluster.session(ttl),
@@ -267,7 +265,7 @@ describe("a lock", () => {
   });
 });
 
-it("an entry is seen without a holder that is gone, before anybody has written that down", () => {
+it("an entry reads as released or deleted once its session has ended, before that is recorded", () => {
   const entry = (behavior: "release" | "delete"): Entry => ({
     key: "lock",
     value: new Uint8Array(),
@@ -288,7 +286,7 @@ it("an entry is seen without a holder that is gone, before anybody has written t
 });
 
 describe("when members die", () => {
-  it("locks of a client that is gone are freed, though the member that made its session is dead", async () => {
+  it("a dead client's locks are released, although the member that created its session is down", async () => {
     const cluster = await ConsulCluster.started();
     const leader = await cluster.all.cluster.leader();
     const [other] = cluster.all.cluster.followers() as [Host];
@@ -314,7 +312,7 @@ describe("when members die", () => {
     assert.equal((await cluster.entry("lock", other))?.Session, id);
   });
 
-  it("locks are freed that were lost while no member had a front", async () => {
+  it("locks that expired while no member served Consul's API are released later", async () => {
     const cluster = await ConsulCluster.started({}, ["a"]);
     const [a] = cluster.hosts as [Host];
     const id = await cluster.session(ttl, a);
@@ -327,7 +325,7 @@ describe("when members die", () => {
     assert.equal(await cluster.getRaw("consul/kv-meta/lock"), '{"Flags":0,"LockIndex":1}');
   });
 
-  it("only one member needs a front, and it need not lead", async () => {
+  it("one member with Consul's API is enough, even a follower", async () => {
     const leader = await ConsulCluster.started({}, []);
     const [follower] = leader.all.cluster.followers() as [Host];
     leader.open(follower);
@@ -337,7 +335,7 @@ describe("when members die", () => {
   });
 });
 
-it("without a quorum it is said so, soon at once, and stale answers go on", async () => {
+it("without a quorum, requests fail with 'No cluster leader', and stale reads still work", async () => {
   const cluster = await ConsulCluster.started();
   await cluster.told("PUT /v1/kv/a", "x");
   const [host, ...others] = cluster.hosts as [Host, Host, Host];
@@ -355,7 +353,7 @@ it("without a quorum it is said so, soon at once, and stale answers go on", asyn
 describe("a lock-delay", () => {
   const delayed = { TTL: "10s", LockDelay: "15s" };
 
-  it("holds off others after a lock was lost, and nobody after it was released", async () => {
+  it("blocks acquisition after a lock is lost, but not after it is released", async () => {
     const cluster = await ConsulCluster.started();
     const [one, two] = [await cluster.session(delayed), await cluster.session({ ...delayed, TTL: "1h" })];
     await acquire(cluster, "lock", one);

@@ -1,6 +1,4 @@
-/**
- * What Prometheus is told to scrape.
- */
+/** The service discovery routes for Prometheus. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -71,7 +69,7 @@ describe("the list for http_sd", () => {
     });
   });
 
-  test("is chosen by service, tag, health and host", async () => {
+  test("can be filtered by service, tag, health and node", async () => {
     const { get, targets } = await serving();
     assert.equal(await targets("?service=db&service=web&service=db&tag=metrics"), "10.0.0.7:8080");
     assert.equal(await targets("?service=web&health=critical"), "10.0.1.1:8081");
@@ -85,7 +83,7 @@ describe("the list for http_sd", () => {
   });
 });
 
-test("Eureka's list has the same, as XML", async () => {
+test("the Eureka route lists the same instances as XML", async () => {
   const { get } = await serving();
   const xml = await get("/eureka/apps?service=web");
   assert.match(
@@ -108,7 +106,7 @@ test("metadata that only the gRPC API accepts yields valid XML and valid label n
   for (const { labels } of groups) for (const name of Object.keys(labels)) assert.match(name, /^_\w+$/);
 });
 
-test("service names are found in any case, and are one application in Eureka's list", async () => {
+test("service names are case-insensitive, and form one application in Eureka's list", async () => {
   const { get, targets, node } = await serving();
   node.register({ ...bare("web-3", "Web"), address: "10.0.0.8", port: 80 });
   const found = (await targets("?service=WEB&service=web")).split(" ").sort();

@@ -32,7 +32,7 @@ async function statesOf(member: ServiceMember): Promise<string> {
 }
 
 describe("a registration", () => {
-  it("is read again as it was given, however its fields are written", async () => {
+  it("is read back unchanged, however its field names are spelled", async () => {
     const member = one();
     await member.value(register, {
       name: "web",
@@ -74,7 +74,7 @@ describe("a registration", () => {
     assert.ok(Number(CreateIndex) > 0 && Number(ModifyIndex) > 0);
   });
 
-  it("has the name as its ID, and the node's address, if it says no other", async () => {
+  it("defaults its ID to the name, and its address to the node's", async () => {
     const member = one();
     await member.value(register, { Name: "web", Port: 80 });
     const services = await member.value<Readonly<Record<string, Service>>>("GET /v1/agent/services");
@@ -238,11 +238,11 @@ describe("a registration", () => {
     ],
   ];
   for (const [body, text] of refused)
-    it(`is refused: ${JSON.stringify(body).slice(0, 70)}`, async () => {
+    it(`is rejected: ${JSON.stringify(body).slice(0, 70)}`, async () => {
       assert.match(await one().refusal(register, body), text);
     });
 
-  it("keeps the state of checks that it names again, and drops others only if it is told to", async () => {
+  it("keeps the state of re-registered checks, and removes the others only on request", async () => {
     const member = one();
     const body = { Name: "web", Port: 80, Check: { TTL: "15s" } };
     await member.value(register, body);
@@ -261,7 +261,7 @@ describe("a registration", () => {
     );
   });
 
-  it("that says nothing new wakes nobody, wherever it is made", async () => {
+  it("that changes nothing wakes no blocking query, at any member", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     const body = {
@@ -287,8 +287,8 @@ describe("a registration", () => {
   });
 });
 
-describe("a name that DNS does not have", () => {
-  it("is accepted, and told once", async () => {
+describe("a service name that is invalid in DNS", () => {
+  it("is accepted with one warning", async () => {
     const member = one();
     for (const Name of ["web", "Web", "Web", "my_app", "my_app", "ok.team", "x".repeat(64)])
       await member.value(register, { Name, Port: 80 });
@@ -301,10 +301,10 @@ describe("a name that DNS does not have", () => {
   });
 });
 
-describe("an ID that is only the service's name", () => {
+describe("an ID that equals the service's name", () => {
   const from = (host: string) => ({ peer: `${host}:1234` });
 
-  it("is another instance on every host, and each client means its own", async () => {
+  it("is a separate instance on each host, and each client addresses its own", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     const [a, b] = [cluster.member(1), cluster.member(2)];
@@ -336,7 +336,7 @@ describe("an ID that is only the service's name", () => {
     await a.value("PUT /v1/agent/service/deregister/web", undefined, from("10.0.0.3"));
   });
 
-  it("stays one instance when its client goes to another member, or has another port", async () => {
+  it("stays one instance when its client switches members or changes the port", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     const body = { Name: "web", Address: "10.0.0.1", Port: 80 };
@@ -350,7 +350,7 @@ describe("an ID that is only the service's name", () => {
     assert.deepEqual([instance?.port, other], [81, undefined]);
   });
 
-  it("is refused if it may mean several", async () => {
+  it("is rejected if it is ambiguous", async () => {
     const member = one();
     for (const host of ["10.0.0.1", "10.0.0.2"])
       await member.value(register, { Name: "web", Address: host, Port: 80 }, from(host));
@@ -364,7 +364,7 @@ describe("an ID that is only the service's name", () => {
 });
 
 describe("a heartbeat", () => {
-  it("sets the state in every way that clients know", async () => {
+  it("sets the check's status through every route that clients use", async () => {
     const member = one();
     await member.value(register, { Name: "web", Check: { TTL: "15s" } });
     const state = async (line: string, body?: object): Promise<string> => {
@@ -386,7 +386,7 @@ describe("a heartbeat", () => {
     );
   });
 
-  it("that stops makes the check critical, and one that goes on keeps its state over a restart of the member", async () => {
+  it("that stops makes the check critical; one that continues keeps its status across a member restart", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     await member.value(register, { Name: "web", ID: "w1", Check: { TTL: "15s" } });
@@ -404,7 +404,7 @@ describe("a heartbeat", () => {
     assert.equal(await statesOf(again), "service:w1 passing");
   });
 
-  it("of an unknown check says in all known words that it must be registered again", async () => {
+  it("for an unknown check fails with the messages that make clients re-register", async () => {
     const member = one();
     const text = await member.refusal("PUT /v1/agent/check/pass/service:gone");
     assert.match(text, /^404 Unknown check ID "service:gone"/);
@@ -435,8 +435,8 @@ describe("a heartbeat", () => {
   });
 });
 
-describe("checks apart from services", () => {
-  it("wake nobody when they and their service are registered again in turn", async () => {
+describe("separately registered checks", () => {
+  it("wake no blocking query when they and their service are re-registered", async () => {
     const member = one();
     const round = async (): Promise<string> => {
       await member.value(register, { Name: "web", Check: { TTL: "1h" } });
@@ -447,7 +447,7 @@ describe("checks apart from services", () => {
     assert.equal(await round(), await round());
   });
 
-  it("belong to the host, and take everything on it out of service", async () => {
+  it("belong to the node, and make all its services unhealthy when they fail", async () => {
     const member = one();
     await member.value(register, { Name: "web" });
     await member.value("PUT /v1/agent/check/register", { Name: "disk", TTL: "15s", Notes: "space" });
@@ -460,7 +460,7 @@ describe("checks apart from services", () => {
     assert.match(await member.refusal("PUT /v1/agent/check/deregister/disk"), /^404 Unknown check ID "disk"/);
   });
 
-  it("are refused without a name, or for a service that is not there", async () => {
+  it("are rejected without a name, or for an unknown service", async () => {
     const member = one();
     assert.equal(
       await member.refusal("PUT /v1/agent/check/register", { TTL: "1s" }),
@@ -472,7 +472,7 @@ describe("checks apart from services", () => {
     );
   });
 
-  it("look at a service only by order of who registered it", async () => {
+  it("can probe a service only if added from the address that registered it", async () => {
     const member = one();
     await member.value(register, { Name: "web", ID: "w1" }, { peer: "10.0.0.1:5" });
     const check = { Name: "look", ServiceID: "w1", TCP: "10.0.0.1:22", Interval: "10s" };
@@ -503,7 +503,7 @@ describe("maintenance", () => {
     assert.equal(await member.refusal(`${path}/?enable=true`), "400 Missing service ID");
   });
 
-  it("of a host holds for all of its services, in everybody's eyes, and for those that come", async () => {
+  it("of a node applies to all its services, including new ones, at every member", async () => {
     const member = one();
     await member.value(register, { Name: "web" });
     await member.value(register, { Name: "db" });
@@ -523,7 +523,7 @@ describe("maintenance", () => {
 });
 
 describe("health of an agent's services", () => {
-  it("is the status of the answer", async () => {
+  it("is returned as the HTTP status code", async () => {
     const member = one();
     await member.value(register, { Name: "web", ID: "w1", Check: { TTL: "15s" } });
     await member.value(register, { Name: "web", ID: "w2" });
@@ -548,7 +548,7 @@ describe("health of an agent's services", () => {
 });
 
 describe("one service of an agent", () => {
-  it("can be waited for by the hash of its definition", async () => {
+  it("supports blocking queries by content hash", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -569,8 +569,8 @@ describe("one service of an agent", () => {
   });
 });
 
-describe("instances of other fronts", () => {
-  it("are there by their own ids", async () => {
+describe("instances registered through other APIs", () => {
+  it("are listed and deregistered by their registry IDs", async () => {
     const member = one();
     member.node.register({
       ...{

@@ -1,6 +1,4 @@
-/**
- * `catalog/*` and `health/*`: what those see who look for services, and when they hear of changes.
- */
+/** `catalog/*` and `health/*`: their responses, and when their blocking queries wake. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -32,7 +30,7 @@ async function three(): Promise<ServiceMember> {
 }
 
 describe("the catalog", () => {
-  it("lists services with all of their tags, and the cluster's own", async () => {
+  it("lists services with all their tags, including the cluster's own service", async () => {
     const member = await three();
     assert.deepEqual(await member.value("GET /v1/catalog/services"), {
       consul: [],
@@ -90,7 +88,7 @@ describe("the catalog", () => {
     assert.equal(await member.refusal("GET /v1/catalog/service/"), "400 Missing service name");
   });
 
-  it("knows members as hosts, by what they say of themselves", async () => {
+  it("lists members as nodes, with their metadata", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     const member = cluster.member(1);
@@ -119,8 +117,8 @@ describe("the catalog", () => {
   });
 });
 
-describe("health", () => {
-  it("gives nodes, services and checks together; passing means all of them", async () => {
+describe("the health API", () => {
+  it("returns nodes, services and checks together; ?passing requires every check to pass", async () => {
     const member = await three();
     assert.equal(await member.ids("GET /v1/health/service/web"), "w1 w2 w3");
     for (const passing of ["passing", "passing=1", "passing=true"])
@@ -164,7 +162,7 @@ describe("health", () => {
     assert.match(await member.refusal("GET /v1/health/state/good"), /^400 Invalid check state/);
   });
 
-  it("keeps services of a lost member in sight while others take them over", async () => {
+  it("keeps listing a dead member's services while others take them over", async () => {
     const cluster = new ServiceCluster(3);
     const { clock } = cluster.registry;
     await clock.advance(1000);
@@ -189,7 +187,7 @@ describe("health", () => {
     assert.deepEqual([check?.CheckID, check?.Status], ["serfHealth", "critical"]);
   });
 
-  it("hides what is drained from those who look, not from its own client", async () => {
+  it("hides a drained instance from discovery, but not from its own client", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     await member.value(register, { Name: "web", ID: "w1" });
@@ -199,7 +197,7 @@ describe("health", () => {
     assert.deepEqual(Object.keys(await member.value("GET /v1/agent/services")), ["w1"]);
   });
 
-  it("says why an instance is held back", async () => {
+  it("shows a check that explains why a flapping instance is withheld", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     let looks = 0;
@@ -221,7 +219,7 @@ describe("health", () => {
     );
   });
 
-  it("says what its answers are worth", async () => {
+  it("reports consistency and staleness in response headers", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     cluster.registry.isolate(1);
@@ -233,7 +231,7 @@ describe("health", () => {
     assert.deepEqual([headers["X-Cache"], headers["Age"]], ["HIT", "0"]);
   });
 
-  it("puts what is near first", async () => {
+  it("sorts nearby instances first", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     const put = (id: number, ID: string, Zone: string) =>
@@ -249,7 +247,7 @@ describe("health", () => {
   });
 });
 
-describe("services of other hosts", () => {
+describe("external services", () => {
   const put = "PUT /v1/catalog/register";
   const redis = (Node: string, Address: string) => ({
     ...{ Node, Address, NodeMeta: { os: "linux" }, TaggedAddresses: { wan: "198.18.0.1" } },
@@ -263,7 +261,7 @@ describe("services of other hosts", () => {
     Check: { CheckID: "alive", Name: "alive", Status: "passing", ServiceID: "redis1" },
   });
 
-  it("are registered with their hosts, each with IDs of its own", async () => {
+  it("are registered with their nodes, and IDs are scoped by node", async () => {
     const cluster = new ServiceCluster(2);
     await cluster.registry.clock.advance(1000);
     const member = cluster.member(1);
@@ -293,7 +291,7 @@ describe("services of other hosts", () => {
     assert.equal((await member.value<readonly unknown[]>("GET /v1/catalog/nodes")).length, 4);
   });
 
-  it("have the state that was said last", async () => {
+  it("have the most recently registered status", async () => {
     const member = one();
     await member.value(put, redis("h1", "10.9.0.1"));
     const Check = { CheckID: "alive", Status: "critical", ServiceID: "redis1", Output: "refused" };
@@ -306,7 +304,7 @@ describe("services of other hosts", () => {
     assert.equal(await member.ids("GET /v1/health/service/redis?passing"), "");
   });
 
-  it("wake those who wait for them when their host changes, and nobody else", async () => {
+  it("wake only their own blocking queries when their node changes", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -327,7 +325,7 @@ describe("services of other hosts", () => {
     assert.ok(clock.nowMs >= 60_000);
   });
 
-  it("go one by one, or with their host", async () => {
+  it("are deregistered individually or with their node", async () => {
     const member = one();
     const drop = (body: object): Promise<boolean> => member.value("PUT /v1/catalog/deregister", body);
     await member.value(put, redis("h1", "10.9.0.1"));
@@ -342,7 +340,7 @@ describe("services of other hosts", () => {
     assert.equal(await drop({ Node: "h1" }), true);
   });
 
-  it("are refused when something is missing", async () => {
+  it("are rejected if a required field is missing", async () => {
     const member = one();
     assert.equal(await member.refusal(put, { Address: "10.9.0.1" }), "400 Must provide node");
     assert.match(await member.refusal(put, { Node: "h1" }), /^400 Must provide address/);
@@ -363,7 +361,7 @@ describe("services of other hosts", () => {
   });
 });
 
-describe("whoever waits for a service", () => {
+describe("a blocking service query", () => {
   async function waitFor(
     member: ServiceMember,
     path: string,
@@ -373,7 +371,7 @@ describe("whoever waits for a service", () => {
     return { answer: member.kit.begin(`GET ${path}?index=${known}&wait=5m`), index: known };
   }
 
-  it("hears when it comes, changes and goes: the empty answer has a higher index than the last full one", async () => {
+  it("wakes on registration, change and removal, with a higher index even for an empty result", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -407,7 +405,7 @@ describe("whoever waits for a service", () => {
     assert.ok(clock.nowMs >= 300_000);
   });
 
-  it("is woken on the list of services when an instance of a listed service comes, changes or goes", async () => {
+  it("on the service list wakes when an instance of a listed service is added, changed or removed", async () => {
     const cluster = new ServiceCluster(2);
     const [member, other] = [cluster.member(1), cluster.member(2)];
     const { clock } = cluster.registry;
@@ -427,7 +425,7 @@ describe("whoever waits for a service", () => {
     }
   });
 
-  it("is answered at once when its index is from another member, and goes on from there", async () => {
+  it("returns immediately for another member's index, and then blocks normally", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     await member.value(register, { Name: "web" });
@@ -437,7 +435,7 @@ describe("whoever waits for a service", () => {
     assert.ok(cluster.registry.clock.nowMs < 2000);
   });
 
-  it("never sees an index fall, whatever happens", async () => {
+  it("never sees the index decrease", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const paths = [
@@ -473,7 +471,7 @@ describe("whoever waits for a service", () => {
     }
   });
 
-  it("is woken once for each change, with ten thousand others, by one text", async () => {
+  it("wakes once per change, and 10,000 of them share one response body", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -507,7 +505,7 @@ describe("whoever waits for a service", () => {
 });
 
 describe("a drain", () => {
-  it("ends when all who look for the service have been told", async () => {
+  it("completes when every client that watches the service has been notified", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -522,7 +520,7 @@ describe("a drain", () => {
     assert.doesNotMatch((await clock.run(waiting)).text, /"w1"/);
   });
 
-  it("waits a moment for a client that has an older answer, and not for one that never comes back", async () => {
+  it("waits briefly for a client with a stale response, but not for one that never returns", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -541,7 +539,7 @@ describe("a drain", () => {
     assert.ok(clock.nowMs - beganAtMs < 4000);
   });
 
-  it("names those who have not been told in time", async () => {
+  it("lists the clients that were not notified in time", async () => {
     const cluster = new ServiceCluster();
     const member = cluster.member(1);
     const { clock } = cluster.registry;

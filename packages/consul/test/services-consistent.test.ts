@@ -1,6 +1,4 @@
-/**
- * Services in a namespace that somebody has made consistent, at real servers.
- */
+/** Services in a consistent (CP) namespace, on real servers. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -166,7 +166,7 @@ describe("indexes", () => {
     }
   });
 
-  it("follow a member's death and return, for its own services and for floating ones", async () => {
+  it("are updated when a member dies and returns, for host-bound and floating services", async () => {
     const cluster = await started(3);
     const { clock } = cluster.registry;
     await cluster.member(2).value(register, { Name: "web" }, { peer: "127.0.0.1:1" });
@@ -185,7 +185,7 @@ describe("indexes", () => {
     await converged(cluster);
   });
 
-  it("follow the removal of a member", async () => {
+  it("are updated when a member is removed", async () => {
     const cluster = await started(3);
     await cluster
       .member(2)
@@ -197,7 +197,7 @@ describe("indexes", () => {
     assertFollows(before, await readAll(cluster, 1), "");
   });
 
-  it("play no part in a query by hash, which another service's change does not end", async () => {
+  it("do not affect a query by hash, which another service's change does not wake", async () => {
     const cluster = await started(1);
     const member = cluster.member(1);
     const { clock } = cluster.registry;
@@ -211,7 +211,7 @@ describe("indexes", () => {
     assert.match((await clock.run(waiting, 1000)).text, /"Port":81/);
   });
 
-  it("reach a member with an empty disk, also those of services that have gone", async () => {
+  it("reach a member with an empty disk, including those of removed services", async () => {
     const cluster = await started(3);
     await cluster.member(1).value(register, { Name: "web", ID: "a" });
     await cluster.member(1).value("PUT /v1/agent/service/deregister/a");
@@ -235,7 +235,7 @@ describe("indexes", () => {
     assert.match((await registry.clock.run(waiting, 10_000)).text, /"w2"/);
   });
 
-  it("let a client wait that is ahead of a lagging member, and not one from an earlier release", async () => {
+  it("block a client that is ahead of a lagging member, unless its index is from an earlier release", async () => {
     const cluster = await started(2);
     const { clock } = cluster.registry;
     cluster.registry.isolate(1);
@@ -262,7 +262,7 @@ describe("indexes", () => {
 });
 
 describe("names", () => {
-  it("of services, nodes and states are found in any case, and listed as registered", async () => {
+  it("of services, nodes and states are case-insensitive, and listed as registered", async () => {
     const cluster = await started(1);
     const member = cluster.member(1);
     await member.value(register, { Name: "Order", ID: "o1", Tags: ["Blue"], Check: { TTL: "1h" } });

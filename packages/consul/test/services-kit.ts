@@ -1,6 +1,4 @@
-/**
- * Consul's API for services in front of members of a registry, in virtual time.
- */
+/** Registry members that serve Consul's service API, in virtual time. */
 
 import {
   hostMemberAttribute,

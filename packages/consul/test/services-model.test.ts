@@ -114,7 +114,7 @@ class Run {
   }
 }
 
-test("hosts that share service IDs see what a map for each host holds", async () => {
+test("hosts that share service IDs match a model with one service map per host", async () => {
   for (const seed of [...knownSeeds, ...drawnSeeds]) {
     const run = new Run(await Hosts.started(), seed);
     try {

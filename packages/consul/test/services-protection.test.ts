@@ -7,7 +7,7 @@ import { test } from "node:test";
 import type { HealthCheck } from "../src/services/description.ts";
 import { ServiceCluster } from "./services-kit.ts";
 
-test("a service that hangs as a whole is reported as critical on time, and ?passing fails open", async () => {
+test("a service whose instances all hang is reported as critical on time, and ?passing fails open", async () => {
   const cluster = new ServiceCluster();
   const member = cluster.member(1);
   const register = (ID: string, TTL: string) =>

@@ -1,6 +1,4 @@
-/**
- * Flags about users: what they come to, and what is refused.
- */
+/** Authentication flags: the resulting settings, and invalid values. */
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
@@ -16,12 +14,12 @@ const files = {
 const given = (args: string) => settings({ args, files });
 const refused = (args: string) => refusal({ args, files });
 
-test("simple tokens live as long as the flag says", () => {
+test("the TTL of simple tokens comes from the flag", () => {
   const { auth } = given("--auth-token simple --auth-token-ttl 60 --bcrypt-cost 12").server;
   assert.deepEqual([auth.token, auth.bcryptCost], [{ kind: "simple", ttlMs: 60_000 }, 12]);
 });
 
-test("signed tokens have a method, keys and a time", () => {
+test("signed token options set the method, keys and TTL", () => {
   const { token } = given(
     "--auth-token jwt,sign-method=ES256,priv-key=/private.pem,pub-key=/public.pem,ttl=10m",
   ).server.auth;
@@ -35,7 +33,7 @@ test("signed tokens have a method, keys and a time", () => {
   assert.ok(secret.kind === "jwt" && secret.signKey?.type === "secret");
 });
 
-test("what cannot be a token is refused, with what to give", () => {
+test("invalid token options are rejected with a remedy", () => {
   const prefix = "--auth-token";
   for (const [text, why] of [
     ["nonsense", /the value must be simple, or jwt with options/],
@@ -67,7 +65,7 @@ test("the audit log goes to a file or a stream, or nowhere", () => {
   });
 });
 
-test("limits are numbers of requests a second", () => {
+test("rate limit flags are parsed as requests per second", () => {
   const { auth } = given("--user-rate-limit 100 --connection-rate-limit 50").server;
   assert.deepEqual([auth.userRequestsPerSecond, auth.connectionRequestsPerSecond], [100, 50]);
 });

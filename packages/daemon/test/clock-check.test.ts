@@ -49,7 +49,7 @@ async function logOf(
   return lines;
 }
 
-test("a time server tells when this machine's clock is off", async (context) => {
+test("clock skew against a time server is reported", async (context) => {
   let aheadMs = 2000;
   const lines = await logOf(await timeServer(context, () => aheadMs), 2, () => {
     aheadMs = 0;

@@ -20,7 +20,7 @@ function assertFileHolds(path: string, text: string): void {
   );
 }
 
-test("the help is what it was, and fits 80 columns", () => {
+test("the help matches its golden file, and fits 80 columns", () => {
   const help = serveHelp();
   assertFileHolds("help.txt", help);
   for (const line of help.split("\n")) assert.ok(line.length <= 80, line);

@@ -23,7 +23,7 @@ const nameOf = (id: number): string => `m${id}`;
 const line = (told: LoggedEvent, least: "debug" | "info" = "debug") =>
   eventLine(told, nameOf, least === "debug");
 
-test("events become lines by one table", () => {
+test("events are mapped to log lines", () => {
   const table: readonly (readonly [SourcedEvent, string])[] = [
     [
       { source: "member", event: { kind: "leader-changed", lead: 2, term: 3, role: 0 } },
@@ -65,7 +65,7 @@ test("events become lines by one table", () => {
   }
 });
 
-test("what clients store never comes into a line, not even an unknown event's", () => {
+test("client data is never logged, even for an unknown event", () => {
   const secret = Buffer.from("secret");
   assert.equal(
     line({
@@ -81,11 +81,11 @@ test("what clients store never comes into a line, not even an unknown event's", 
   assert.deepEqual(made, ["debug", "brand new", { source: "store", count: 2 }]);
 });
 
-test("a line that nobody would write is not made", () => {
+test("no line is built for an event below the log level", () => {
   assert.equal(line({ source: "member", event: { kind: "brand-new" } }, "info"), null);
 });
 
-test("the log follows term, commit and leader", async () => {
+test("the logger tracks term, commit index and leader", async () => {
   const log = new EventLog([{ id: 2, name: "b" }]);
   const tell = (told: SourcedEvent): void => log.take(told);
   assert.deepEqual(log.position, { term: 0, index: 0 });
@@ -115,7 +115,7 @@ function recordedLog() {
   return { clock, members, events, lines, tell: (told: SourcedEvent) => events.take(told) };
 }
 
-test("a problem that lasts is repeated after a minute or 12 lines, with the latest error, until it ends", () => {
+test("a persistent problem is logged again after a minute or 12 lines, with the latest error", () => {
   const { clock, events, lines, tell } = recordedLog();
   const remindAt = (nowMs: number): string[] => {
     clock.nowMs = nowMs;
@@ -188,7 +188,7 @@ test("added and removed members are logged by name, but not when old changes are
   );
 });
 
-test("changes of role and leader come with their reasons, and with every term", () => {
+test("role and leader changes are logged with their reasons, for every term", () => {
   const { lines, tell } = recordedLog();
   const led = (lead: number, term: number): SourcedEvent => ({
     source: "member",
@@ -220,7 +220,7 @@ test("changes of role and leader come with their reasons, and with every term", 
   ]);
 });
 
-test("connections that are refused again and again do not fill the log", async (context) => {
+test("repeatedly refused connections do not flood the log", async (context) => {
   const path = join(scratch(context), "log");
   const events = new EventLog([]);
   const log = openLog(
@@ -271,7 +271,7 @@ test("lines go to every target, in JSON with the fixed fields", async (context) 
   }
 });
 
-test("a file that cannot be opened is named", (context) => {
+test("a log file that cannot be opened is named in the error", (context) => {
   const path = join(scratch(context), "file");
   const open = (at: string) =>
     openLog(
@@ -285,7 +285,7 @@ test("a file that cannot be opened is named", (context) => {
   );
 });
 
-test("a line for people has columns, and shows what a client sent as text", () => {
+test("the human-readable format has columns, and escapes client input", () => {
   const fields = {
     level: "warn",
     ts: "2026-11-21T08:03:07.202Z",
@@ -308,7 +308,7 @@ test("a line for people has columns, and shows what a client sent as text", () =
   );
 });
 
-test("lines are written in order, however many there are, and none is torn by a reopening", async (context) => {
+test("lines are written in order, and reopening the file splits none", async (context) => {
   const path = join(scratch(context), "file");
   const sink = new LogSink(path);
   for (let number = 0; number < 1000; number++) {
@@ -324,7 +324,7 @@ test("lines are written in order, however many there are, and none is torn by a 
   await sink.drain();
 });
 
-test("beyond its bound a sink drops lines and counts them", async (context) => {
+test("a full log sink drops lines and counts them", async (context) => {
   const sink = new LogSink(join(scratch(context), "file"));
   const megabyte = "x".repeat(1024 * 1024);
   for (let number = 0; number < 10; number++) sink.write(megabyte);
@@ -335,7 +335,7 @@ test("beyond its bound a sink drops lines and counts them", async (context) => {
   assert.equal(sink.takeDropped(), 0);
 });
 
-test("what cannot be written is counted, and nothing else happens", {
+test("failed log writes are counted and do not throw", {
   skip: existsSync("/dev/full") ? false : "there is no /dev/full here",
 }, async () => {
   const sink = new LogSink("/dev/full");

@@ -11,7 +11,7 @@ const peerHttps =
   "--listen-peer-urls https://127.0.0.1:2380 --initial-advertise-peer-urls https://127.0.0.1:2380";
 const https = "--listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379";
 
-test("without flags a member is etcd's default member, with Quorate's timing", () => {
+test("the default settings are etcd's, with Quorate's timing", () => {
   const { server: defaults, log, notices } = settings({});
   assert.deepEqual(notices, []);
   assert.deepEqual(log, { level: "info", format: "json", targets: [{ kind: "stderr" }] });
@@ -71,7 +71,7 @@ test("without flags a member is etcd's default member, with Quorate's timing", (
   });
 });
 
-test("the flags of etcd's own test harness give a member of its cluster", () => {
+test("the flags of etcd's test harness configure a member of its cluster", () => {
   const { initialCluster, listenClientUrls, dataDir, clusterToken } = server(
     "--name t-1 --listen-client-urls http://localhost:20005 --advertise-client-urls http://localhost:20005 --listen-peer-urls http://localhost:20006 --initial-advertise-peer-urls http://localhost:20006 --initial-cluster-token new --data-dir /tmp/x --snapshot-count 10000 --initial-cluster t-0=http://localhost:20001,t-1=http://localhost:20006 --initial-cluster-state new",
   );
@@ -82,7 +82,7 @@ test("the flags of etcd's own test harness give a member of its cluster", () => 
   assert.deepEqual([listenClientUrls, dataDir, clusterToken], [["http://localhost:20005"], "/tmp/x", "new"]);
 });
 
-test("timing is Quorate's until etcd's flags ask for etcd's", () => {
+test("Quorate's timing applies unless etcd's timing flags are set", () => {
   const table: readonly (readonly [string, readonly number[]])[] = [
     ["", [50, 150, 300]],
     ["--timing-profile lan", [30, 100, 200]],
@@ -101,7 +101,7 @@ test("timing is Quorate's until etcd's flags ask for etcd's", () => {
   }
 });
 
-test("compaction counts hours, durations or revisions", () => {
+test("compaction retention accepts hours, durations or revisions", () => {
   const table: readonly (readonly [string, object])[] = [
     ["--auto-compaction-retention 0", { mode: "off" }],
     ["--auto-compaction-retention 1", { mode: "periodic", retentionMs: 3_600_000 }],
@@ -116,7 +116,7 @@ test("compaction counts hours, durations or revisions", () => {
   for (const [args, expected] of table) assert.deepEqual(server(args).autoCompaction, expected, args);
 });
 
-test("TLS: a CA demands certificates, as in etcd", () => {
+test("TLS: setting a CA requires client certificates, as in etcd", () => {
   assert.deepEqual(server(`${https} ${tlsFiles}`).clientTls, {
     certFile: "c",
     keyFile: "k",
@@ -140,7 +140,7 @@ test("TLS: a CA demands certificates, as in etcd", () => {
   assert.deepEqual([peers?.clientCertAuth, peers?.allowedCn], [true, ["x", "y"]]);
 });
 
-test("a member makes its own certificates where it is asked to and has none", () => {
+test("auto-TLS generates certificates only where none are configured", () => {
   const own = server(`${https} --auto-tls --self-signed-cert-validity 3`).clientTls;
   assert.deepEqual(
     [own?.certFile, own?.keyFile, own?.selfSigned, own?.clientCertAuth],
@@ -164,14 +164,14 @@ test("a member makes its own certificates where it is asked to and has none", ()
   );
 });
 
-test("a revocation list is named when nobody is asked for a certificate", () => {
+test("a revocation list without a CA is reported as having no effect", () => {
   assert.deepEqual(texts(`${https} ${tlsFiles} --client-crl-file r`), [
     "--client-crl-file r has no effect: no certificate is requested without --trusted-ca-file",
   ]);
   assert.deepEqual(texts(`${https} ${tlsFiles} --client-crl-file r --trusted-ca-file ca`), []);
 });
 
-test("members may show another certificate when they dial, and have revocations", () => {
+test("peer TLS accepts a separate client certificate and a revocation list", () => {
   const files = "--peer-client-cert-file cc --peer-client-key-file ck --peer-crl-file r";
   const tls = server(`${peerHttps} ${peerTls} ${files}`).peerTls;
   assert.deepEqual([tls?.clientCertFile, tls?.clientKeyFile, tls?.crlFile], ["cc", "ck", "r"]);
@@ -181,7 +181,7 @@ test("members may show another certificate when they dial, and have revocations"
   );
 });
 
-test("flags without effect are named in one line, however they were given", () => {
+test("flags without effect are reported in one line, whatever their source", () => {
   assert.deepEqual(
     settings({ args: "--max-wals 3 --logger=zap --pre-vote=false", env: { ETCD_MAX_SNAPSHOTS: "9" } })
       .notices,
@@ -214,13 +214,13 @@ test("flags without effect are named in one line, however they were given", () =
   );
 });
 
-test("what asks for nothing is not refused", () => {
+test("flags that are set to their no-op values are accepted silently", () => {
   const harmless =
     "--auto-tls=false --unsafe-no-fsync=false --force-new-cluster=0 --discovery= --discovery-fallback proxy --discovery-insecure-transport=false --enable-v2=false --proxy off --auth-token simple --enable-log-rotation=false";
   assert.deepEqual(texts(harmless), []);
 });
 
-test("what cannot be is refused with the flag, the value and the remedy", () => {
+test("an invalid value is rejected with the flag, the value and the remedy", () => {
   const table: readonly (readonly [string, string])[] = [
     ["--name=", '--name "": the name must not be empty or contain "=", a comma or a space'],
     ["--data-dir=", '--data-dir "": the value must name a directory'],
@@ -282,7 +282,7 @@ test("what cannot be is refused with the flag, the value and the remedy", () => 
   for (const [args, expected] of table) assert.equal(refusal({ args }), expected, args);
 });
 
-test("URLs that cannot be are refused", () => {
+test("invalid URLs are rejected", () => {
   const table: readonly (readonly [string, string])[] = [
     ["localhost:2379", '"localhost:2379" must be a URL with host and port, as in http://127.0.0.1:2379'],
     ["ftp://localhost:1", '"ftp://localhost:1" must begin with http:// or https://, not ftp://'],
@@ -310,7 +310,7 @@ test("URLs that cannot be are refused", () => {
   );
 });
 
-test("HTTP may have URLs of its own, with TLS or without", () => {
+test("HTTP can have separate URLs, with or without TLS", () => {
   const apart = server("--listen-client-http-urls http://127.0.0.1:2378,unix:///tmp/h,http://127.0.0.1:0");
   assert.deepEqual(apart.listenClientHttpUrls, [
     "http://127.0.0.1:2378",
@@ -330,7 +330,7 @@ test("HTTP may have URLs of its own, with TLS or without", () => {
   );
 });
 
-test("an initial cluster must fit the member", () => {
+test("the initial cluster must match the member's own settings", () => {
   const self =
     "--name a --listen-peer-urls http://127.0.0.1:1 --initial-advertise-peer-urls http://127.0.0.1:1";
   const table: readonly (readonly [string, string])[] = [
@@ -366,7 +366,7 @@ test("an initial cluster must fit the member", () => {
   assert.deepEqual(again.server.initialCluster, [own], "with data, initial flags say nothing any more");
 });
 
-test("listeners and certificates must fit", () => {
+test("listener URLs and certificate flags must be consistent", () => {
   const table: readonly (readonly [string, string])[] = [
     [
       "--listen-client-urls http://127.0.0.1:1",
@@ -414,7 +414,7 @@ test("listeners and certificates must fit", () => {
   for (const [args, expected] of table) assert.equal(refusal({ args }), expected, args);
 });
 
-test("checks of the registry go where the operator says", () => {
+test("flags set the addresses that health checks may probe", () => {
   assert.equal(server("").registry, undefined);
   assert.deepEqual(server("--registry-check-networks 10.0.0.0/8,fd00::/8").registry, {
     checkNetworks: ["10.0.0.0/8", "fd00::/8"],
@@ -425,7 +425,7 @@ test("checks of the registry go where the operator says", () => {
   );
 });
 
-test("what somebody would rely on and is not there is refused with the reason", () => {
+test("unsupported features are rejected with the reason", () => {
   const table: readonly (readonly [string, string])[] = [
     [
       "--discovery http://x/y",
@@ -456,7 +456,7 @@ test("--join lets every machine use the same flags", () => {
   assert.equal(server("--join a --bootstrap-expect 1 --initial-cluster-state existing").bootstrapExpect, 0);
 });
 
-test("--discovery-srv joins etcd's records, and expects all of them", () => {
+test("--discovery-srv uses etcd's SRV records, and expects every listed member", () => {
   const { join, bootstrapExpect } = server("--discovery-srv example.com");
   assert.deepEqual([join, bootstrapExpect], [["_etcd-server._tcp.example.com"], "all"]);
   assert.deepEqual(

@@ -12,7 +12,7 @@ function settingsOf(line: string, env: Record<string, string> = {}) {
   return readTracing(new FlagValues(given({ args: line }).assignments), env);
 }
 
-test("etcd's flags say where traces go, and OpenTelemetry's variables where no flag does", () => {
+test("tracing is configured by etcd's flags, falling back to OpenTelemetry's variables", () => {
   const on = "--enable-distributed-tracing --name a";
   assert.equal(settingsOf("--name a", { OTEL_EXPORTER_OTLP_ENDPOINT: "http://127.0.0.1:1" }), null);
   assert.equal(settingsOf(on, { OTEL_SDK_DISABLED: "true" }), null);

@@ -24,7 +24,7 @@ test("numbers are read as Go reads them", () => {
     assert.match(refusal({ args: `--snapshot-count=${text}` }), /the value must be a whole number$/, text);
 });
 
-test("quotes that nobody took off are refused, wherever they come from", () => {
+test("a value with literal quotes is rejected, in a flag or a variable", () => {
   const [url, quoted] = ["http://127.0.0.1:2379", '"http://127.0.0.1:2379"'];
   assert.equal(
     refusal({ env: { ETCD_ADVERTISE_CLIENT_URLS: quoted } }),
@@ -39,7 +39,7 @@ test("quotes that nobody took off are refused, wherever they come from", () => {
   assert.deepEqual(fromFile("name: 'a'\ndata-dir: \"/d\""), ["name=a", "data-dir=/d"]);
 });
 
-test("a value that is none of the choices is refused, whether anything depends on it or not", () => {
+test("an invalid choice is rejected, even if the flag has no effect", () => {
   assert.equal(
     refusal({ args: "--auto-compaction-mode hourly" }),
     "--auto-compaction-mode hourly: the value must be periodic or revision",
@@ -55,7 +55,7 @@ test("a value that is none of the choices is refused, whether anything depends o
   }
 });
 
-test("no flag makes the reading crash, whatever stands behind it", () => {
+test("no flag value crashes the parser", () => {
   const odd = [
     "",
     "0",
@@ -84,7 +84,7 @@ test("no flag makes the reading crash, whatever stands behind it", () => {
   }
 });
 
-test("YAML is read in the forms that etcd's reader knows", () => {
+test("YAML is accepted in the forms that etcd accepts", () => {
   const table: readonly (readonly [string, readonly string[]])[] = [
     ["strict-reconfig-check: no", ["strict-reconfig-check=false"]],
     ["enable-pprof: On", ["enable-pprof=true"]],
@@ -110,7 +110,7 @@ test("YAML is read in the forms that etcd's reader knows", () => {
   );
 });
 
-test("an alias without an anchor is an error, not an empty value; choices and section keys may be in any case", () => {
+test("a YAML alias without an anchor is an error; choices and section keys are case-insensitive", () => {
   for (const yaml of ["name: a\ncors: *none", "&all\nname: a\n<<: *all"])
     assert.match(refusal({ args: "--config-file f", yaml }), /^f is not valid YAML: .+$/);
   assert.deepEqual(fromFile("Client-Transport-Security:\n  CRL-File: c"), ["client-crl-file=c"]);
@@ -118,7 +118,7 @@ test("an alias without an anchor is an error, not an empty value; choices and se
   assert.equal(settings({ args: "--config-file f", yaml }).server.clusterState, "existing");
 });
 
-test("a configuration file may be in UTF-8 or marked UTF-16, with any line ends, and must say something", () => {
+test("a configuration file may be UTF-8 or UTF-16 with a BOM, with any line endings, but not empty", () => {
   const text = "name: ü\ndata-dir: d\n";
   const mark = "\uFEFF";
   const swapped = Buffer.from(mark + text, "utf16le").swap16();
@@ -141,11 +141,11 @@ test("a configuration file may be in UTF-8 or marked UTF-16, with any line ends,
     });
 });
 
-test("an empty list of log outputs is the default one", () => {
+test("an empty list of log outputs selects the default", () => {
   assert.deepEqual(settings({ args: "--log-outputs=" }).log.targets, [{ kind: "stderr" }]);
 });
 
-test("etcd's feature gates are known, and that of all alpha features has its effect", () => {
+test("etcd's feature gates are accepted, and AllAlpha takes effect", () => {
   const checks = (gates: string): boolean =>
     settings({ args: `--feature-gates ${gates}` }).server.initialCorruptCheck;
   assert.equal(checks("FastLeaseKeepAlive=true,SetMemberLocalAddr=false"), false);
@@ -153,7 +153,7 @@ test("etcd's feature gates are known, and that of all alpha features has its eff
   assert.equal(checks("InitialCorruptCheck=false,AllAlpha=true"), false);
 });
 
-test("clients may be listened for at any free port or at a socket, and be told that place", () => {
+test("a client URL with port 0 or a Unix socket can be listened on and advertised", () => {
   for (const place of ["http://127.0.0.1:0", "unix://localhost:m1", "unix:///run/quorate/a.sock"]) {
     const { server } = settings({ args: `--listen-client-urls ${place} --advertise-client-urls ${place}` });
     assert.deepEqual([server.listenClientUrls, server.advertiseClientUrls], [[place], [place]]);

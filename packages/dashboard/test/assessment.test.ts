@@ -1,6 +1,4 @@
-/**
- * What the dashboard says about a cluster.
- */
+/** The dashboard's assessment of a cluster. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -73,8 +71,8 @@ function clusterOf(count: number, differences: Readonly<Record<string, Differenc
 const dead: Difference = { ageMs: 12_000, error: "unreachable" };
 const leaderless = { view: { lead: "", leadMs: 9000, role: "pre-candidate" } } as const;
 
-describe("the verdict", () => {
-  test("names the leader when all is well, and how many may fail", () => {
+describe("the cluster verdict", () => {
+  test("names the leader and the failure tolerance of a healthy cluster", () => {
     assert.deepEqual(judge(clusterOf(3)), {
       level: "good",
       title: "All is well: a is the leader",
@@ -84,14 +82,14 @@ describe("the verdict", () => {
     assert.match(judge(clusterOf(1)).details.join(), /one voter/);
   });
 
-  test("says that one more failure stops writes", () => {
+  test("warns that one more failure would stop writes", () => {
     const { level, title, details } = judge(clusterOf(3, { c: dead }));
     assert.equal(level, "warning");
     assert.equal(title, "c does not respond");
     assert.deepEqual(details, ["a is the leader.", "One more failure and writes stop."]);
   });
 
-  test("says that writes have stopped, and why", () => {
+  test("reports that writes have stopped, and why", () => {
     const lost = judge(clusterOf(3, { a: dead, b: dead, c: leaderless }));
     assert.equal(lost.level, "critical");
     assert.equal(lost.title, "Writes have stopped: 1 of 3 voters is available, and 2 are needed");
@@ -101,7 +99,7 @@ describe("the verdict", () => {
     assert.equal(judge(clusterOf(3, { a: young, b: young, c: young })).title, "An election is in progress");
   });
 
-  test("tells who follows somebody else, and what alarms mean", () => {
+  test("reports a member that does not follow the leader, and explains alarms", () => {
     const { details, title } = judge(clusterOf(3, { c: { view: { lead: "" } } }));
     assert.equal(title, "c does not follow the current leader");
     assert.equal(details[0], "a is the leader.");
@@ -114,7 +112,7 @@ describe("the verdict", () => {
     );
   });
 
-  test("includes the findings that need metrics, and no outdated ones about who is up", () => {
+  test("includes findings from metrics, but no outdated ones about liveness", () => {
     const finding = { severity: "critical", members: ["c"], cause: "", remedy: [], evidence: [] } as const;
     const { level, title } = judge(clusterOf(3), [
       { ...finding, rule: "down", title: "c does not respond" },
@@ -123,25 +121,25 @@ describe("the verdict", () => {
     assert.deepEqual([level, title], ["critical", "The certificate of c has expired"]);
   });
 
-  test("counts a member that tells nothing and answers the others", () => {
+  test("counts a member as up if it returns no status but is connected to its peers", () => {
     const { title, details } = judge(clusterOf(3, { c: { ...dead, error: "upgrade it", isMute: true } }));
     assert.match(title, /^c is connected to its peers, but could not be examined/);
     assert.match(details.join(" "), /tolerates the failure of one voter/);
   });
 
-  test("of an isolated member is that it knows nothing", () => {
+  test("of an isolated member reports that it has no data about the others", () => {
     const { title } = judge(clusterOf(3, { a: { isIsolated: true }, b: dead, c: dead }));
     assert.equal(title, "a is isolated, and has no data about the others");
   });
 
-  test("believes the highest term", () => {
+  test("takes the leader from the highest term", () => {
     const old = clusterOf(3, { b: { view: { lead: "b", term: 5 } }, c: { view: { lead: "b", term: 5 } } });
     assert.equal(leaderOf(old)?.id, "b");
   });
 });
 
 describe("links", () => {
-  test("that work in one direction are told as that", () => {
+  test("that work in only one direction are reported as such", () => {
     const cluster = clusterOf(3, { c: { deafTo: ["b"] } });
     assert.equal(linkState(cluster, "b", "c").state, "silent");
     assert.equal(linkState(cluster, "c", "b").state, "works");
@@ -151,20 +149,20 @@ describe("links", () => {
     );
   });
 
-  test("of a member that is down are not known, and nobody's fault", () => {
+  test("of a member that is down are unknown, and not reported as faults", () => {
     const cluster = clusterOf(3, { a: { deafTo: ["c"] }, b: { deafTo: ["c"] }, c: dead });
     assert.equal(linkState(cluster, "c", "a").state, "unknown");
     assert.doesNotMatch(judge(cluster).details.join(), /hear/);
   });
 
-  test("are judged by the sender while the receiver cannot be asked", () => {
+  test("use the sender's view while the receiver cannot be queried", () => {
     const cluster = clusterOf(2, { b: { view: null, ageMs: null, error: "refused", isMute: true } });
     assert.equal(linkState(cluster, "a", "b").state, "works");
   });
 });
 
-describe("effects of actions", () => {
-  test("say when writes would stop", () => {
+describe("predicted effects of actions", () => {
+  test("warn when writes would stop", () => {
     const well = clusterOf(3);
     assert.equal(effectOf(well, "isolate", "b").isDangerous, false);
     assert.match(effectOf(well, "isolate", "a").text, /^a is the leader: another member is elected first\./);
@@ -188,7 +186,7 @@ describe("effects of actions", () => {
     assert.deepEqual([majorityOf(cluster).spare, majorityOf({ ...cluster, members }).spare], [1, 0]);
   });
 
-  test("count both sets of voters while these change", () => {
+  test("count both voter sets of a joint configuration", () => {
     const cluster = {
       ...clusterOf(5, { d: dead, e: dead }),
       voters: [
@@ -201,7 +199,7 @@ describe("effects of actions", () => {
   });
 });
 
-test("limits are told in words", () => {
+test("a limit's usage is formatted as text with a severity", () => {
   assert.deepEqual(limitText({ kind: "disk", used: 90, max: 100 }), {
     level: "warning",
     share: 0.9,
@@ -209,7 +207,7 @@ test("limits are told in words", () => {
   });
 });
 
-test("the loss of a leader is told by who knows best", () => {
+test("the reason for a leader loss comes from the best-informed member", () => {
   const cluster = clusterOf(3, {
     a: { view: { leadMs: 5000, lost: { lead: "c", reason: "heartbeat-timeout", by: "", agoMs: 5200 } } },
     b: { view: { lost: { lead: "c", reason: "higher-term", by: "a", agoMs: 5000 } } },
@@ -219,7 +217,7 @@ test("the loss of a leader is told by who knows best", () => {
   assert.match(lastLoss(cluster)?.text ?? "", /^c sent no heartbeat/);
 });
 
-describe("the last hour", () => {
+describe("the timeline of the last hour", () => {
   const event = (reporter: string, atMs: number, fields: Partial<ReportedEvent>): ReportedEvent => ({
     ...{ reporter, atMs, kind: "leader", term: 0, lead: "", reason: null, by: "", forMs: 0 },
     ...fields,
@@ -232,14 +230,14 @@ describe("the last hour", () => {
     event("b", 5000, { term: 3, lead: "b" }),
   ];
 
-  test("has each reign from its first sign to its last", () => {
+  test("shows each leadership period from its first event to its last", () => {
     assert.deepEqual(leaderPeriodsOf(events, { lead: "b", term: 3, fromMs: 5001 }, 9000), [
       { lead: "c", term: 2, fromMs: 1000, toMs: 4800 },
       { lead: "b", term: 3, fromMs: 5000, toMs: 9000 },
     ]);
   });
 
-  test("tells what several members saw once", () => {
+  test("merges an event that several members reported", () => {
     const moments = mergeEvents(events, clusterOf(3));
     assert.deepEqual(
       moments.map(({ text }) => text),
@@ -252,7 +250,7 @@ describe("the last hour", () => {
     assert.deepEqual(moments.at(-1)?.reporters, ["a", "b"]);
   });
 
-  test("draws no line over times in which nothing was measured", () => {
+  test("leaves a gap where there are no samples", () => {
     assert.deepEqual(lineOf([0, 5000, 65_000], [1, 2, 3]), [
       [0, 1],
       [5000, 2],

@@ -1,6 +1,4 @@
-/**
- * The page as a file.
- */
+/** The built dashboard page. */
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -9,7 +7,7 @@ import { dashboardPage } from "../src/index.ts";
 
 const bytesMax = 200_000;
 
-test("the page is one small file that asks for nothing from outside", async () => {
+test("the page is one small file that loads no external resources", async () => {
   const { html } = await dashboardPage();
   assert.ok(Buffer.byteLength(html) < bytesMax, `${Buffer.byteLength(html)} bytes`);
   const loaded = [...html.matchAll(/\b(?:src|href)="([^"]*)"|url\(([^)]*)\)|@import/g)].map(
@@ -21,7 +19,7 @@ test("the page is one small file that asks for nothing from outside", async () =
   );
 });
 
-test("the policy lets the page's own script and style be, and nothing else", async () => {
+test("the Content Security Policy allows only the page's own script and style", async () => {
   const { html, headers } = await dashboardPage();
   const policy = new Map(
     (headers["content-security-policy"] ?? "").split("; ").map((rule) => {

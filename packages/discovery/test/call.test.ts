@@ -1,6 +1,4 @@
-/**
- * Calls find an instance that answers, and never do twice what must be done once.
- */
+/** Service calls fail over to a working instance, and never repeat a non-idempotent request. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -44,7 +42,7 @@ async function fullPort(context: TestContext): Promise<number> {
   return port;
 }
 
-describe("a call", () => {
+describe("a service call", () => {
   let endpoints: readonly string[];
   before(async () => {
     endpoints = urlsOf(await startMembers(1));
@@ -65,7 +63,7 @@ describe("a call", () => {
     return { service: registry.service(name), registry };
   }
 
-  test("is made elsewhere when the instance was never reached, whatever it does", async (context) => {
+  test("that never reached its instance is retried on another, even if not idempotent", async (context) => {
     const port = await listen(context, (_, response) => response.end("hello"));
     const { service } = await serve(context, [await freePort(), port]);
     for (let at = 0; at < 4; at++) {
@@ -78,7 +76,7 @@ describe("a call", () => {
     assert.equal(await plain, "hello");
   });
 
-  test("is made twice only if that does no harm", async (context) => {
+  test("that reached its instance is retried only if it is idempotent", async (context) => {
     const asked: string[] = [];
     const breaks = await listen(context, ({ method, socket }) => {
       asked.push(method ?? "");
@@ -91,7 +89,7 @@ describe("a call", () => {
     assert.deepEqual(asked.splice(0), ["GET", "GET", "GET"]);
   });
 
-  test("takes an answer that is a failure for what it is", async (context) => {
+  test("retries a 503 on another instance, and returns it if all fail", async (context) => {
     const ill = await listen(context, (_, response) => response.writeHead(503).end("ill"));
     const well = await listen(context, (_, response) => response.setHeader("x-a", ["1", "2"]).end("well"));
     const { service } = await serve(context, [ill, well]);
@@ -105,7 +103,7 @@ describe("a call", () => {
     assert.deepEqual([last.status, await last.text()], [503, "ill"]);
   });
 
-  test("ends in time, and when the caller says so", async (context) => {
+  test("ends at its timeout, or when the caller aborts it", async (context) => {
     const silent = await listen(context, () => undefined);
     const { service } = await serve(context, [silent]);
     await assert.rejects(service.fetch("/", { method: "POST", timeoutMs: 30 }), {
@@ -124,7 +122,7 @@ describe("a call", () => {
     await assert.rejects(call, { code: "canceled" });
   });
 
-  test("gives a connection that does not come up to another instance", async (context) => {
+  test("tries another instance if connecting hangs", async (context) => {
     const well = await listen(context, (_, response) => response.end("hello"));
     const { service, registry } = await serve(context, [await fullPort(context), well]);
     const hasty = registry.service(service.name, { dialTimeoutMs: 50, timeoutMs: 10_000 });
@@ -151,7 +149,7 @@ describe("a call", () => {
     assert.equal(calls, 12);
   });
 
-  test("is not repeated without end while a service is down", async (context) => {
+  test("has limited retries while a service is down", async (context) => {
     const { service } = await serve(context, [await ownPort(), await ownPort()]);
     let tries = 0;
     const work = (): Promise<never> => {
@@ -165,7 +163,7 @@ describe("a call", () => {
     assert.ok(tries > 200 && tries <= 250, `${tries} tries`);
   });
 
-  test("to a service that is not there says so", async (context) => {
+  test("to an unknown service fails with a clear error", async (context) => {
     const { registry } = open(context, endpoints);
     await assert.rejects(registry.service("nothing").fetch("/"), (error) => {
       assert.ok(error instanceof ClientError);

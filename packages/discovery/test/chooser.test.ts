@@ -1,6 +1,4 @@
-/**
- * Who gets the next call.
- */
+/** Load balancing: which instance gets the next call. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -73,18 +71,18 @@ async function fail(target: Target | null, times: number): Promise<void> {
     await assert.rejects(target?.run(() => Promise.reject(new Error("no"))) ?? Promise.resolve());
 }
 
-describe("turns", () => {
-  test("are one after the other", () => {
+describe("the load balancer", () => {
+  test("picks instances round-robin", () => {
     const { chooser: from } = chooser([instance("a"), instance("b"), instance("c")]);
     assert.equal(picks(from, 6), "a b c a b c");
   });
 
-  test("are by weight, and evenly in time", () => {
+  test("interleaves instances evenly by weight", () => {
     const { chooser: from } = chooser([instance("a", { weight: 5 }), instance("b"), instance("c")]);
     assert.equal(picks(from, 7), "a a b a c a a");
   });
 
-  test("go to the less busy of two", () => {
+  test("picks the less busy of two instances", () => {
     const { chooser: from } = chooser(
       ["a", "b", "c"].map((id) => instance(id)),
       { balance: "least-pending" },
@@ -95,7 +93,7 @@ describe("turns", () => {
     assert.equal(shares(from)[busy?.instance.id ?? ""], undefined);
   });
 
-  test("leave out who is not offered, who was tried if there are others, and who is in doubt", () => {
+  test("skips unavailable instances, and uses tried or protected ones only as a last resort", () => {
     const all = [
       instance("a", { isOffered: false }),
       instance("b"),
@@ -113,7 +111,7 @@ describe("turns", () => {
     assert.equal(from.pick(), null);
   });
 
-  test("tell when somebody was sent to an instance that goes", () => {
+  test("reports when a withdrawn instance was last picked", () => {
     const { chooser: from, clock } = chooser([instance("a"), instance("b")]);
     clock.advance(100);
     assert.equal(picks(from, 2), "a b");
@@ -123,19 +121,19 @@ describe("turns", () => {
   });
 });
 
-describe("the own zone", () => {
+describe("the local zone", () => {
   const zones = (east: number): readonly ServiceInstance[] => [
     ...Array.from({ length: east }, (_, at) => instance(`e${at}`, { zone: "east" })),
     ...Array.from({ length: 4 }, (_, at) => instance(`w${at}`, { zone: "west" })),
   ];
 
-  test("comes first, alone", () => {
+  test("gets all calls while it has enough capacity", () => {
     const { chooser: from } = chooser(zones(2), { zone: "east" });
     assert.deepEqual(shares(from), { e0: 50, e1: 50 });
     assert.deepEqual(shares(chooser(zones(2)).chooser), { e0: 17, e1: 17, w0: 17, w1: 17, w2: 17, w3: 17 });
   });
 
-  test("gives away what its last instance cannot carry", () => {
+  test("spills over to other zones when one instance is left", () => {
     // Of five instances in two zones an even share is 2.5; one that is alone carries at most twice its part of that.
     const { chooser: from } = chooser(zones(1), { zone: "east" });
     assert.deepEqual(shares(from), { e0: 80, w0: 5, w1: 5, w2: 5, w3: 5 });
@@ -144,8 +142,8 @@ describe("the own zone", () => {
   });
 });
 
-describe("an instance where calls fail", () => {
-  test("gets none for a while, then one, and all when that one succeeds", async () => {
+describe("a failing instance", () => {
+  test("is ejected for a while, and restored when one trial call succeeds", async () => {
     const { chooser: from, clock, told } = chooser(["a", "b", "c", "d"].map((id) => instance(id)));
     const target = from.pick();
     await fail(target, 4);
@@ -165,7 +163,7 @@ describe("an instance where calls fail", () => {
     assert.deepEqual(shares(from), { a: 25, b: 25, c: 25, d: 25 });
   });
 
-  test("is left out for half of many, too", async () => {
+  test("is also ejected when half of many calls fail", async () => {
     const { chooser: from, told } = chooser(["a", "b"].map((id) => instance(id)));
     const target = from.pick();
     for (let at = 0; at < 10; at++) {
@@ -175,7 +173,7 @@ describe("an instance where calls fail", () => {
     assert.deepEqual(told, ["a out"]);
   });
 
-  test("is one of at most half", async () => {
+  test("is not ejected if half of the instances already are", async () => {
     const all = ["a", "b", "c", "d"].map((id) => instance(id));
     const { chooser: from, told } = chooser(all);
     const targets = all.map(() => from.pick());

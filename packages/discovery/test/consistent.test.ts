@@ -103,7 +103,7 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     await until(() => members.every((member) => member.lists("web", "core") === ""));
   });
 
-  test("tells a primary of its loss while its onRegistered still runs", async (context) => {
+  test("notifies a primary of its loss while its onRegistered still runs", async (context) => {
     const members = await startMembers(1);
     await makeConsistent(members, "core");
     const { registry } = open(context, urlsOf(members), { namespace: "core" });
@@ -118,7 +118,7 @@ describe("a consistent namespace", { concurrency: true, timeout: 60_000 }, () =>
     await stopped.promise;
   });
 
-  test("gives a primary its time to stop before it takes the role again itself", async (context) => {
+  test("gives a primary its grace period before the same instance takes the role again", async (context) => {
     const members = await startMembers(1);
     await makeConsistent(members, "core");
     const { registry } = open(context, urlsOf(members), { namespace: "core" });

@@ -1,6 +1,4 @@
-/**
- * Lists of instances: told by members, kept through outages, believed only from whoever can know.
- */
+/** Instance lists: sent by members, cached through outages, and accepted only from well-informed members. */
 
 import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
@@ -11,8 +9,8 @@ import { offered, open, ownPort, scratch, startMembers, urlsOf } from "./registr
 
 const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as const;
 
-describe("a list", () => {
-  test("stays when all members are gone, and one on disk serves who starts then", async (context) => {
+describe("an instance list", () => {
+  test("is kept while all members are down, and a new client loads it from disk", async (context) => {
     const members = await startMembers(1);
     const cacheDir = join(scratch(), "cache");
     const { registry } = open(context, urlsOf(members), { cacheDir });
@@ -40,7 +38,7 @@ describe("a list", () => {
     await until(() => late.service("web").standing.source === "member");
   });
 
-  test("is not given up for the empty one of a member that is cut off", async (context) => {
+  test("is not replaced by the empty list of a partitioned member", async (context) => {
     const members = await startMembers(3);
     const [one, two, three] = members;
     assert.ok(one !== undefined && two !== undefined && three !== undefined);
@@ -58,7 +56,7 @@ describe("a list", () => {
     assert.ok(service.standing.isKept && service.ageMs > 0);
   });
 
-  test("is told by each side of a cut for itself, and is the same everywhere after healing", async (context) => {
+  test("is served by each side of a partition, and converges after it heals", async (context) => {
     const members = await startMembers(3);
     const [one, , three] = members;
     assert.ok(one !== undefined && three !== undefined);
@@ -81,7 +79,7 @@ describe("a list", () => {
 });
 
 describe("a change", () => {
-  test("comes to whoever iterates, the newest if he is slow, and a drain waits for him", async (context) => {
+  test("reaches iterators, slow ones get only the latest, and a drain waits for them", async (context) => {
     const members = await startMembers(1);
     const { registry } = open(context, urlsOf(members));
     const { registry: other, events } = open(context, urlsOf(members));

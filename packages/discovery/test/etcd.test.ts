@@ -1,6 +1,4 @@
-/**
- * Against Debian's etcd, an implementation that knows nothing of a registry: the consistent half works there by keys.
- */
+/** Discovery against Debian's etcd, which has no registry: consistent namespaces work there through plain keys. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -13,14 +11,14 @@ import { offered, open, ownPort } from "./registry-fixture.ts";
 const [port, otherPort] = await Promise.all([ownPort(), ownPort()]);
 const web = { service: "web", address: "127.0.0.1", port } as const;
 
-describe("an etcd of others", { skip: noEtcd }, () => {
+describe("discovery on plain etcd", { skip: noEtcd }, () => {
   let etcd: EtcdCluster;
   before(async () => {
     if (hasEtcd) etcd = await startEtcd();
   });
   after(() => etcd?.stop());
 
-  test("has no namespace that is always available, and it is said why", async (context) => {
+  test("rejects an AP namespace with an explanation", async (context) => {
     const { registry } = open(context, etcd.endpoints);
     await assert.rejects(registry.register(web), {
       code: "failed-precondition",
@@ -87,7 +85,7 @@ describe("an etcd of others", { skip: noEtcd }, () => {
     assert.equal((await registry.client.get("race/web/a"))?.createRevision, (await holding)?.fence);
   });
 
-  test("has an instance again after its lease was lost, with a higher fence", async (context) => {
+  test("re-registers an instance after its lease is lost, with a higher fence", async (context) => {
     const { registry } = open(context, etcd.endpoints, { mode: "cp", namespace: "three" });
     const story: string[] = [];
     const registration = await registry.register({
@@ -105,7 +103,7 @@ describe("an etcd of others", { skip: noEtcd }, () => {
     assert.ok(registration.fence > fence);
   });
 
-  test("tells a primary that its key was deleted, and that its lease is about to expire", async (context) => {
+  test("notifies a primary that its key was deleted, or that its lease is about to expire", async (context) => {
     const proxy = new Proxy(etcd.endpoints[0] ?? "");
     await proxy.start();
     context.after(() => proxy.stop());
@@ -131,7 +129,7 @@ describe("an etcd of others", { skip: noEtcd }, () => {
     await registry.close();
   });
 
-  test("tells when nobody tells of changes, and the list stays", async (context) => {
+  test("keeps the instance list while etcd is down, and reports its age", async (context) => {
     const { registry } = open(context, etcd.endpoints, { mode: "cp", namespace: "four" });
     await registry.register({ ...web, id: "a" });
     await until(() => offered(registry) === "a");

@@ -10,7 +10,7 @@ import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { scratch, startMembers, urlsOf } from "./registry-fixture.ts";
 
-test("a Fastify service and a gRPC service call each other by name, and leave in order", async (context) => {
+test("Fastify and gRPC services call each other by name, and shut down gracefully", async (context) => {
   const endpoints = urlsOf(await startMembers(1));
   const greeter = await start(context, "greeter.ts", endpoints);
   const web = await start(context, "web.ts", endpoints);

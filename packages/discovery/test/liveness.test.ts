@@ -31,7 +31,9 @@ const finish = () => new Promise(() => {});
 console.log((await registry.leave({ finish, finishMs: 50 })).isFinished);
 `;
 
-test("a program lives until its calls have ended, and exits after closing", { timeout: 60_000 }, async () => {
+test("a process stays alive until its calls finish, and exits after closing", {
+  timeout: 60_000,
+}, async () => {
   const [up = ""] = urlsOf(await startMembers(1));
   const args = [import.meta.resolve("../src/index.ts"), up, `http://127.0.0.1:${await freePort()}`];
   const run = promisify(execFile)(process.execPath, ["--input-type=module", "-e", program, ...args], {

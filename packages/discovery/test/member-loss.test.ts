@@ -1,6 +1,4 @@
-/**
- * What is registered outlives its members: their silence, and a restart of all of them.
- */
+/** Registrations survive an unresponsive member and a rolling restart. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -14,7 +12,7 @@ const many = process.env["QUORATE_LONG_TESTS"] === undefined ? 200 : 1000;
 const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as const;
 
 describe("registrations", () => {
-  test("find another member when theirs falls silent without a word, before they are gone", async (context) => {
+  test("fail over from an unresponsive member before they expire", async (context) => {
     const members = await startMembers(3);
     const ways = urlsOf(members).map((url) => new Proxy(url));
     await Promise.all(ways.map((way) => way.start()));
@@ -40,7 +38,7 @@ describe("registrations", () => {
     assert.deepEqual([registration.fence, signal.aborted], [fence, false]);
   });
 
-  test(`stay, ${many} of them, while all members are restarted one after the other`, async (context) => {
+  test(`all ${many} survive a rolling restart of the members`, async (context) => {
     const members = await startMembers(3);
     const { registry, events } = open(context, urlsOf(members));
     // However long the restarts take here: it is not they that may end a registration.

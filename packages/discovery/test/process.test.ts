@@ -49,7 +49,7 @@ describe("a service in a process of its own", () => {
     members = await startMembers(1);
   });
 
-  test("that was paused for three times its time to live is listed again, as another life", async (context) => {
+  test("that was paused for three TTLs is listed again as a new incarnation", async (context) => {
     const { registry } = open(context, urlsOf(members));
     const ttlMs = 1000;
     const service = new ServiceProcess(context, urlsOf(members), { service: "paused", id: "a", ttlMs });
@@ -66,7 +66,7 @@ describe("a service in a process of its own", () => {
     assert.ok(second > first);
   });
 
-  test("that is killed is gone long before its time to live is over", async (context) => {
+  test("that is killed is removed long before its TTL expires", async (context) => {
     const { registry } = open(context, urlsOf(members));
     const ttlMs = 3_600_000;
     const service = new ServiceProcess(context, urlsOf(members), { service: "killed", id: "a", ttlMs });
@@ -75,7 +75,7 @@ describe("a service in a process of its own", () => {
     await until(() => offered(registry, "killed") === "");
   });
 
-  test("is restarted, one instance after the other, under 200 calls a second of which none fails", async (context) => {
+  test("fails no call during a rolling restart at 200 calls per second", async (context) => {
     const { registry, events } = open(context, urlsOf(members));
     const ids = ["a", "b", "c"];
     const start = (id: string): ServiceProcess =>

@@ -1,4 +1,4 @@
-/** Who follows a service in which nothing happens keeps its connection. A drill: pings come by the real clock. */
+/** A client that watches an idle service keeps its connection. This is a drill because pings use the real clock. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture
 
 const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes most of a minute: npm run test:drills";
 
-test("a follower of a quiet service is not sent away for its pings", { skip }, async (context) => {
+test("a watcher of an idle service is not disconnected for its pings", { skip }, async (context) => {
   // To this member every timer seems to ring a little early, as to others some do.
   const [url = ""] = urlsOf(await startMembers(1, { keepaliveMinMs: 5100 }));
   const instance = { service: "web", id: "one", address: "127.0.0.1", port: await ownPort(), ttlMs: 60_000 };

@@ -1,6 +1,4 @@
-/**
- * Registrations at real members: they are seen, they last, and they come back.
- */
+/** Registrations on real members: visibility, renewal and recovery. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -22,7 +20,7 @@ async function remove(registry: Registry, id: string, byOperator: boolean): Prom
 }
 
 describe("an instance", () => {
-  test("is found by others, with what was said of it, until it is deregistered", async (context) => {
+  test("is discoverable with its registered fields until it is deregistered", async (context) => {
     const members = await startMembers(1);
     const { registry } = open(context, urlsOf(members));
     const { registry: other } = open(context, urlsOf(members));
@@ -51,7 +49,7 @@ describe("an instance", () => {
     await until(() => other.service("web").instances().length === 0);
   });
 
-  test("comes back when it was removed, with a higher fence, and its work is told to stop first", async (context) => {
+  test("that was removed aborts its work, then re-registers with a higher fence", async (context) => {
     const members = await startMembers(1);
     const { registry } = open(context, urlsOf(members));
     const story: string[] = [];
@@ -74,7 +72,7 @@ describe("an instance", () => {
     assert.equal(members[0]?.lists(), registration.id);
   });
 
-  test("does not come back at once when an operator removed it, and says why", async (context) => {
+  test("that an operator removed delays re-registering, and reports why", async (context) => {
     const members = await startMembers(1);
     const { registry, events } = open(context, urlsOf(members));
     const registration = await registry.register({ ...web, ttlMs: 600 });
@@ -88,7 +86,7 @@ describe("an instance", () => {
     assert.equal(members[0]?.lists(), "");
   });
 
-  test("leaves its id to whoever took it over, and takes it when it is free again", async (context) => {
+  test("yields its ID to a successor, and reclaims it once it is free", async (context) => {
     const members = await startMembers(1);
     const { registry, events } = open(context, urlsOf(members));
     const { registry: other } = open(context, urlsOf(members));
@@ -183,7 +181,7 @@ describe("an instance", () => {
     assert.equal(member.lists(), "one");
   });
 
-  test("of a consistent namespace comes back after a time without a quorum", async (context) => {
+  test("in a consistent namespace re-registers after a quorum outage", async (context) => {
     const members = await startMembers(3);
     await makeConsistent(members, "core");
     const { registry } = open(context, urlsOf(members), { namespace: "core", mode: "cp" });
@@ -206,7 +204,7 @@ describe("an instance", () => {
     assert.ok(registration.fence > fence);
   });
 
-  test("has a role alone, and another waits for it", async (context) => {
+  test("holds a role exclusively while another waits for it", async (context) => {
     const members = await startMembers(1);
     await makeConsistent(members, "core");
     const options = { namespace: "core" };
@@ -223,8 +221,8 @@ describe("an instance", () => {
   });
 });
 
-describe("what cannot be", () => {
-  test("is refused with what to do", async (context) => {
+describe("registration errors", () => {
+  test("invalid input is rejected with a remedy", async (context) => {
     const members = await startMembers(1);
     const { registry } = open(context, urlsOf(members));
     await assert.rejects(registry.register({ ...web, role: "primary" }), /--mode cp/);
@@ -236,7 +234,7 @@ describe("what cannot be", () => {
     );
   });
 
-  test("a registry without members is said to be so", async (context) => {
+  test("an unreachable registry is reported with its endpoint", async (context) => {
     const { registry } = open(context, [`http://127.0.0.1:${await freePort()}`]);
     await assert.rejects(registry.service("web").ready(2500), {
       code: "unavailable",

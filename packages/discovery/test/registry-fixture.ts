@@ -1,6 +1,4 @@
-/**
- * Real members in this process and registries that use them; all of it ends with the test.
- */
+/** In-process members and registry clients, all closed when the test ends. */
 
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";

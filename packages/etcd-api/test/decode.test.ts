@@ -1,6 +1,4 @@
-/**
- * What decoding makes of bytes that our encoder would not write: other encodings of the same, newer peers, hostile ones.
- */
+/** Decoding of input that our encoder never writes: alternative encodings, unknown fields and malformed bytes. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -38,17 +36,17 @@ function refuses(type: MessageType<object>, hex: string, code: DecodeErrorCode, 
 }
 
 describe("other encodings of the same message", () => {
-  test("fields in any order; of a single one the last counts", () => {
+  test("fields may be in any order, and the last value of a singular field wins", () => {
     const put = decode(PutRequest, fromHex("12 01 62  0a 01 61  0a 01 63"));
     assert.deepEqual(put, PutRequest.create({ key: fromText("c"), value: fromText("b") }));
   });
 
-  test("a list of numbers packed, not packed, or both", () => {
+  test("repeated numbers may be packed, unpacked or mixed", () => {
     const filters = decode(WatchCreateRequest, fromHex("28 01  2a 02 0001  28 00")).filters;
     assert.deepEqual(filters, [1, 0, 1, 0]);
   });
 
-  test("an inner message in pieces is put together", () => {
+  test("repeated occurrences of a nested message are merged", () => {
     const response = decode(RangeResponse, fromHex("0a 02 0801  0a 02 1807"));
     assert.deepEqual(response.header, ResponseHeader.create({ clusterId: 1n, revision: 7 }));
     const request = decode(WatchRequest, fromHex("0a 03 0a0161  0a 02 3001"));
@@ -56,24 +54,24 @@ describe("other encodings of the same message", () => {
     assert.deepEqual(request.requestUnion, { case: "createRequest", value });
   });
 
-  test("of a oneof the last member counts, whole", () => {
+  test("the last member of a oneof replaces earlier ones", () => {
     const request = decode(WatchRequest, fromHex("0a 03 0a0161  12 02 0801  0a 02 3001"));
     const value = WatchCreateRequest.create({ prevKv: true });
     assert.deepEqual(request.requestUnion, { case: "createRequest", value });
   });
 
-  test("varints with needless zeros, and any that is not zero is true", () => {
+  test("varints may be zero-padded, and any non-zero bool is true", () => {
     assert.equal(decode(MemberListRequest, fromHex("08 80808080808080808001")).linearizable, true);
     assert.equal(decode(MemberListRequest, fromHex("08 808000")).linearizable, false);
     assert.equal(decode(CompactionRequest, fromHex("88 00 85 80 00")).revision, 5);
   });
 
-  test("of 32-bit numbers higher bits are dropped", () => {
+  test("the high bits of 32-bit fields are dropped", () => {
     assert.equal(decode(RangeRequest, fromHex("28 828080808080808001")).sortOrder, 2);
     assert.equal(decode(RangeRequest, fromHex("28 ffffffffffffffffff01")).sortOrder, -1);
   });
 
-  test("unknown fields of every wire type, groups too, are passed over", () => {
+  test("unknown fields of every wire type, including groups, are skipped", () => {
     const unknown =
       "a006 01  a106 0102030405060708  a206 02 ffff  a306 a006 05 ab06 0801 ac06 a406  a506 01020304";
     assert.deepEqual(decode(HashRequest, fromHex(unknown)), {});
@@ -96,20 +94,20 @@ describe("other encodings of the same message", () => {
   });
 });
 
-describe("integers of 64 bits", () => {
-  test("what a request gives to be compared is moved to the nearest safe integer", () => {
+describe("64-bit integers", () => {
+  test("a revision in a request is clamped to the safe integer range", () => {
     assert.equal(decode(CompactionRequest, fromHex("08 ffffffffffffffff7f")).revision, 2 ** 53 - 1);
     assert.equal(decode(CompactionRequest, fromHex("08 80808080808080808001")).revision, -(2 ** 53 - 1));
     assert.equal(decode(CompactionRequest, fromHex("08 ffffffffffffff0f")).revision, 2 ** 53 - 1);
   });
 
-  test("what a server counted must be a safe integer", () => {
+  test("a revision or term in a response must be a safe integer", () => {
     assert.equal(decode(ResponseHeader, fromHex("18 ffffffffffffff0f")).revision, 2 ** 53 - 1);
     refuses(ResponseHeader, "18 8080808080808010", "unsafe-integer", 1);
     refuses(ResponseHeader, "20 ffffffffffffffffff01", "unsafe-integer", 1);
   });
 
-  test("what somebody chose keeps all its bits", () => {
+  test("cluster and lease IDs keep all 64 bits", () => {
     assert.equal(decode(ResponseHeader, fromHex("08 ffffffffffffffffff01")).clusterId, 2n ** 64n - 1n);
     assert.equal(decode(KeyValue, fromHex("30 80808080808080808001")).lease, -(2n ** 63n));
   });
@@ -126,8 +124,8 @@ describe("integers of 64 bits", () => {
   });
 });
 
-describe("bytes that are no message", () => {
-  test("values beyond the end", () => {
+describe("malformed input", () => {
+  test("truncated values are rejected", () => {
     refuses(PutRequest, "0a", "truncated", 1);
     refuses(PutRequest, "0a 05 61", "truncated", 2);
     refuses(PutRequest, "0a ffffffff0f 61", "truncated", 6);
@@ -137,12 +135,12 @@ describe("bytes that are no message", () => {
     refuses(HashRequest, "0b", "truncated", 1);
   });
 
-  test("an inner message cannot take bytes of the outer one", () => {
+  test("a nested message cannot read past its own length", () => {
     refuses(RangeResponse, "0a 02 0a05 0102030405", "truncated", 4);
     refuses(RangeResponse, "0a 02 18ff 01", "truncated", 3);
   });
 
-  test("varints and tags that cannot be", () => {
+  test("invalid varints and tags are rejected", () => {
     refuses(CompactionRequest, "08 ffffffffffffffffff02", "varint", 1);
     refuses(CompactionRequest, "08 ffffffffffffffffffff01", "varint", 1);
     refuses(CompactionRequest, "00 00", "tag", 1);
@@ -152,12 +150,12 @@ describe("bytes that are no message", () => {
     refuses(HashRequest, "0b 14", "tag", 2);
   });
 
-  test("strings that are not UTF-8", () => {
+  test("strings that are not UTF-8 are rejected", () => {
     refuses(AuthRoleAddRequest, "0a 01 ff", "utf8", 1);
     refuses(AuthRoleAddRequest, "0a 03 eda080", "utf8", 1);
   });
 
-  test("messages and groups nested without end", () => {
+  test("messages and groups that are nested too deeply are rejected", () => {
     let message = TxnRequest.create();
     for (let depth = 0; depth < 50; depth++) {
       message = TxnRequest.create({
@@ -170,7 +168,7 @@ describe("bytes that are no message", () => {
     assert.throws(() => decode(HashRequest, new Uint8Array(100_000).fill(0x0b)), { code: "depth" });
   });
 
-  test("more elements than wanted", () => {
+  test("more elements than the limit are rejected", () => {
     const bytes = fromHex("0a00 1200 1200 1a00");
     assert.equal(decode(TxnRequest, bytes, { depthMax: 9, elementsMax: 4 }).success.length, 2);
     assert.throws(() => decode(TxnRequest, bytes, { depthMax: 9, elementsMax: 3 }), { code: "elements" });
@@ -182,7 +180,7 @@ describe("bytes that are no message", () => {
     );
   });
 
-  test("whatever the bytes, the answer is a message or a DecodeError", () => {
+  test("arbitrary bytes yield a message or a DecodeError", () => {
     const type = fc.constantFrom(...messageTypes);
     fc.assert(
       fc.property(type, fc.uint8Array({ maxLength: 64 }), (type, bytes) => {
@@ -192,7 +190,7 @@ describe("bytes that are no message", () => {
     );
   });
 
-  test("damaged messages are read or refused, and what is read can be written again", () => {
+  test("a corrupted message is either rejected, or decoded and can be re-encoded", () => {
     const damaged = fc.constantFrom(...messageTypes).chain((type) =>
       fc.record({
         type: fc.constant(type),
@@ -225,7 +223,7 @@ test("decoded byte strings are plain views of the input", () => {
   assert.deepEqual(key, fromText("goo"));
 });
 
-test("a message is written before any place of a greater room", () => {
+test("write() encodes backwards from an offset, and leaves the rest of the buffer untouched", () => {
   const message = PutRequest.create({ key: fromText("foo"), lease: -5n });
   const bytes = encode(PutRequest, message);
   const room = new Uint8Array(64);

@@ -1,6 +1,4 @@
-/**
- * What is committed under src/gen is what the definitions say.
- */
+/** The committed files in src/gen match the protobuf definitions. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +7,7 @@ import { parseProto } from "../scripts/proto-parser.ts";
 import { linkFiles } from "../scripts/schema.ts";
 import * as api from "../src/index.ts";
 
-test("src/gen is what would be generated", () => {
+test("src/gen is up to date", () => {
   assert.deepEqual(findStaleFiles(generateFiles()), [], "stale; remedy: npm run generate");
 });
 
@@ -28,7 +26,7 @@ function link(body: string): () => void {
   return () => void linkFiles([parseProto("x.proto", `syntax = "proto3";\npackage x;\n${body}`)]);
 }
 
-test("definitions that would generate nonsense are refused with their place", () => {
+test("invalid definitions are rejected with their location", () => {
   assert.throws(link("message A { map<string, string> a = 1; }"), /x\.proto:3: "<" is no name/);
   assert.throws(link("message A { option deprecated = true; }"), /x\.proto:3/);
   assert.throws(link("message A { B b = 1; }"), /x\.A\.b: there is no type B/);

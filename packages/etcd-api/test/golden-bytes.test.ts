@@ -1,7 +1,6 @@
 /**
- * Bytes worked out by hand from the field numbers and types, so that the codec is not its own witness.
- *
- * A tag is `number × 8 + wire type`; type 0 is a varint, type 2 something with its length before it.
+ * Expected bytes derived from the field numbers and types, independently of the codec. A tag is `number × 8 + wire
+ * type`; type 0 is a varint, and type 2 is length-delimited.
  */
 
 import assert from "node:assert/strict";

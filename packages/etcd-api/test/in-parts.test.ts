@@ -22,7 +22,7 @@ import {
 } from "../src/index.ts";
 import { arbitraryMessage } from "./arbitrary-message.ts";
 
-/** Does work to its end; says how often it was interrupted. */
+/** Runs incremental work to completion, and counts how often it yields. */
 function finish<Result>(steps: Generator<void, Result, void>): { result: Result; yields: number } {
   for (let yields = 0; ; yields++) {
     const step = steps.next();
@@ -37,7 +37,7 @@ function encodeInParts<T extends object>(type: MessageType<T>, message: T): Uint
   return target;
 }
 
-test("messages of all types come out in parts as they do in one go", () => {
+test("incremental and one-shot processing agree for every message type", () => {
   for (const type of messageTypes.values()) {
     fc.assert(
       fc.property(arbitraryMessage(type), (message) => {
@@ -51,7 +51,7 @@ test("messages of all types come out in parts as they do in one go", () => {
   }
 });
 
-test("very long lists are interrupted, also those inside of other messages", () => {
+test("processing of very long lists yields, including nested lists", () => {
   const kvs = Array.from({ length: 10_000 }, (_, at) => KeyValue.create({ key: Uint8Array.of(at, at >> 8) }));
   const range = RangeResponse.create({ kvs, count: 10_000 });
   const inner = ResponseOp.create({ response: { case: "responseRange", value: range } });

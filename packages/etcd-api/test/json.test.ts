@@ -1,6 +1,4 @@
-/**
- * The gateway's JSON, as etcd writes and takes it.
- */
+/** The gateway's JSON, as etcd encodes and decodes it. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -47,7 +45,7 @@ const header = ResponseHeader.create({
 const headerText =
   '"header":{"cluster_id":"14841639068965178418","member_id":"10276657743932975437","revision":"2","raft_term":"3"}';
 
-describe("out", () => {
+describe("JSON encoding", () => {
   test("64-bit integers are strings, bytes base64, zeros left out, names as in the definitions", () => {
     const kv = KeyValue.create({
       key: fromText("foo"),
@@ -81,7 +79,7 @@ describe("out", () => {
     assert.equal(toJsonText(LeaseTimeToLiveResponse, ttl), '{"ID":"7","TTL":"-1","grantedTTL":"60"}');
   });
 
-  test("enums by name; one without a name as its number", () => {
+  test("enums are written by name, and unknown values as numbers", () => {
     const alarms = AlarmResponse.create({
       alarms: [
         { memberID: 0n, alarm: 1 },
@@ -91,19 +89,19 @@ describe("out", () => {
     assert.equal(toJsonText(AlarmResponse, alarms), '{"alarms":[{"alarm":"NOSPACE"},{"alarm":77}]}');
   });
 
-  test("a member of a oneof appears even if it is zero, and its group does not", () => {
+  test("a oneof member is written even if it is zero, without the oneof's name", () => {
     const compare = Compare.create({ key: fromText("k"), targetUnion: { case: "createRevision", value: 0 } });
     assert.equal(toJsonText(Compare, compare), '{"key":"aw==","create_revision":"0"}');
   });
 
-  test("a message that is there and empty is an empty object", () => {
+  test("an empty nested message is an empty object", () => {
     const response = WatchResponse.create({ header: ResponseHeader.create(), created: true });
     assert.equal(toJsonText(WatchResponse, response), '{"header":{},"created":true}');
   });
 });
 
-describe("in", () => {
-  test("what clients send", () => {
+describe("JSON decoding", () => {
+  test("accepts typical client requests", () => {
     assert.deepEqual(
       fromJsonText(RangeRequest, '{"key":"Zm9v","range_end":"Zm9w","limit":"10","serializable":true}'),
       RangeRequest.create({ key: fromText("foo"), rangeEnd: fromText("fop"), limit: 10, serializable: true }),
@@ -127,20 +125,20 @@ describe("in", () => {
     );
   });
 
-  test("no text is a message of zeros, and null is zero", () => {
+  test("treats empty input and null as default values", () => {
     assert.deepEqual(fromJsonText(RangeRequest, " \n"), RangeRequest.create());
     assert.deepEqual(fromJsonText(RangeRequest, '{"key":null,"limit":null}'), RangeRequest.create());
     assert.deepEqual(fromJsonText(WatchRequest, '{"create_request":null}'), WatchRequest.create());
   });
 
-  test("either name of a field, but not both", () => {
+  test("accepts either name of a field, but not both", () => {
     assert.equal(fromJson(LeaseGrantRequest, { TTL: 5, ID: "6" }).id, 6n);
     assert.equal(fromJson(PutRequest, { prevKv: true }).prevKv, true);
     refuses(PutRequest, '{"prevKv":true,"prev_kv":true}', "prev_kv");
     refuses(WatchRequest, '{"create_request":{},"cancel_request":{}}', "cancel_request");
   });
 
-  test("integers as numbers or strings, with all their bits", () => {
+  test("accepts integers as numbers or strings, without losing precision", () => {
     assert.equal(fromJsonText(LeaseGrantRequest, '{"ID":7587862094873690123}').id, 7587862094873690123n);
     assert.equal(fromJsonText(LeaseGrantRequest, '{"ID":"-9223372036854775808"}').id, -(2n ** 63n));
     assert.equal(fromJsonText(LeaseGrantRequest, '{"TTL":1e3}').ttl, 1000);
@@ -157,7 +155,7 @@ describe("in", () => {
     refuses(HashKVResponse, '{"hash":4294967296}', "hash");
   });
 
-  test("integers in every spelling of a whole number", () => {
+  test("accepts every notation of a whole number", () => {
     for (const text of [
       "10",
       "1e1",
@@ -196,7 +194,7 @@ describe("in", () => {
     }
   });
 
-  test("enums by name or number", () => {
+  test("accepts enums by name or number", () => {
     assert.equal(fromJson(RangeRequest, { sort_order: "DESCEND" }).sortOrder, SortOrder.DESCEND);
     assert.equal(fromJson(RangeRequest, { sortOrder: 1 }).sortOrder, SortOrder.ASCEND);
     assert.equal(fromJson(RangeRequest, { sortOrder: 9 }).sortOrder, 9);
@@ -204,7 +202,7 @@ describe("in", () => {
     refuses(RangeRequest, '{"sort_order":"toString"}', "sort_order");
   });
 
-  test("bytes in either base64, with or without padding", () => {
+  test("accepts standard and URL-safe base64, with or without padding", () => {
     for (const text of ["+/8=", "-_8=", "-_8", "+/8"]) {
       assert.deepEqual(fromJson(PutRequest, { key: text }).key, Uint8Array.of(0xfb, 0xff));
     }
@@ -225,7 +223,7 @@ describe("in", () => {
       refuses(PutRequest, JSON.stringify({ key: many + text }), "key");
   });
 
-  test("what does not fit is refused with its place", () => {
+  test("rejects an invalid value with its location", () => {
     refuses(
       TxnRequest,
       '{"success":[{"request_put":{"key":"Zm9v"}},{"request_put":{"lease":[]}}]}',
@@ -241,20 +239,20 @@ describe("in", () => {
     refuses(RangeRequest, "7", "");
   });
 
-  test("no depth of nesting does harm", () => {
+  test("survives arbitrarily deep nesting", () => {
     const txn = '{"success":[{"request_txn":'.repeat(200) + "{}" + "}]}".repeat(200);
     assert.throws(() => fromJsonText(TxnRequest, txn), /nested too deep/);
     assert.throws(() => parseJson("[".repeat(200_000)), JsonError);
     assert.throws(() => fromJsonText(TxnRequest, `${"[".repeat(200_000)}${"]".repeat(200_000)}`), JsonError);
   });
 
-  test("names of object properties are no fields", () => {
+  test("does not mistake Object.prototype properties for fields", () => {
     const text = '{"__proto__":{"key":"Zm9v"},"constructor":1,"hasOwnProperty":2}';
     assert.deepEqual(fromJsonText(PutRequest, text), PutRequest.create());
   });
 });
 
-test("every message comes back as it went", () => {
+test("every message round-trips through JSON", () => {
   fc.assert(
     fc.property(
       fc

@@ -24,7 +24,7 @@ function surrounded(text: string): readonly string[] {
   ];
 }
 
-test("long text says in parts what it says in one go", () => {
+test("incremental and one-shot parsing of long JSON agree", () => {
   fc.assert(
     fc.property(fc.json(), (value) => {
       for (const text of surrounded(value)) assert.deepEqual(readInParts(text).json, parseJson(text));
@@ -33,7 +33,7 @@ test("long text says in parts what it says in one go", () => {
   );
 });
 
-test("a long string is read in many parts, wherever its escapes lie and whatever has it for a name", () => {
+test("a long string or key is parsed incrementally, wherever its escapes are", () => {
   const escapes = ["\\\\", '\\"', "\\n", "\\u00e9", "\\ud83d\\ude00", "é", "x"];
   const part = fc.array(fc.constantFrom(...escapes), { minLength: 1, maxLength: 12 });
   const property = fc.property(part, fc.nat(12), (some, shift) => {
@@ -56,7 +56,7 @@ test("numbers of more than 53 bits stay exact", () => {
     assert.deepEqual(readInParts(text).json, parseJson(text));
 });
 
-test("what is no JSON in one go is none in parts", () => {
+test("incremental parsing rejects the same invalid JSON as one-shot parsing", () => {
   const wrong = [
     "",
     ",",
@@ -88,7 +88,7 @@ test("what is no JSON in one go is none in parts", () => {
   }
 });
 
-test("text with very many values is read in many parts, however deep they lie", () => {
+test("JSON with very many values is parsed incrementally at any depth", () => {
   const values = `[${Array.from({ length: 100_000 }, (_, at) => `{"key":"k${at}"}`).join()}]`;
   for (const text of [values, `{"success":[{"request":${values}}]}`]) {
     const read = readInParts(text);
@@ -97,7 +97,7 @@ test("text with very many values is read in many parts, however deep they lie", 
   }
 });
 
-test("lists within lists without end are read like any others", () => {
+test("very deeply nested arrays are parsed like any others", () => {
   const text = `${"[".repeat(50_000)}${"]".repeat(50_000)}`;
   let inner = readInParts(text).json as unknown[];
   for (let depth = 1; depth < 50_000; depth++) inner = inner[0] as unknown[];

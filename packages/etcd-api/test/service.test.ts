@@ -13,7 +13,7 @@ import {
   watchService,
 } from "../src/index.ts";
 
-test("a method knows its path, its types, its streams and its gateway paths", () => {
+test("a method descriptor has its path, types, streaming mode and gateway paths", () => {
   const { range } = kvService.methods;
   assert.equal(range.path, "/etcdserverpb.KV/Range");
   assert.equal(range.request, RangeRequest);
@@ -24,7 +24,7 @@ test("a method knows its path, its types, its streams and its gateway paths", ()
   assert.ok(!snapshot.clientStreams && snapshot.serverStreams);
 });
 
-test("no path is there twice, and every message of a service is listed", () => {
+test("paths are unique, and every message of a service is listed", () => {
   const methods = services.flatMap((service) =>
     Object.values(service.methods).map((method) => ({ service: service.name, method })),
   );

@@ -1,6 +1,4 @@
-/**
- * Sizes and bytes of numbers, against varints worked out with bigints, digit by digit.
- */
+/** Encoded sizes and bytes of numbers, compared with a simple bigint implementation of varints. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -39,7 +37,7 @@ function written(size: number, write: (room: Uint8Array, end: number) => number)
 /** Both sides of every power of two that a varint's length may change at, and of every other. */
 const edges = Array.from({ length: 64 }, (_, bit) => [2n ** BigInt(bit) - 1n, 2n ** BigInt(bit)]).flat();
 
-test("64 bits, at the edges and anywhere", () => {
+test("boundary and random 64-bit integers are encoded as the expected varints", () => {
   const check = (value: bigint): void => {
     const bytes = varint(value);
     const isSigned = BigInt.asIntN(64, value) === value;
@@ -56,7 +54,7 @@ test("64 bits, at the edges and anywhere", () => {
   fc.assert(fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 64n - 1n }), check), { seed: 20_260_805 });
 });
 
-test("safe integers, at the edges and anywhere", () => {
+test("boundary and random safe integers are encoded as the expected varints", () => {
   const check = (value: number): void => {
     const bytes = varint(BigInt(value));
     assert.equal(int64NumberSize(value), bytes.length);
@@ -81,7 +79,7 @@ test("safe integers, at the edges and anywhere", () => {
   fc.assert(fc.property(fc.maxSafeInteger(), check), { seed: 20_260_806 });
 });
 
-test("strings are as long as their UTF-8", () => {
+test("a string's encoded size is its UTF-8 length", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
       const bytes = new TextEncoder().encode(text);

@@ -19,7 +19,7 @@ const read = (key: string, value: number, calledAt: number) =>
     returnedAt: calledAt + 1,
   }) as const;
 
-test("a stale read is a violation with a page; keys are judged apart", () => {
+test("a stale read is a violation with an HTML report, and keys are checked independently", () => {
   const { verdict, page } = judgeHistory("run", [write("a", 1, 0), write("a", 2, 2), read("a", 1, 4)]);
   assert.match(verdict.kind === "violation" ? verdict.text : "", /^no linearization explains read → 1 of a$/);
   assert.match(page ?? "", /culprit/);

@@ -5,7 +5,7 @@ import { makeNodeStoreHost } from "@quorate/store-member/node";
 import { LiveApplication } from "../src/soak/live-application.ts";
 import { PortPool } from "../src/soak/port-pool.ts";
 
-test("what arrives after a pause does not overtake what arrived during it", async (context) => {
+test("data that arrives after a pause does not overtake data from during the pause", async (context) => {
   const ports = await PortPool.open();
   context.after(() => ports.close());
   const application = new LiveApplication("app", "", { host: makeNodeStoreHost(), ports, tls: {} });

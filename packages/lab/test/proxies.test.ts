@@ -30,7 +30,7 @@ async function linked(t: TestContext) {
   return { proxies, dialer, acceptor };
 }
 
-test("a way that is cut holds all back until it is mended, and the other direction goes on", async (t) => {
+test("a one-way partition buffers data until it heals, and the other direction keeps working", async (t) => {
   const { proxies, dialer, acceptor } = await linked(t);
   const mend = proxies.afflict([[1, 0]], { ...nothing, isCut: true });
   const { bytesRead } = acceptor;
@@ -44,7 +44,7 @@ test("a way that is cut holds all back until it is mended, and the other directi
   assert.equal(String(await buffer(acceptor)), "held");
 });
 
-test("over a slow, lossy and narrow way a stream arrives whole and in order", async (t) => {
+test("a stream arrives complete and in order over a slow, lossy, low-bandwidth link", async (t) => {
   const { proxies, dialer, acceptor } = await linked(t);
   const bad = {
     delayUs: 2000,

@@ -18,19 +18,15 @@ function timerOf(localPort: number, remotePort: number): string | undefined {
 
 const options = { timeout: 10_000, skip: process.platform !== "linux" };
 
-test(
-  "a request that waits long probes whether the member's machine is still there",
-  options,
-  async (context) => {
-    const server = createServer(({ socket }, response) => {
-      // The headers also acknowledge the request, which ends the client's retransmission timer.
-      response.flushHeaders();
-      setImmediate(() => response.end(timerOf(socket.remotePort ?? 0, socket.localPort ?? 0)));
-    });
-    context.after(() => server.close());
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const { body } = await requestMember({}, endpoint, { endpoint, path: "/", timeoutMs: 600_000 });
-    assert.equal(Buffer.from(body).toString(), "02");
-  },
-);
+test("a long-running request has TCP keepalive enabled", options, async (context) => {
+  const server = createServer(({ socket }, response) => {
+    // The headers also acknowledge the request, which ends the client's retransmission timer.
+    response.flushHeaders();
+    setImmediate(() => response.end(timerOf(socket.remotePort ?? 0, socket.localPort ?? 0)));
+  });
+  context.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const { body } = await requestMember({}, endpoint, { endpoint, path: "/", timeoutMs: 600_000 });
+  assert.equal(Buffer.from(body).toString(), "02");
+});

@@ -52,7 +52,7 @@ test("a metric regresses if it is worse both by percentage and by an absolute mi
   assert.deepEqual(worse({ writesPerSecond: 5000, p99Ms: 1, cpuMsPerThousand: 1 }), []);
 });
 
-test("checksums differ for good only between members that have re-encrypted equally far", () => {
+test("a checksum mismatch is final only between members with equal re-encryption progress", () => {
   const sums = (...counts: readonly (number | null)[]): readonly string[] => {
     const readings = counts.map((reencryptions, at) => ({
       id: "",

@@ -1,6 +1,4 @@
-/**
- * What a repair does about instances that are dead, protected or somebody else, and what it leaves alone.
- */
+/** The repair plan for instances that are dead, protected, or whose address another instance uses. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -56,7 +54,7 @@ function planned(...visits: readonly ProbedInstance[]): readonly [string, number
 
 const alive = visit("alive", instance("alive"));
 
-test("an instance goes only if somebody else finds it dead, too", () => {
+test("repair removes an unreachable instance only if other evidence confirms that it is dead", () => {
   const critical = { health: "critical" };
   const cases: readonly (readonly [ProbedInstance, string, number])[] = [
     [visit("silent", instance("x", critical)), "- x", 0],
@@ -72,12 +70,12 @@ test("an instance goes only if somebody else finds it dead, too", () => {
     assert.deepEqual(planned(alive, dead), [steps, left], `case ${at + 1}`);
 });
 
-test("nothing is done if nothing answers this machine", () => {
+test("repair does nothing if no instance is reachable from this machine", () => {
   const dead = ["x", "y"].map((id) => visit("silent", instance(id, { health: "critical" })));
   assert.deepEqual(planned(...dead), ["", 1]);
 });
 
-test("a protection ends if it protects nobody", () => {
+test("repair releases a protection if all protected instances are dead", () => {
   const held = { protection: "2 of 3 fell silent" };
   const [x, y] = [instance("x", held), instance("y", held)];
   assert.deepEqual(planned(alive, visit("silent", x), visit("silent", y)), ["release", 0]);
@@ -85,14 +83,14 @@ test("a protection ends if it protects nobody", () => {
   assert.deepEqual(planned(alive, visit("silent", x), visit("alive", y)), ["", 1]);
 });
 
-test("one whose address somebody else has goes, unless it reports", () => {
+test("repair removes an instance whose address another one uses, unless it has a TTL check", () => {
   const other = '{"service":"web","id":"alive"}';
   assert.deepEqual(planned(alive, visit("alive", instance("x"), other)), ["- x", 0]);
   assert.deepEqual(planned(alive, visit("alive", instance("x", {}, ["ttl"]), other)), ["", 1]);
   assert.deepEqual(planned(alive, visit("alive", instance("x"), '{"service":"web","id":"x"}')), ["", 0]);
 });
 
-test("instances are asked at their own addresses only", () => {
+test("instances are probed only at their own addresses", () => {
   const asked = (target: string, kind = "http"): string => {
     const visited = instance("x");
     const checks = [RegistryCheck.create({ id: kind, kind, target })];

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { standardErrorLog } from "../src/join/standard-error-log.ts";
 
-test("writes each warning once, with the fields that explain it", { timeout: 10_000 }, (context) => {
+test("join()'s default logger writes each warning once, with its fields", { timeout: 10_000 }, (context) => {
   const write = context.mock.method(process.stderr, "write", () => true);
   const log = standardErrorLog();
   log.write("info", "the leader is a", { event: "leader-changed", peer: "a" });

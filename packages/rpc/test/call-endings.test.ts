@@ -39,8 +39,8 @@ function witness() {
   return { seen, begun, duplex };
 }
 
-describe("the end of a call before its time", () => {
-  test("a client that resets the stream aborts the signal, and the requests throw", async () => {
+describe("early termination of a call", () => {
+  test("a stream reset aborts the handler's signal, and its request iterator throws", async () => {
     const { seen, begun, duplex } = witness();
     const raw = (await serve({ watch: duplex })).raw();
     raw.write(frame(FrameType.headers, Flag.endHeaders, 1, callHeaders(watch.path)));
@@ -51,7 +51,7 @@ describe("the end of a call before its time", () => {
     assert.match(String(thrown), /context canceled/);
   });
 
-  test("a reset reaches a unary handler by its signal, also one that is asked for afterwards", async () => {
+  test("a reset aborts a unary handler's signal, even if the signal is first read afterwards", async () => {
     const { promise: begun, resolve: begin } = Promise.withResolvers<CallContext>();
     const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     const fixture = await serve(
@@ -93,7 +93,7 @@ describe("the end of a call before its time", () => {
     assert.match(String((await seen).reason), /deadline exceeded/);
   });
 
-  test("a handler knows how long its client waits", async () => {
+  test("a handler can read its client's timeout", async () => {
     const waits: (number | null)[] = [];
     const { client } = await serve({
       range: (_request, { timeoutMs }) => {
@@ -106,7 +106,7 @@ describe("the end of a call before its time", () => {
     assert.deepEqual(waits, [5000, null]);
   });
 
-  test("stopping ends streams as unavailable, lets unary calls finish, and takes no new ones", async () => {
+  test("shutdown ends streams as unavailable, lets unary calls finish, and accepts no new ones", async () => {
     const { promise: released, resolve: release } = Promise.withResolvers<void>();
     const { promise: entered, resolve: enter } = Promise.withResolvers<void>();
     const { client, front } = await serve({
@@ -133,8 +133,8 @@ describe("the end of a call before its time", () => {
 
 function nothing(): void {}
 
-describe("who does not keep up", () => {
-  test("a sink tells when its client does not read, and goes on when it does", async () => {
+describe("backpressure", () => {
+  test("a sink signals backpressure while its client does not read, and then resumes", async () => {
     const blob = new Uint8Array(100_000);
     let written = 0;
     const { promise: isFull, resolve: fill } = Promise.withResolvers<number>();
@@ -162,7 +162,7 @@ describe("who does not keep up", () => {
     assert.equal(ending.messages.length, 100);
   });
 
-  test("a client that does not read and goes away lets its handler go", async () => {
+  test("a blocked handler is released when its client disconnects", async () => {
     const { promise: left, resolve: leave } = Promise.withResolvers<void>();
     const { promise: isFull, resolve: fill } = Promise.withResolvers<void>();
     const { client } = await serve({
@@ -183,7 +183,7 @@ describe("who does not keep up", () => {
     await left;
   });
 
-  test("requests that are not pulled hold the client back", async () => {
+  test("unread requests apply backpressure to the client", async () => {
     const { promise: pull, resolve: startPulling } = Promise.withResolvers<void>();
     let pulled = 0;
     const { client, front } = await serve(

@@ -25,7 +25,7 @@ const { snapshot } = maintenanceService.methods;
 const { watch } = watchService.methods;
 
 describe("unary calls", () => {
-  test("are answered, with headers, message and trailers", async () => {
+  test("get a response with headers, message and trailers", async () => {
     const { client } = await serve();
     const ending = await client.call(range, { limit: 42 });
     assert.equal(ending.code, 0);
@@ -34,7 +34,7 @@ describe("unary calls", () => {
     assert.equal(answerOf(range, ending).count, 42);
   });
 
-  test("many at a time keep their answers apart", async () => {
+  test("each get their own response when they run concurrently", async () => {
     const { client } = await serve({
       range: async (request) => {
         const { limit } = request as RangeRequest;
@@ -50,7 +50,7 @@ describe("unary calls", () => {
     }
   });
 
-  test("run before the client half-closes, and free the client then", async () => {
+  test("complete without waiting for the client to half-close", async () => {
     const { client } = await serve();
     const call = client.open(range.path);
     call.send(range, { limit: 3 });
@@ -60,7 +60,7 @@ describe("unary calls", () => {
     assert.equal(ending.resetCode, 0);
   });
 
-  test("a request may come in any pieces", async () => {
+  test("accept a request however it is fragmented", async () => {
     const { client, front } = await serve();
     const frame = frameOf(encode(RangeRequest, RangeRequest.create({ limit: 9, key: new Uint8Array(200) })));
     for (const size of [1, 3, 5, 64, 199]) {
@@ -75,7 +75,7 @@ describe("unary calls", () => {
     assert.equal(front.bufferedRequestBytes, 0);
   });
 
-  test("large requests and responses pass", async () => {
+  test("support large requests and responses", async () => {
     const { client } = await serve({
       put: (request) => PutResponse.create({ prevKv: { ...kv, value: (request as PutRequest).value } }),
     });
@@ -85,13 +85,13 @@ describe("unary calls", () => {
     assert.deepEqual(Buffer.from(response.prevKv?.value ?? []), Buffer.from(value));
   });
 
-  test("the content type's subtype comes back", async () => {
+  test("echo the content type's subtype", async () => {
     const { client } = await serve();
     const ending = await client.call(range, {}, { "content-type": "application/grpc+proto" });
     assert.equal(ending.headers["content-type"], "application/grpc+proto");
   });
 
-  test("compressed requests are taken", async () => {
+  test("accept compressed requests", async () => {
     const { client } = await serve();
     const bytes = gzipSync(encode(RangeRequest, RangeRequest.create({ limit: 77 })));
     const ending = await client.send(range.path, frameOf(bytes, 1), { "grpc-encoding": "gzip" });
@@ -108,8 +108,8 @@ const kv = {
   lease: 0n,
 };
 
-describe("refusals", () => {
-  test("in the words that clients know", async () => {
+describe("rejected calls", () => {
+  test("get the standard gRPC error messages", async () => {
     const { client, front } = await serve({}, { limits: { messageBytesMax: 1000 } });
     const empty = frameOf(new Uint8Array(0));
     const cases: readonly [string, Uint8Array, Record<string, string>, string][] = [
@@ -154,13 +154,13 @@ describe("refusals", () => {
     assert.equal((await client.call(range, {})).code, 0);
   });
 
-  test("tell which compressions are known", async () => {
+  test("list the supported compression algorithms", async () => {
     const { client } = await serve();
     const ending = await client.send(range.path, frameOf(new Uint8Array(0)), { "grpc-encoding": "br" });
     assert.equal(ending.headers["grpc-accept-encoding"], "identity,deflate,gzip");
   });
 
-  test("handlers' errors are their status; texts survive the way", async () => {
+  test("a handler's error becomes the status, with its message intact", async () => {
     const { client, events } = await serve({
       range: () => {
         throw new RpcError(RpcCode.outOfRange, "etcdserver: mvcc: 100 % – ünï\ncode");
@@ -177,7 +177,7 @@ describe("refusals", () => {
     );
   });
 
-  test("errors of the layers below are looked up", async () => {
+  test("other errors are mapped by toRpcError", async () => {
     class Lost extends Error {}
     const { client } = await serve(
       { range: () => Promise.reject(new Lost()) },
@@ -190,7 +190,7 @@ describe("refusals", () => {
     assert.equal(`${ending.code} ${ending.message}`, "14 no leader");
   });
 
-  test("the gatekeeper sees every request first, of streams as well", async () => {
+  test("the admission check sees every request first, including those of streams", async () => {
     const seen: string[] = [];
     const { client } = await serve(
       {},
@@ -219,7 +219,7 @@ describe("refusals", () => {
     ]);
   });
 
-  test("until a front is open, calls wait", async () => {
+  test("calls wait until the listener is opened", async () => {
     const { client, front, events } = await serve(
       {},
       { refusal: new RpcError(RpcCode.unavailable, "starting") },
@@ -247,14 +247,14 @@ describe("refusals", () => {
 });
 
 describe("streams", () => {
-  test("from the server", async () => {
+  test("a server stream delivers its messages", async () => {
     const { client } = await serve();
     const ending = await client.call(snapshot, {});
     assert.equal(ending.code, 0);
     assert.equal(ending.messages.length, 10);
   });
 
-  test("an error after messages comes behind them", async () => {
+  test("an error is delivered after the messages that precede it", async () => {
     const { client } = await serve({
       snapshot: async (_request, _context, sink) => {
         sink.write(SnapshotResponse.create({ remainingBytes: 1 }));
@@ -266,7 +266,7 @@ describe("streams", () => {
     assert.equal(`${ending.code} ${ending.message}`, "15 torn");
   });
 
-  test("both ways, message by message, until the client half-closes", async () => {
+  test("a bidirectional stream exchanges messages until the client half-closes", async () => {
     const { client } = await serve();
     const call = client.open(leaseKeepAlive.path);
     for (let id = 1n; id <= 20n; id++) {
@@ -279,7 +279,7 @@ describe("streams", () => {
     assert.equal(ending.messages.length, 20);
   });
 
-  test("several messages in one piece come one by one", async () => {
+  test("several messages in one chunk are delivered separately", async () => {
     const { client } = await serve();
     const call = client.open(leaseKeepAlive.path);
     const frames = Array.from({ length: 50 }, (_, at) =>
@@ -289,7 +289,7 @@ describe("streams", () => {
     assert.equal((await call.ended).messages.length, 50);
   });
 
-  test("a handler that returns ends the call, whatever the client still wants", async () => {
+  test("the call ends when its handler returns, even if the client has not finished", async () => {
     const { client } = await serve({
       watch: async (_requests, _context, sink) => void sink.write(WatchResponse.create()),
     });
@@ -301,7 +301,7 @@ describe("streams", () => {
 });
 
 describe("metadata", () => {
-  test("the first value counts, and the peer is named", async () => {
+  test("a handler gets the first value of a repeated key, and the peer's address", async () => {
     const seen: unknown[] = [];
     const { client } = await serve({
       range: (_request, context) => {

@@ -38,7 +38,7 @@ function open(fixture: Fixture): RawConnection {
 }
 
 describe("hostile bytes", () => {
-  test("a preface that goes wrong is answered as bad HTTP/1.1, and closed", async () => {
+  test("an invalid preface gets HTTP/1.1 400, and the connection is closed", async () => {
     const fixture = await serve();
     for (const bytes of ["PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n", "\0\0\0\0", "GARBAGE\r\n\r\n"]) {
       const raw = open(fixture);
@@ -49,7 +49,7 @@ describe("hostile bytes", () => {
     await isAlive(fixture);
   });
 
-  test("broken frames close their connection and nothing else", async () => {
+  test("malformed frames close only their own connection", async () => {
     const fixture = await serve();
     const broken: Readonly<Record<string, Buffer>> = {
       "a frame of 16 MiB": frame(FrameType.data, 0, 1, nothing, 0xffffff),
@@ -79,7 +79,7 @@ describe("hostile bytes", () => {
     await isAlive(fixture);
   });
 
-  test("whatever follows the preface, others are served", async () => {
+  test("arbitrary bytes after the preface do not affect other clients", async () => {
     const fixture = await serve();
     const pieces = fc.oneof(
       fc.uint8Array({ maxLength: 200 }),
@@ -102,7 +102,7 @@ describe("hostile bytes", () => {
     await until(() => fixture.front.bufferedRequestBytes === 0);
   });
 
-  test("headers above the bound never reach a handler", async () => {
+  test("oversized headers never reach a handler", async () => {
     let calls = 0;
     const fixture = await serve(
       {
@@ -140,7 +140,7 @@ describe("hostile bytes", () => {
     await isAlive(fixture);
   });
 
-  test("an endless body ends at the bound, and what it held is given back", async () => {
+  test("an endless body is rejected at the limit, and its memory is released", async () => {
     const fixture = await serve({}, { limits: { messageBytesMax: 100_000 } });
     const raw = fixture.raw();
     const head = Buffer.from([0, 0, 1, 0x86, 0xa1]);
@@ -154,7 +154,7 @@ describe("hostile bytes", () => {
     assert.equal(fixture.front.bufferedRequestBytes, 0);
   });
 
-  test("many requests that never become whole are refused together", async () => {
+  test("incomplete requests are rejected once they exceed their shared limit", async () => {
     const fixture = await serve({}, { limits: { bufferedRequestBytesMax: 100_000 } });
     const { client, front } = fixture;
     const half = frameOf(new Uint8Array(30_000)).subarray(0, 20_000);
@@ -172,8 +172,8 @@ describe("hostile bytes", () => {
   });
 });
 
-describe("clients that say nothing", () => {
-  test("before their protocol is known are closed", async () => {
+describe("clients that stall", () => {
+  test("before protocol detection are disconnected", async () => {
     const fixture = await serve({}, { limits: { handshakeMs: 30 } });
     const silent: string[] = [];
     for (const bytes of [nothing, preface.subarray(0, 5)]) {
@@ -191,7 +191,7 @@ describe("clients that say nothing", () => {
     );
   });
 
-  test("after the preface are closed", async () => {
+  test("after the preface are disconnected", async () => {
     const fixture = await serve({}, { limits: { handshakeMs: 30 } });
     const raw = open(fixture);
     raw.write(preface);
@@ -199,7 +199,7 @@ describe("clients that say nothing", () => {
     assert.ok(fixture.events.some((event) => "what" in event && /SETTINGS/.test(event.what)));
   });
 
-  test("within the headers of HTTP/1.1 are closed", async () => {
+  test("in the HTTP/1.1 headers are disconnected", async () => {
     const fixture = await serve({}, { limits: { headersMs: 30 } });
     const raw = open(fixture);
     raw.write(Buffer.from("GET /health HTTP/1.1\r\nX-Slow: "));
@@ -207,7 +207,7 @@ describe("clients that say nothing", () => {
     assert.match(raw.received.toString("latin1"), /^HTTP\/1\.1 408 /);
   });
 
-  test("within a request lose their call, and what it held is given back", async () => {
+  test("in the middle of a request lose the call, and its memory is released", async () => {
     const { client, front } = await serve({}, { limits: { requestMs: 30 } });
     const call = client.open(range.path);
     call.stream.write(frameOf(new Uint8Array(100)).subarray(0, 50));
@@ -216,7 +216,7 @@ describe("clients that say nothing", () => {
     assert.equal(front.bufferedRequestBytes, 0);
   });
 
-  test("and close their side at once are let go", async () => {
+  test("and half-close immediately are disconnected", async () => {
     const fixture = await serve();
     const socket = connect(Number(new URL(fixture.url).port), "127.0.0.1");
     socket.end();
@@ -227,7 +227,7 @@ describe("clients that say nothing", () => {
 });
 
 describe("connections", () => {
-  test("above the bound are closed at once, which is told once", async () => {
+  test("above the limit are closed immediately, which is logged once", async () => {
     const fixture = await serve({}, { limits: { connectionsMax: 1 } });
     assert.equal((await fixture.client.call(range, {})).code, 0);
     for (let extra = 0; extra < 3; extra++) await open(fixture).closed;
@@ -235,7 +235,7 @@ describe("connections", () => {
     assert.equal((await fixture.client.call(range, {})).code, 0);
   });
 
-  test("have a bound on their streams, which the client is told", async () => {
+  test("advertise their limit on concurrent streams", async () => {
     const fixture = await serve({}, { limits: { streamsPerConnectionMax: 3 } });
     const { client } = fixture;
     assert.equal((await client.call(range, {})).code, 0);
@@ -248,7 +248,7 @@ describe("connections", () => {
     assert.equal(refused?.payload[3], 7, "REFUSED_STREAM");
   });
 
-  test("on which streams are reset again and again end", async () => {
+  test("are closed after too many stream resets", async () => {
     const fixture = await serve({}, { limits: { streamResetsMax: 50, streamResetsPerSecond: 1 } });
     const rude = fixture.raw();
     for (let at = 0; at < 200; at++) {
@@ -265,7 +265,7 @@ describe("connections", () => {
 describe("pings", () => {
   const ping = frame(FrameType.ping, 0, 0, Buffer.alloc(8));
 
-  test("too many of them end the connection with etcd's words", async () => {
+  test("that are too frequent close the connection with etcd's message", async () => {
     const fixture = await serve();
     const rude = fixture.raw();
     for (let count = 0; count < 6; count++) rude.write(ping);
@@ -276,7 +276,7 @@ describe("pings", () => {
     assert.equal(fixture.events.filter(({ kind }) => kind === "too-many-pings").length, 1);
   });
 
-  test("are counted by time, and forgiven by what the server sends", () => {
+  test("count as strikes by their interval, and data from the server resets the count", () => {
     const guard = new PingGuard(5000, 2);
     assert.deepEqual(
       [0, 5000, 10_000, 15_000].map((nowMs) => guard.isTooMany(nowMs, 1)),
@@ -294,7 +294,7 @@ describe("pings", () => {
     );
   });
 
-  test("that measure the way of one long answer are forgiven, frame by frame", async () => {
+  test("that estimate bandwidth during a long response are tolerated", async () => {
     const value = new Uint8Array(3_000_000);
     const answer = RangeResponse.create({ kvs: [KeyValue.create({ value })] });
     const fixture = await serve({ range: () => answer });
@@ -324,7 +324,7 @@ describe("pings", () => {
     assert.ok(pings > 10, `only ${pings} pings`);
   });
 
-  test("without a call are strikes whatever their distance", () => {
+  test("without an active call count as strikes even when seconds apart", () => {
     const guard = new PingGuard(5000, 2);
     assert.deepEqual(
       [0, 10_000, 20_000, 30_000].map((nowMs) => guard.isTooMany(nowMs, 0)),
@@ -332,13 +332,13 @@ describe("pings", () => {
     );
   });
 
-  test("of the server find clients that are gone", async () => {
+  test("from the server detect dead clients", async () => {
     const fixture = await serve({}, { limits: { keepaliveIntervalMs: 20, keepaliveTimeoutMs: 20 } });
     await fixture.raw().closed;
     assert.ok(fixture.events.some(({ kind }) => kind === "keepalive-failed"));
   });
 
-  test("of the server keep clients that answer", async () => {
+  test("from the server keep responsive clients connected", async () => {
     const { client, events } = await serve(
       {},
       { limits: { keepaliveIntervalMs: 10, keepaliveTimeoutMs: 60_000 } },
@@ -351,7 +351,7 @@ describe("pings", () => {
 });
 
 describe("streams", () => {
-  test("that are flooded while nobody reads stay within their window", async () => {
+  test("that are flooded while the handler does not read stay within their window", async () => {
     const fixture = await serve(
       { keepAlive: () => new Promise(() => undefined) },
       { limits: { streamWindowBytes: 65_535, bufferedRequestBytesMax: 1_000_000 } },

@@ -229,7 +229,7 @@ const permitted: readonly (readonly [string, ...Uint8Array[]])[] = [
   ["CONNECT", headers(1, headerBlock({ ":method": "CONNECT", ":authority": "a" }))],
 ];
 
-describe("errors of a connection", () => {
+describe("an HTTP/2 connection error is raised for", () => {
   for (const [name, code, ...frames] of connectionErrors) {
     test(name, async () => {
       const fixture = Http2Fixture.greeted();
@@ -241,21 +241,21 @@ describe("errors of a connection", () => {
     });
   }
 
-  test("anything before SETTINGS", async () => {
+  test("any frame before SETTINGS", async () => {
     const fixture = new Http2Fixture();
     fixture.write(preface, frame(FrameType.ping, 0, 0, new Uint8Array(8)));
     await fixture.ended;
     assert.deepEqual(fixture.complaints(), [`goaway ${protocol}`]);
   });
 
-  test("another preface", async () => {
+  test("a wrong preface", async () => {
     const fixture = new Http2Fixture();
     fixture.write(Buffer.from("PRI * HTTP/2.0\r\n\r\nSX"));
     await fixture.ended;
     assert.deepEqual(fixture.complaints(), [`goaway ${protocol}`]);
   });
 
-  test("no SETTINGS in time, or no acknowledgement of ours", async () => {
+  test("a timeout of the client's SETTINGS or SETTINGS acknowledgement", async () => {
     for (const bytes of [preface, hello]) {
       const fixture = new Http2Fixture({ handshakeMs: 20 });
       fixture.write(bytes);
@@ -265,7 +265,7 @@ describe("errors of a connection", () => {
   });
 });
 
-describe("errors of a stream", () => {
+describe("an HTTP/2 stream error is raised for", () => {
   for (const [name, code, ...frames] of streamErrors) {
     test(name, async () => {
       const fixture = Http2Fixture.greeted();
@@ -292,7 +292,7 @@ describe("errors of a stream", () => {
     fixture.close();
   });
 
-  test("more streams than there may be", async () => {
+  test("more streams than the limit", async () => {
     const fixture = Http2Fixture.greeted({ streamsPerConnectionMax: 2 });
     fixture.write(headers(1, block), headers(3, block), headers(5, block), data(5, none, true));
     await fixture.sync();
@@ -301,7 +301,7 @@ describe("errors of a stream", () => {
     fixture.close();
   });
 
-  test("what a client sends before it knows of a reset is ignored", async () => {
+  test("no frame that a client sends before it learns of a reset", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(headers(1, requestBlock("/early")));
     await fixture.sync();
@@ -313,7 +313,7 @@ describe("errors of a stream", () => {
   });
 });
 
-describe("malformed requests", () => {
+describe("malformed requests are rejected", () => {
   for (const [name, bytes] of malformed) {
     test(name, async () => {
       const fixture = Http2Fixture.greeted();
@@ -325,7 +325,7 @@ describe("malformed requests", () => {
     });
   }
 
-  test("too large headers are answered with 431, and leave the table as the client knows it", async () => {
+  test("oversized headers get 431, and the HPACK table stays in sync", async () => {
     const fixture = Http2Fixture.greeted({ headerBytesMax: 1000 });
     // An entry, then many references to it: 62 is the youngest of the table.
     const bomb = Buffer.concat([
@@ -344,7 +344,7 @@ describe("malformed requests", () => {
   });
 });
 
-describe("what is permitted", () => {
+describe("the HTTP/2 server accepts", () => {
   for (const [name, ...frames] of permitted) {
     test(name, async () => {
       const fixture = Http2Fixture.greeted();
@@ -356,7 +356,7 @@ describe("what is permitted", () => {
   }
 });
 
-test("a client that pings too often is told so in gRPC's words", async () => {
+test("a client that pings too often gets gRPC's too_many_pings", async () => {
   const fixture = Http2Fixture.greeted();
   fixture.service.isPingRefused = true;
   await fixture.sync();

@@ -27,8 +27,8 @@ const windowOf = (bytes: number): Buffer => frame(FrameType.settings, 0, 0, sett
 const ends = (id: number) => (one: { stream: number; flags: number; type: number }) =>
   one.stream === id && one.type <= 1 && (one.flags & Flag.endStream) !== 0;
 
-describe("what the server sends", () => {
-  test("stays within the stream's window, and goes on when it grows", async () => {
+describe("outbound data", () => {
+  test("stays within the stream's window, and resumes when it grows", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(windowOf(1000), headers(1, requestBlock("/bytes/5000"), true));
     await fixture.sync();
@@ -54,7 +54,7 @@ describe("what the server sends", () => {
     fixture.close();
   });
 
-  test("follows a change of the initial window, below zero too", async () => {
+  test("follows a change of the initial window, even to a negative window", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(windowOf(3000), headers(1, requestBlock("/bytes/9000"), true));
     await fixture.sync();
@@ -70,7 +70,7 @@ describe("what the server sends", () => {
     fixture.close();
   });
 
-  test("by a larger window leaves after that window's acknowledgement", async () => {
+  test("uses a larger initial window only after the SETTINGS acknowledgement", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(windowOf(1000), headers(1, requestBlock("/bytes/9000"), true));
     await fixture.sync();
@@ -84,7 +84,7 @@ describe("what the server sends", () => {
     fixture.close();
   });
 
-  test("is shared by streams in turns while the connection's window is short", async () => {
+  test("is sent round-robin across streams while the connection's window is small", async () => {
     const fixture = Http2Fixture.greeted();
     const ids = [1, 3, 5];
     fixture.write(windowOf(1_000_000), ...ids.map((id) => headers(id, requestBlock("/bytes/200000"), true)));
@@ -108,7 +108,7 @@ describe("what the server sends", () => {
     fixture.close();
   });
 
-  test("a small answer waits its turn behind large ones, but needs no window for its status", async () => {
+  test("waits for a window, but a status-only response does not", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(
       windowOf(0),
@@ -124,7 +124,7 @@ describe("what the server sends", () => {
     fixture.close();
   });
 
-  test("a stream tells its writer when its queue has gone", async () => {
+  test("notifies the stream's writer when its queue has drained", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(windowOf(10), headers(1, requestBlock("/wait"), true));
     await fixture.sync();
@@ -146,7 +146,7 @@ describe("what the server sends", () => {
     fixture.close();
   });
 
-  test("what a stream still had is dropped with it", async () => {
+  test("that is still queued is discarded with its stream", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(
       windowOf(10),
@@ -163,8 +163,8 @@ describe("what the server sends", () => {
   });
 });
 
-describe("what the server receives", () => {
-  test("both windows are given back as bytes are taken", async () => {
+describe("inbound data", () => {
+  test("replenishes the stream and connection windows as it is consumed", async () => {
     const fixture = Http2Fixture.greeted({ streamWindowBytes: 40_000, connectionWindowBytes: 100_000 });
     fixture.write(headers(1, requestBlock("/wait")));
     for (let count = 0; count < 30; count++) {
@@ -182,7 +182,7 @@ describe("what the server receives", () => {
     fixture.close();
   });
 
-  test("a paused stream keeps what comes, in order, and does not hold up others", async () => {
+  test("of a paused stream is buffered in order, and does not block other streams", async () => {
     const fixture = Http2Fixture.greeted({ streamWindowBytes: 65_535, connectionWindowBytes: 65_535 });
     fixture.write(headers(1, requestBlock("/pause")), headers(3, requestBlock("/wait")));
     for (let count = 0; count < 6; count++) fixture.write(data(1, new Uint8Array(10_000).fill(count)));
@@ -206,7 +206,7 @@ describe("what the server receives", () => {
     fixture.close();
   });
 
-  test("a small window holds once the client has acknowledged it, not before", async () => {
+  test("is limited by a smaller window only once the client has acknowledged it", async () => {
     const fixture = new Http2Fixture({ streamWindowBytes: 100 });
     fixture.write(hello, headers(1, requestBlock("/pause")), data(1, new Uint8Array(1000)));
     await fixture.sync();
@@ -218,7 +218,7 @@ describe("what the server receives", () => {
   });
 });
 
-test("a slow client of nghttp2 gets everything, in order, with its own windows", async () => {
+test("a slow nghttp2 client with its own window sizes receives all data in order", async () => {
   const service = new TestService();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     const share = { clock: systemClock, limits: limitsDefault, pool: new BufferPool(), usual };

@@ -58,7 +58,7 @@ function readIn(pieces: readonly Uint8Array[]): string[] {
 describe("frames", () => {
   const whole = readIn([script]);
 
-  test("are the same wherever the bytes are cut", () => {
+  test("are parsed identically at every split point", () => {
     assert.equal(whole.length, 9);
     for (let at = 0; at <= script.length; at++) {
       assert.deepEqual(readIn([script.subarray(0, at), script.subarray(at)]), whole, `cut at ${at}`);
@@ -66,7 +66,7 @@ describe("frames", () => {
     assert.deepEqual(readIn(Array.from(script, (byte) => Uint8Array.of(byte))), whole);
   });
 
-  test("are the same in any pieces", () => {
+  test("are parsed identically for any fragmentation", () => {
     const cuts = fc.array(fc.nat({ max: script.length }), { maxLength: 30 });
     fc.assert(
       fc.property(cuts, (places) => {
@@ -77,7 +77,7 @@ describe("frames", () => {
     );
   });
 
-  test("of the largest size pass, and larger ones are an error before they have come", () => {
+  test("of the maximum size are accepted, and larger ones fail before their payload arrives", () => {
     const largest = frame(99, 0, 0, new Uint8Array(framePayloadBytesMax));
     assert.equal(readIn([preface, largest]).length, 1);
     assert.throws(
@@ -86,7 +86,7 @@ describe("frames", () => {
     );
   });
 
-  test("are not read any more once nobody wants them", () => {
+  test("are not parsed after the reader has stopped", () => {
     const notes = new Notes();
     const reader = new FrameReader(notes, notes);
     reader.push(Buffer.from(preface));
@@ -97,7 +97,7 @@ describe("frames", () => {
 });
 
 describe("a request", () => {
-  test("is the same in every cut of its bytes", async () => {
+  test("is parsed identically at every split point", async () => {
     const request = Buffer.concat([
       hello,
       settingsAck,
@@ -121,7 +121,7 @@ describe("a request", () => {
     }
   });
 
-  test("with padding and priority is one without them", async () => {
+  test("is parsed identically with and without padding and priority", async () => {
     const fixture = Http2Fixture.greeted();
     const block = Buffer.concat([Buffer.from([4, 0, 0, 0, 0, 1]), requestBlock("/echo"), new Uint8Array(4)]);
     fixture.write(
@@ -135,7 +135,7 @@ describe("a request", () => {
     fixture.close();
   });
 
-  test("the same again is the same, also after the table has changed", async () => {
+  test("with a repeated header block is decoded by the current HPACK table", async () => {
     const fixture = Http2Fixture.greeted();
     const indexing = (name: string, value: string): Buffer => {
       const literal = headerBlock({ [name]: value });
@@ -161,8 +161,8 @@ describe("a request", () => {
   });
 });
 
-describe("answers", () => {
-  test("of one turn leave in one piece, each whole", async () => {
+describe("responses", () => {
+  test("from one event-loop iteration are sent in one write, each complete", async () => {
     const fixture = Http2Fixture.greeted();
     await fixture.sync();
     const chunks: Buffer[] = [];
@@ -188,7 +188,7 @@ describe("answers", () => {
     fixture.close();
   });
 
-  test("with more headers than a frame holds go on in CONTINUATION", async () => {
+  test("whose headers exceed a frame use CONTINUATION", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(headers(1, requestBlock("/wait"), true));
     await fixture.sync();

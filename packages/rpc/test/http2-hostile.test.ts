@@ -24,8 +24,8 @@ async function flood(fixture: Http2Fixture, make: (round: number) => Buffer, rou
   await fixture.sync();
 }
 
-describe("floods", () => {
-  test("of streams that are begun and reset", async () => {
+describe("the HTTP/2 server limits floods", () => {
+  test("of streams that are opened and reset", async () => {
     const fixture = Http2Fixture.greeted({ streamResetsMax: 50 });
     const block = requestBlock("/wait");
     await flood(
@@ -51,7 +51,7 @@ describe("floods", () => {
     assert.equal(fixture.service.open, 0);
   });
 
-  test("of requests that are none, and of requests above the limit", async () => {
+  test("of malformed requests, and of requests above the limit", async () => {
     const bad = Http2Fixture.greeted({ streamResetsMax: 50 });
     await flood(bad, (round) => headers(round * 2 + 1, none), 200);
     assert.equal(bad.complaints().at(-1), calm);
@@ -90,7 +90,7 @@ describe("floods", () => {
     }
   });
 
-  test("of pings by a client that does not read: the server stops to read, too", async () => {
+  test("of pings from a client that does not read, by pausing its own reads", async () => {
     const fixture = Http2Fixture.greeted();
     await fixture.sync();
     fixture.client.pause();
@@ -115,7 +115,7 @@ describe("floods", () => {
 });
 
 describe("a session", () => {
-  test("that leaves says so twice, serves what was on its way, and ends when that has", async () => {
+  test("that shuts down gracefully sends GOAWAY twice, and closes after in-flight streams finish", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(headers(1, requestBlock("/echo")));
     await fixture.sync();
@@ -141,7 +141,7 @@ describe("a session", () => {
     assert.deepEqual(fixture.service.errors, []);
   });
 
-  test("that leaves does not wait for ever for the client's word", async () => {
+  test("that shuts down gracefully does not wait forever for the client's acknowledgement", async () => {
     const fixture = Http2Fixture.greeted();
     await fixture.sync();
     void fixture.session.leave();
@@ -149,7 +149,7 @@ describe("a session", () => {
     assert.equal(fixture.frames.filter(({ type }) => type === FrameType.goaway).length, 2);
   });
 
-  test("that ends, by whomever, closes its streams", async () => {
+  test("closes its streams, whichever side ends it", async () => {
     const endings: ((fixture: Http2Fixture) => void)[] = [
       ({ client }) => void client.end(),
       ({ client }) => void client.destroy(),
@@ -232,7 +232,7 @@ describe("fuzz", () => {
     { maxLength: 80, size: "max" },
   );
 
-  test("of frames, good and bad: every stream is closed in the end, and nothing is thrown", async () => {
+  test("random valid and invalid frames cause no exception and leak no stream", async () => {
     let served = 0;
     await fc.assert(
       fc.asyncProperty(

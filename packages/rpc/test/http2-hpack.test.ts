@@ -148,7 +148,7 @@ describe("the Huffman code", () => {
     [255, 0x3ffffee, 26],
   ];
   for (const [symbol, code, bits] of rows) {
-    test(`has byte ${symbol}`, () => {
+    test(`decodes byte ${symbol}`, () => {
       const padded = (BigInt(code) << BigInt(40 - bits)) | ((1n << BigInt(40 - bits)) - 1n);
       const bytes = Buffer.from(padded.toString(16).padStart(10, "0"), "hex").subarray(
         0,
@@ -160,7 +160,7 @@ describe("the Huffman code", () => {
     });
   }
 
-  test("never writes beyond what it may become", () => {
+  test("never decodes to more than huffmanBytesMax", () => {
     const worst = new Uint8Array(40);
     const target = new Uint8Array(huffmanBytesMax(40));
     assert.equal(decodeHuffman(worst, 0, 40, target), 64);
@@ -168,7 +168,7 @@ describe("the Huffman code", () => {
   });
 });
 
-test("any bytes are fields or a compression error, and the table keeps its bound", () => {
+test("arbitrary bytes decode to fields or a compression error, and the table stays within its limit", () => {
   const bytes = fc.uint8Array({ maxLength: 200 });
   fc.assert(
     fc.property(fc.array(bytes, { maxLength: 20 }), (blocks) => {
@@ -188,7 +188,7 @@ test("any bytes are fields or a compression error, and the table keeps its bound
   );
 });
 
-test("the encoder's blocks come back, and its prepared ones mean the same in every order", () => {
+test("encoded header blocks round-trip, including precomputed blocks in any order", () => {
   const head = [":status: 200", "content-type: application/grpc"];
   const tail = ["grpc-status: 0"];
   fc.assert(
@@ -226,7 +226,7 @@ const valueOf = fc
   })
   .map((text) => text.trim());
 
-test("nghttp2 and we understand each other, field by field, over one connection", async () => {
+test("header fields round-trip with nghttp2 over one connection", async () => {
   const service = new TestService();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     const limits = { ...limitsDefault, headerBytesMax: 65_536, streamsPerConnectionMax: 1000 };

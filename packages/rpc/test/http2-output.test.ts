@@ -36,7 +36,7 @@ describe("a writer", () => {
     }
   });
 
-  test("writes every frame whole, whatever their lengths, over many buffers", () => {
+  test("writes frames of any length intact across many buffers", () => {
     const lengths = fc.array(fc.oneof(fc.nat({ max: 40 }), fc.nat({ max: 16_384 })), { maxLength: 60 });
     fc.assert(
       fc.property(lengths, fc.integer({ min: 1, max: 20 }), (sizes, perFlush) => {
@@ -58,7 +58,7 @@ describe("a writer", () => {
   });
 });
 
-test("a queue gives its pieces back in order, and keeps nothing that is gone", () => {
+test("a queue returns its chunks in order, and releases those that were consumed", () => {
   const steps = fc.array(fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: -30, max: -1 })), {
     maxLength: 400,
   });
@@ -84,7 +84,7 @@ test("a queue gives its pieces back in order, and keeps nothing that is gone", (
 });
 
 describe("the end of a stream", () => {
-  test("an answer to the client's last bytes needs no reset", async () => {
+  test("a response after the client's last bytes needs no reset", async () => {
     const fixture = Http2Fixture.greeted();
     const request = requestBlock("/reply");
     fixture.write(headers(1, request), data(1, Buffer.from("x"), true));
@@ -102,7 +102,7 @@ describe("the end of a stream", () => {
   });
 });
 
-test("what is no gRPC and is answered early is not reset: its client may go on sending", async () => {
+test("an early response to a non-gRPC request does not reset the stream", async () => {
   const fixture = await serve();
   const connection = fixture.raw();
   connection.write(headers(1, requestBlock("/nowhere")));
@@ -115,7 +115,7 @@ test("what is no gRPC and is answered early is not reset: its client may go on s
   assert.ok(connection.frames.every(({ type }) => type !== FrameType.rstStream && type !== FrameType.goaway));
 });
 
-describe("the client's table", () => {
+describe("the client's HPACK table", () => {
   test("is not used when it is small, which the next block acknowledges", () => {
     const encoder = new HpackEncoder(usual);
     encoder.resolve("usual-head");
@@ -125,7 +125,7 @@ describe("the client's table", () => {
     assert.equal(encoder.resolve("usual-head")[0], 0x88);
   });
 
-  test("of no bytes suits nghttp2, from the beginning and later", async () => {
+  test("of size 0 works with nghttp2, whether set initially or later", async () => {
     const { url } = await serve();
     const client = connect(url, { settings: { headerTableSize: 0 } });
     closeLater(() => client.destroy());
@@ -148,7 +148,7 @@ describe("the client's table", () => {
 });
 
 describe("windows and sockets", () => {
-  test("padding counts, and is given back", async () => {
+  test("padding counts against the window, and is credited back", async () => {
     const fixture = Http2Fixture.greeted({ streamWindowBytes: 65_535 });
     fixture.write(headers(1, requestBlock("/wait")));
     const padded = frame(FrameType.data, 8, 1, Buffer.concat([Buffer.from([200]), new Uint8Array(201)]));
@@ -159,7 +159,7 @@ describe("windows and sockets", () => {
     fixture.close();
   });
 
-  test("a full socket holds DATA back, and all of it comes when it has drained", async () => {
+  test("DATA is queued while the socket is full, and sent when it drains", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(
       frame(FrameType.settings, 0, 0, setting(4, 0x7fff_ffff)),

@@ -36,8 +36,8 @@ function statusOf(action: () => unknown): string {
   return "ok";
 }
 
-describe("cutting bytes into messages", () => {
-  test("comes to the same for every cut", () => {
+describe("gRPC message framing", () => {
+  test("yields the same messages at every split point", () => {
     const messages = [
       new Uint8Array(0),
       encoder.encode("a"),
@@ -57,7 +57,7 @@ describe("cutting bytes into messages", () => {
     }
   });
 
-  test("comes to the same for any messages in any pieces", () => {
+  test("reassembles random messages from random chunks", () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 9000 }), { maxLength: 6 });
     fc.assert(
       fc.property(messages, fc.array(fc.nat(60_000), { maxLength: 60 }), (all, places) => {
@@ -78,14 +78,14 @@ describe("cutting bytes into messages", () => {
     );
   });
 
-  test("byte by byte", () => {
+  test("reassembles messages that arrive byte by byte", () => {
     const message = new Uint8Array(40_000).map((_, at) => at % 251);
     const bytes = frameOf(message);
     const { got } = collect(Array.from(bytes, (_, at) => bytes.subarray(at, at + 1)));
     assert.deepEqual(got, [Buffer.from(message)]);
   });
 
-  test("messages of megabytes come to the same in pieces of any length, also short ones", () => {
+  test("reassembles multi-megabyte messages from chunks of any size", () => {
     const long = Uint8Array.from({ length: 2_500_000 }, (_, at) => at % 251);
     const messages = [long, encoder.encode("between"), long.subarray(7, 1_200_007), encoder.encode("end")];
     const bytes = Buffer.concat(messages.map((message) => frameOf(message)));
@@ -105,7 +105,7 @@ describe("cutting bytes into messages", () => {
     }
   });
 
-  test("a long message is nearly in one piece when its end arrives, and takes no memory before half of it is here", () => {
+  test("allocates a long message's buffer once half has arrived, then fills it incrementally", () => {
     const pieces = new BytePieces();
     const piece = new Uint8Array(65_536).fill(1);
     const bytes = 64 * piece.length;
@@ -118,7 +118,7 @@ describe("cutting bytes into messages", () => {
     assert.equal(pieces.peek(1).length, 63 * piece.length);
   });
 
-  test("a claimed length allocates nothing and is refused in the words that clients know", () => {
+  test("rejects an oversized length prefix with the standard message, without allocating", () => {
     const frames = new MessageFrames(limits(1000), null);
     frames.push(Buffer.from([0, 0xff, 0xff, 0xff, 0xff]));
     assert.equal(
@@ -129,7 +129,7 @@ describe("cutting bytes into messages", () => {
     assert.equal(protobufCodec.only(frameOf(new Uint8Array(1000)), 1000)?.length, 1000);
   });
 
-  test("what all calls hold together is bounded, and given back", () => {
+  test("limits the memory that all calls hold together, and releases it", () => {
     const shared = limits(1000, 1500);
     const first = new MessageFrames(shared, null);
     const second = new MessageFrames(shared, null);
@@ -143,7 +143,7 @@ describe("cutting bytes into messages", () => {
     assert.equal(shared.budget.usedBytes, 1500);
   });
 
-  test("flags that were not announced are refused", () => {
+  test("rejects flags that were not negotiated", () => {
     for (const [flag, text] of [
       [1, "13 grpc: compressed flag set with identity or empty encoding"],
       [2, "13 grpc: received unexpected payload format 2"],
@@ -157,7 +157,7 @@ describe("cutting bytes into messages", () => {
     }
   });
 
-  test("compressed messages are inflated, up to the bound", () => {
+  test("inflates compressed messages up to the size limit", () => {
     const text = encoder.encode("quorate ".repeat(100));
     for (const [encoding, bytes] of [
       ["gzip", gzipSync(text)],
@@ -198,7 +198,7 @@ function collect(pieces: readonly Uint8Array[], shared = limits()) {
   return { budget: shared.budget, frames, got };
 }
 
-describe("cutting JSON into objects", () => {
+describe("JSON stream splitting", () => {
   const json = fc.array(
     fc.dictionary(
       fc.string(),
@@ -213,7 +213,7 @@ describe("cutting JSON into objects", () => {
     { maxLength: 5 },
   );
 
-  test("comes to the same for any objects in any pieces", () => {
+  test("reassembles random objects from random chunks", () => {
     fc.assert(
       fc.property(
         json,
@@ -243,7 +243,7 @@ describe("cutting JSON into objects", () => {
     );
   });
 
-  test("refuses what is no object, and what is too long", () => {
+  test("rejects non-objects and oversized objects", () => {
     assert.match(
       statusOf(() => new JsonSource(limits()).push(encoder.encode(" [1]"))),
       /^3 invalid character/,
@@ -257,8 +257,8 @@ describe("cutting JSON into objects", () => {
   });
 });
 
-describe("small texts", () => {
-  test("timeouts", () => {
+describe("header values and protocol detection", () => {
+  test("grpc-timeout values are parsed", () => {
     const cases = { "1S": 1000, "250m": 250, "1H": 3_600_000, "2M": 120_000, "1500u": 2, "1n": 1, "0S": 0 };
     for (const [text, timeoutMs] of Object.entries(cases)) assert.equal(parseTimeout(text), timeoutMs, text);
     assert.equal(parseTimeout("99999999H"), 2 ** 31 - 1);
@@ -266,7 +266,7 @@ describe("small texts", () => {
       assert.equal(parseTimeout(text), null, text);
   });
 
-  test("messages are percent-encoded and come back", () => {
+  test("status messages round-trip through percent-encoding", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         const encoded = encodeStatusMessage(text);
@@ -276,7 +276,7 @@ describe("small texts", () => {
     );
   });
 
-  test("the protocol is told by the first bytes", () => {
+  test("the protocol is detected from the first bytes", () => {
     const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
     for (let length = 0; length < preface.length; length++) {
       assert.equal(protocolOf(encoder.encode(preface.slice(0, length))), "unknown");

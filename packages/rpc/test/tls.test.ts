@@ -85,7 +85,7 @@ async function attempt(url: string, options: ConnectionOptions = {}): Promise<st
 }
 
 describe("TLS", () => {
-  test("both protocols, by ALPN and without it", async () => {
+  test("serves HTTP/1.1 and HTTP/2, with and without ALPN", async () => {
     const { url } = await serveTls(await files());
     assert.equal(await attempt(url), "ok");
     const port = Number(new URL(url).port);
@@ -113,7 +113,7 @@ describe("TLS", () => {
     assert.equal((await text(["h2"], preface)).charCodeAt(3), 4);
   });
 
-  test("a client that speaks plainly is sent away, and others are served", async () => {
+  test("disconnects a plaintext client, and keeps serving others", async () => {
     const { url, events } = await serveTls(await files());
     const plain = new TestClient(url.replace("https", "http"));
     closeLater(() => plain.close());
@@ -122,7 +122,7 @@ describe("TLS", () => {
     assert.ok(events.some(({ kind }) => kind === "client-refused"));
   });
 
-  test("versions and cipher suites are those of the settings", async () => {
+  test("uses the configured versions and cipher suites", async () => {
     const suite = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
     const { url } = await serveTls(await files({ maxVersion: "TLSv1.2", cipherSuites: [suite] }));
     assert.equal(await attempt(url, { minVersion: "TLSv1.3" }), "refused");
@@ -140,7 +140,7 @@ describe("client certificates", () => {
   const withCa = async (changes: Partial<TlsSettings> = {}): Promise<TlsSettings> =>
     files({ ...demanded, caFile: join(directory, "ca.pem"), ...changes });
 
-  test("are demanded and verified; their common name is the client's", async () => {
+  test("are required and verified, and the common name identifies the client", async () => {
     const { url, names } = await serveTls(await withCa());
     assert.equal(await attempt(url), "refused");
     assert.equal(await attempt(url, stranger.issue({ commonName: "root" })), "refused");
@@ -148,20 +148,20 @@ describe("client certificates", () => {
     assert.deepEqual(names, ["alice"]);
   });
 
-  test("a CA file alone demands them, too, and makes nobody a user", async () => {
+  test("are also required with only a CA file, but then identify no user", async () => {
     const { url, names } = await serveTls(await withCa({ clientCertAuth: false }));
     assert.equal(await attempt(url), "refused");
     assert.equal(await attempt(url, authority.issue({ commonName: "root" })), "ok");
     assert.deepEqual(names, [null]);
   });
 
-  test("without a CA nobody has a name", async () => {
+  test("identify no user without a CA", async () => {
     const { url, names } = await serveTls(await files());
     assert.equal(await attempt(url, authority.issue({ commonName: "root" })), "ok");
     assert.deepEqual(names, [null]);
   });
 
-  test("names may be limited", async () => {
+  test("can be restricted to allowed names", async () => {
     const byCn = await serveTls(await withCa({ allowedCn: ["alice"] }));
     assert.equal(await attempt(byCn.url, authority.issue({ commonName: "alice" })), "ok");
     assert.equal(await attempt(byCn.url, authority.issue({ commonName: "bob" })), "refused");
@@ -175,7 +175,7 @@ describe("client certificates", () => {
     assert.ok(byHost.events.some((event) => "what" in event && /none of the allowed names/.test(event.what)));
   });
 
-  test("that were revoked are refused, by lists in PEM or DER, however old, and nobody else is", async () => {
+  test("are rejected only if revoked, by a PEM or DER list of any age", async () => {
     const between = new TestAuthority("between", authority);
     const [good, bad] = [authority.issue({ commonName: "good" }), authority.issue({ commonName: "bad" })];
     const { cert, key } = between.issue({ commonName: "deep" });
@@ -202,7 +202,7 @@ describe("client certificates", () => {
     }
   });
 
-  test("that are refused are told with their subject, the address, the reason and what to do", async () => {
+  test("that are rejected are reported with subject, address, reason and remedy", async () => {
     const { url, events } = await serveTls(await withCa({ allowedHostnames: ["10.1.2.3", "*.example"] }));
     const named = { commonName: "y", dnsNames: ["a.example"] };
     const cases: readonly (readonly [Issued | object, RegExp])[] = [
@@ -225,7 +225,7 @@ describe("client certificates", () => {
     assert.equal(await attempt(url, authority.issue({ commonName: "x", addresses: ["10.1.2.3"] })), "ok");
   });
 
-  test("are looked at anew at each connection, also when the client resumes a session", async () => {
+  test("are verified on every connection, including resumed sessions", async () => {
     const crlFile = join(directory, "resumed-crl");
     await writeFile(crlFile, authority.revoke([]));
     const { url } = await serveTls(await withCa({ crlFile }));
@@ -252,7 +252,7 @@ describe("reloading", () => {
   const told = (events: readonly RpcEvent[], kind: RpcEvent["kind"]): number =>
     events.filter((event) => event.kind === kind).length;
 
-  test("a new certificate and a new CA serve the next connections; open ones stay", async () => {
+  test("a new certificate and CA apply to new connections, and existing ones stay open", async () => {
     const settings = await files({ caFile: join(directory, "ca.pem"), clientCertAuth: true });
     const { url, front, events } = await serveTls(settings);
     const old = new TestClient(url, { ca: authority.cert, ...authority.issue({ commonName: "old" }) });
@@ -270,7 +270,7 @@ describe("reloading", () => {
     assert.equal(await attempt(url, { ca: next.cert, ...authority.issue({ commonName: "old" }) }), "refused");
   });
 
-  test("a changed file counts for the next connection, without being asked for", async () => {
+  test("a changed file applies to the next connection without an explicit reload", async () => {
     const settings = await files();
     const { url } = await serveTls(settings);
     for (const name of ["one", "two"]) {
@@ -282,7 +282,7 @@ describe("reloading", () => {
     }
   });
 
-  test("files that do not fit together change nothing", async () => {
+  test("mismatched files leave the current credentials in place", async () => {
     const settings = await files();
     const { url, front, events } = await serveTls(settings);
     // In one step: a look that is under way must not see half of a file, which is one more thing to tell.
@@ -305,7 +305,7 @@ describe("reloading", () => {
     assert.equal(causes.size, 3);
   });
 
-  test("settings that cannot be are refused at the start, with the remedy", async () => {
+  test("invalid settings are rejected at startup with a remedy", async () => {
     const cases: readonly [Partial<TlsSettings>, RegExp][] = [
       [{ certFile: join(directory, "none.pem") }, /none\.pem cannot be read: .*; check that it exists/],
       [{ keyFile: join(directory, "ca.pem") }, /ca\.pem cannot be used: .*; it must be PEM/],

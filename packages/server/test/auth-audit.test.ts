@@ -25,7 +25,7 @@ function told(records: readonly AuditRecord[]): string[] {
 }
 
 describe("the audit log", () => {
-  it("leaves range reads, and nothing else, droppable on a congested connection", async () => {
+  it("leaves only range reads droppable on a congested connection", async () => {
     const kit = await authKit();
     const droppable = [...kit.server().router.all()].filter((route) => route.isDroppable === true);
     assert.deepEqual(
@@ -34,7 +34,7 @@ describe("the audit log", () => {
     );
   });
 
-  it("has every administrative request with what became of it, and no other that is allowed", async () => {
+  it("records every administrative request with its outcome, and no other permitted request", async () => {
     const kit = await authKit();
     const server = kit.server();
     const root = await loginAs(server, "root");
@@ -54,7 +54,7 @@ describe("the audit log", () => {
     ]);
   });
 
-  it("has every request that was denied, wherever that was", async () => {
+  it("records every denied request, whichever layer denied it", async () => {
     const kit = await authKit();
     const server = kit.server();
     const nora = await loginAs(server, "nora");
@@ -82,13 +82,13 @@ describe("the audit log", () => {
     );
   });
 
-  it("has administrative requests also while authentication is off", async () => {
+  it("records administrative requests even while authentication is disabled", async () => {
     const kit = await ServerKit.started();
     await kit.server().call(auth.roleAdd, { name: "r" });
     assert.deepEqual(told(kit.audit), ['admin null Auth/RoleAdd {"role":"r"} ok']);
   });
 
-  it("never has a value, a password, a hash or a token", async () => {
+  it("never contains a value, a password, a hash or a token", async () => {
     const kit = await authKit();
     const server = kit.server();
     const root = await loginAs(server, "root");
@@ -108,7 +108,7 @@ describe("the audit log", () => {
     assert.ok(!text.includes(token.slice(0, 16)));
   });
 
-  it("is lines of JSON that say when, who, how, what, from where and in which trace", () => {
+  it("is JSON lines with time, user, credential type, action, address and trace", () => {
     const record: AuditRecord = {
       event: "denied",
       user: "rita",
@@ -138,7 +138,7 @@ describe("the audit log", () => {
     });
   });
 
-  it("shows keys as text, others in Base64, and cuts long ones", () => {
+  it("shows text keys as text and binary keys in Base64, and truncates long ones", () => {
     assert.equal(shownKey(bytesOf("größe")), "größe");
     assert.equal(shownKey(Uint8Array.of(0xff, 0)), "base64:/wA=");
     assert.equal(shownKey(new Uint8Array(1000).fill(0x61)), `${"a".repeat(256)}… (1000 bytes)`);
@@ -147,7 +147,7 @@ describe("the audit log", () => {
   });
 });
 
-describe("limits", () => {
+describe("rate limits", () => {
   const limited = (user: number, connection: number) => ({
     settings: {
       auth: {
@@ -160,7 +160,7 @@ describe("limits", () => {
   });
   const busy = "8 etcdserver: too many requests";
 
-  it("of a user hold whatever its connections", async () => {
+  it("per user apply across all of the user's connections", async () => {
     const kit = await authKit(limited(5, 0));
     const server = kit.server();
     const [rita, root] = [await loginAs(server, "rita"), await loginAs(server, "root")];
@@ -173,7 +173,7 @@ describe("limits", () => {
     await server.call(range, { key }, rita);
   });
 
-  it("of a connection hold before anybody is asked who it is", async () => {
+  it("per connection apply before authentication", async () => {
     const kit = await ServerKit.started(limited(0, 3));
     const server = kit.server();
     const ask = (peer: string) => server.begin(range, { key }, { peer }).response.catch(() => "busy");
@@ -188,7 +188,7 @@ describe("limits", () => {
     assert.equal(await server.failure(range, { key }, wrong), busy);
   });
 
-  it("remember no more names than they should", () => {
+  it("track a bounded number of names", () => {
     let nowMs = 0;
     const limit = new RateLimit({ perSecond: 1, burst: 1 }, () => nowMs);
     for (let name = 0; name < 50_000; name++) assert.equal(limit.take(`n${name}`), true);

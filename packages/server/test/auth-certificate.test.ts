@@ -23,7 +23,7 @@ function statusOf({ code, message }: Ending): string {
   return code === 0 ? "ok" : `${code} ${message}`;
 }
 
-test("the common name of a client's certificate is its user, unless it shows a token", async () => {
+test("a client certificate's common name is the user, unless a token is sent", async () => {
   const directory = await temporaryDirectory();
   const authority = new TestAuthority("clients' authority");
   const issued = authority.issue({ commonName: "server", addresses: ["127.0.0.1"] });

@@ -25,7 +25,7 @@ async function partitioned() {
   return { kit, leader, server, root, admit };
 }
 
-test("a partitioned member admits and rejects registry requests within a second, and nothing else", async () => {
+test("a partitioned member authenticates registry requests within a second, and no others", async () => {
   const { kit, server, admit } = await partitioned();
   const beganMs = kit.time.nowMs;
   const callers = await kit.time.run(Promise.all(Array.from({ length: 30 }, () => admit(rita))));
@@ -48,7 +48,7 @@ test("a partitioned member admits and rejects registry requests within a second,
   );
 });
 
-test("a password that was changed during a partition writes nothing to the store, and ends when the member learns of it", async () => {
+test("an outdated password cannot write to the store, and stops working when the partition heals", async () => {
   const { kit, leader, server, root, admit } = await partitioned();
   await leader.call(authService.methods.userChangePassword, { name: "rita", password: "new" }, root);
   const { registry } = await kit.time.run(admit(rita));

@@ -29,7 +29,7 @@ describe("a login", () => {
     assert.match(token, /^[A-Za-z]{16}\.\d+$/);
   });
 
-  it("is refused alike for a wrong password, an unknown user and a user without a password", async () => {
+  it("fails identically for a wrong password, an unknown user and a user without a password", async () => {
     const kit = await authKit();
     const server = kit.server();
     const root = await loginAs(server, "root");
@@ -39,7 +39,7 @@ describe("a login", () => {
     assert.equal(await server.failure(authenticate, { name: "robot", password: "" }), failed);
   });
 
-  it("takes no password that bcrypt would cut", async () => {
+  it("rejects a password that bcrypt would truncate", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(userAdd, { name: "u", password: "x".repeat(72) });
@@ -51,7 +51,7 @@ describe("a login", () => {
     await server.call(authenticate, { name: "u", password: "x".repeat(72) });
   });
 
-  it("sees what was acknowledged at another member", async () => {
+  it("sees a change that another member acknowledged", async () => {
     const kit = await authKit({ names: ["a", "b", "c"] });
     const [one, other] = kit.followers;
     assert.ok(one && other);
@@ -85,7 +85,7 @@ describe("a login", () => {
 });
 
 describe("a simple token", () => {
-  it("lives as long as it is used", async () => {
+  it("stays valid as long as it is used", async () => {
     const kit = await authKit(withAuth({ token: { kind: "simple", ttlMs: 300_000 } }));
     const server = kit.server();
     const rita = await loginAs(server, "rita");
@@ -97,7 +97,7 @@ describe("a simple token", () => {
     assert.equal(await server.failure(range, { key }, rita), invalid);
   });
 
-  it("comes as token or as authorization, with Bearer or without", async () => {
+  it("is accepted in the token or authorization header, with or without Bearer", async () => {
     const kit = await authKit();
     const server = kit.server();
     const token = (await loginAs(server, "rita")).metadata?.["token"] as string;
@@ -111,7 +111,7 @@ describe("a simple token", () => {
       assert.equal(await server.failure(range, { key }, { metadata: { token: wrong } }), invalid, wrong);
   });
 
-  it("ends with its user, with its password, and with authentication, and with nothing else", async () => {
+  it("is revoked only by deleting its user, changing the password or disabling authentication", async () => {
     const kit = await authKit({ names: ["a", "b", "c"] });
     const [server, other] = [kit.server("a"), kit.server("b")];
     const root = await loginAs(server, "root");
@@ -143,7 +143,7 @@ describe("a simple token", () => {
 });
 
 describe("a certificate", () => {
-  it("names the user, but not through the gateway, and not beside a token", async () => {
+  it("identifies the user, except through the gateway or when a token is sent", async () => {
     const kit = await authKit();
     const server = kit.server();
     const nora = await loginAs(server, "nora");

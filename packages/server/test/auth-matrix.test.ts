@@ -165,7 +165,7 @@ function letterOf(status: RpcError | null): string {
   return status.code === 12 ? "N" : (letters[text] ?? "+");
 }
 
-describe("who may call what", () => {
+describe("access rules are enforced", () => {
   let kit: ServerKit;
   const options = new Map<Asker, CallOptions>();
 
@@ -223,7 +223,7 @@ describe("who may call what", () => {
     });
   }
 
-  it("is said of every method of every service, here and in the server's table", () => {
+  it("every method has a rule, here and in the server's table", () => {
     const listed = new Set(rows.map(([{ path }]) => path));
     const all = services.flatMap((service) => Object.values<Method>(service.methods));
     assert.deepEqual(

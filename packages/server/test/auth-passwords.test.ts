@@ -17,14 +17,14 @@ describe("passwords", () => {
   const thread = new WorkerThread(cost);
   after(() => thread.close());
 
-  it("are hashed with the cost that was asked for, and never twice alike", async () => {
+  it("are hashed with the requested cost and a fresh salt", async () => {
     const job = { kind: "hash", password: "pw", cost } as const;
     const [one, other] = await Promise.all([thread.run(job), thread.run(job)]);
     assert.match(String(one), /^\$2b\$04\$.{53}$/);
     assert.notEqual(one, other);
   });
 
-  it("are compared, with etcd's hashes too", async () => {
+  it("are verified against hashes, including etcd's", async () => {
     const hash = String(await thread.run({ kind: "hash", password: "größe", cost }));
     for (const [password, stored, isRight] of [
       ["größe", hash, true],
@@ -38,13 +38,13 @@ describe("passwords", () => {
       assert.equal(await thread.run({ kind: "verify", password, hash: stored, cost }), isRight, password);
   });
 
-  it("of 73 bytes are never right, though bcrypt would not see the last", () => {
+  it("of 73 bytes never match, although bcrypt ignores the last byte", () => {
     const hash = String(runPasswordJob({ kind: "hash", password: "x".repeat(72), cost }));
     const verify = (password: string) => runPasswordJob({ kind: "verify", password, hash, cost });
     assert.deepEqual([verify("x".repeat(72)), verify("x".repeat(73))], [true, false]);
   });
 
-  it("beyond the bound are refused at once", async () => {
+  it("are rejected immediately when the queue is full", async () => {
     const job = { kind: "verify", password: "x", hash: null, cost } as const;
     const asked = Array.from({ length: passwordJobsMax + 1 }, () => thread.run(job).catch(String));
     const told = await Promise.all(asked);
@@ -52,13 +52,13 @@ describe("passwords", () => {
     assert.match(String(told.at(-1)), /too many requests/);
   });
 
-  it("that cannot be hashed fail alone", async () => {
+  it("that cannot be hashed fail without affecting others", async () => {
     const broken = { kind: "verify", password: 1 as unknown as string, hash: "$2b$04$x", cost } as const;
     await assert.rejects(thread.run(broken));
     assert.equal(await thread.run({ kind: "verify", password: "x", hash: null, cost }), false);
   });
 
-  it("are refused when the thread is closed, also those that wait", async () => {
+  it("are rejected once the thread is closed, including queued ones", async () => {
     const another = new WorkerThread(cost);
     const job = { kind: "verify", password: "x", hash: null, cost } as const;
     const waiting = another.run(job).catch(String);
@@ -67,7 +67,7 @@ describe("passwords", () => {
     await assert.rejects(another.run(job), { message: "etcdserver: server stopped" });
   });
 
-  it("have their thread as soon as there is a user, and from the start on when there are users", async () => {
+  it("get a hashing thread with the first user, or at startup if users exist", async () => {
     let threads = 0;
     const threadsMade = channel("worker_threads");
     const count = (): void => void threads++;

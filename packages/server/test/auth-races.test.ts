@@ -36,7 +36,7 @@ describe("a request while users and roles change", () => {
     return kit.time.run(put);
   }
 
-  it("outlasts a series of changes", async () => {
+  it("succeeds after a series of changes", async () => {
     assert.equal((await racingPut(10)).kind, "put");
   });
 
@@ -67,7 +67,7 @@ describe("a member that has not applied the latest change of users", () => {
     return { kit, leader, lagging, root, rita, missing, callers: new Callers(lagging.core) };
   }
 
-  it("does not administer with a token from before a password change", async () => {
+  it("rejects administration with a token from before a password change", async () => {
     const { kit, leader, lagging, root, missing, callers } = await started();
     await missing(() => leader.call(userChangePassword, { name: "root", password: "new" }, root));
     const calls = [
@@ -101,7 +101,7 @@ describe("a member that has not applied the latest change of users", () => {
     assert.equal(leader.storeMember.member.members().length, 3);
   });
 
-  it("serves root only diagnostics and reinstatement without a quorum", async () => {
+  it("allows root only diagnostics and reinstatement without a quorum", async () => {
     const { kit, lagging, root, callers } = await started();
     kit.cutOff(lagging);
     const outside = request(root.metadata?.["token"] ?? "");
@@ -122,7 +122,7 @@ describe("a member that has not applied the latest change of users", () => {
     assert.equal(await failureOf(lagging.call(defragment, {}, rita)), "7 etcdserver: permission denied");
   });
 
-  it("does not deny another API's request what was just granted", async () => {
+  it("honours a just-granted permission for a request through another API", async () => {
     const { kit, leader, lagging, root, rita, missing, callers } = await started();
     const outside = request(rita.metadata?.["token"] ?? "");
     const caller = await kit.time.run(callers.admit(outside));

@@ -58,13 +58,13 @@ describe("a signed token", () => {
     ["EdDSA", filesOf(ed)],
   ];
   for (const [method, files] of cases) {
-    it(`by ${method} says at another member what it was made with`, async () => {
+    it(`with ${method} yields its claims at another member`, async () => {
       const token = await tokensOf(method, files).make(claims);
       assert.deepEqual(await tokensOf(method, files).check(token), claims);
     });
   }
 
-  it("is checked with the public key alone, and not made", async () => {
+  it("can be verified, but not issued, with only the public key", async () => {
     const { publicKey, privateKey } = filesOf(ed);
     const token = await tokensOf("EdDSA", { privateKey }).make(claims);
     const verifier = tokensOf("EdDSA", { publicKey });
@@ -72,7 +72,7 @@ describe("a signed token", () => {
     await assert.rejects(verifier.make(claims), { code: 2, message: /verify-only key/ });
   });
 
-  it("ends at its time, with some seconds for clocks that differ, also when it was known", async () => {
+  it("expires after its TTL plus a clock skew allowance, even if cached", async () => {
     const clock = { nowMs: 1_800_000_000_000 };
     const tokens = tokensOf("EdDSA", filesOf(ed), clock);
     const token = await tokens.make(claims);
@@ -84,7 +84,7 @@ describe("a signed token", () => {
     assert.equal(await tokens.check(token), null);
   });
 
-  it("is not taken from another key, another method, without one, or without its claims", async () => {
+  it("is rejected with a wrong key, a wrong or missing algorithm, or missing claims", async () => {
     const tokens = tokensOf("EdDSA", filesOf(ed));
     const token = await tokens.make(claims);
     const [head, body, signature] = token.split(".");
@@ -97,7 +97,7 @@ describe("a signed token", () => {
       assert.equal(await tokens.check(wrong), null, wrong.slice(0, 40));
   });
 
-  it("is checked also when many come at once", async () => {
+  it("is verified when many arrive concurrently", async () => {
     const tokens = tokensOf("EdDSA", filesOf(ed));
     const many = await Promise.all(
       Array.from({ length: 20 }, (_unused, revision) => tokens.make({ ...claims, revision })),
@@ -124,7 +124,7 @@ describe("keys of signed tokens", () => {
     ["RS256", filesOf(generateKeyPairSync("rsa", { modulusLength: 1024 })), /has 1024 bits/],
   ];
   for (const [method, files, text] of refused) {
-    it(`are refused when they do not fit: ${text.source}`, () => {
+    it(`are rejected if invalid: ${text.source}`, () => {
       const all = { publicKey: null, privateKey: null, ...files };
       assert.throws(
         () => readJwtKeys(method, all),
@@ -151,7 +151,7 @@ describe("a server with signed tokens", () => {
     return server;
   }
 
-  it("tells for keys that a token is old after every change, and lets root go on changing", async () => {
+  it("rejects outdated tokens for key requests, but lets root keep administering", async () => {
     const server = await started();
     const [root, rita] = [await server.login("root"), await server.login("rita")];
     assert.match(rita, /^[\w-]+\.[\w-]+\.[\w-]+$/);
@@ -176,7 +176,7 @@ describe("a server with signed tokens", () => {
     assert.equal((await server.server.callers.admit(request)).user, "rita");
   });
 
-  it("takes none of a user whose password has changed, whatever it wants", async () => {
+  it("rejects a token for any request after its user's password has changed", async () => {
     const server = await started();
     const root = await server.login("root");
     await server.call("auth/user/changepw", { name: "root", password: "another" }, root);

@@ -27,7 +27,7 @@ function lettersOf(number: number): string {
 }
 
 describe("simple tokens", () => {
-  it("are read as they were written, and nothing else is", () => {
+  it("round-trip through text, and malformed text is rejected", () => {
     const token = { letters: lettersOf(12_345), index: 678 };
     assert.deepEqual(readSimpleToken(tokenText(token)), token);
     const long = `${"a".repeat(16)}.${"1".repeat(16)}`;
@@ -43,7 +43,7 @@ describe("simple tokens", () => {
       assert.equal(readSimpleToken(wrong), null, wrong);
   });
 
-  it("beyond the bound push out the one that was used the longest time ago", () => {
+  it("beyond the limit evict the least recently used one", () => {
     const tokens = new SimpleTokens({ now: () => 0 }, ttlMs);
     const count = 100_000;
     for (let index = 0; index < count; index++) tokens.add(digestOf(lettersOf(index)), index, "u");
@@ -54,7 +54,7 @@ describe("simple tokens", () => {
     assert.equal(tokens.find({ letters: lettersOf(1), index: 1 }), null);
   });
 
-  it("are found for as long as a plain list finds them", () => {
+  it("expire as in a simple reference model", () => {
     type Listed = { readonly token: ReadToken; readonly user: string; endMs: number };
     const step = fc.oneof(
       fc.record({ kind: fc.constant("add" as const), token: fc.nat(9), user: fc.constantFrom("u", "v") }),

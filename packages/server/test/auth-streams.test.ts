@@ -48,7 +48,7 @@ async function reasonOf(kit: ServerKit, stream: WatchCall): Promise<string> {
 }
 
 describe("an open watch", () => {
-  it("tells what came before its permission was revoked, then it is cancelled", async () => {
+  it("delivers the events from before its permission was revoked, then is cancelled", async () => {
     const kit = await authKit({ names: ["a", "b", "c"] });
     const [leader, follower] = [kit.leader, kit.followers[0] as TestServer];
     for (const server of [leader, follower]) {
@@ -67,7 +67,7 @@ describe("an open watch", () => {
     }
   });
 
-  it("of a client that does not read gets nothing of a later revision", async () => {
+  it("of a stalled client gets no events from after the revocation", async () => {
     const kit = await authKit();
     const server = kit.server();
     const [root, rita] = [await loginAs(server, "root"), await loginAs(server, "rita")];
@@ -84,7 +84,7 @@ describe("an open watch", () => {
     assert.equal(stream.received.at(-1)?.cancelReason, denied);
   });
 
-  it("goes on when something else is revoked, or its token expires", async () => {
+  it("continues when an unrelated permission is revoked, or its token expires", async () => {
     const kit = await authKit();
     const server = kit.server();
     const rita = await loginAs(server, "rita");
@@ -110,7 +110,7 @@ describe("an open watch", () => {
     assert.equal((await takeEvents(kit, stream, 2)).length, 2);
   });
 
-  it("ends with its user's password, and with its user", async () => {
+  it("is cancelled when its user's password changes or the user is deleted", async () => {
     const kit = await authKit();
     const server = kit.server();
     const root = await loginAs(server, "root");
@@ -124,7 +124,7 @@ describe("an open watch", () => {
     assert.equal(await reasonOf(kit, certified), denied);
   });
 
-  it("of nobody ends when authentication is enabled, and lives on when it is disabled", async () => {
+  it("is cancelled by enabling authentication if anonymous, and survives disabling it", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await addUsers(server);
@@ -137,7 +137,7 @@ describe("an open watch", () => {
     assert.equal((await takeEvents(kit, stream, 1)).length, 1);
   });
 
-  it("is refused on a stream that goes on", async () => {
+  it("is denied without closing its stream", async () => {
     const kit = await authKit();
     const server = kit.server();
     const stream = server.stream(watch, await loginAs(server, "nora")).send(create(ab));
@@ -154,7 +154,7 @@ describe("an open watch", () => {
 });
 
 describe("other streams", () => {
-  it("of keep-alives end when the user has another password", async () => {
+  it("of keep-alives end when the user's password changes", async () => {
     const kit = await authKit();
     const server = kit.server();
     const [root, rita] = [await loginAs(server, "root"), await loginAs(server, "rita")];
@@ -166,7 +166,7 @@ describe("other streams", () => {
     assert.equal((await kit.time.run(stream.ended))?.message, "etcdserver: invalid auth token");
   });
 
-  it("that observe an election end when the keys may not be read", async () => {
+  it("that observe an election end when read permission is revoked", async () => {
     const kit = await authKit();
     const server = kit.server();
     const [root, rita] = [await loginAs(server, "root"), await loginAs(server, "rita")];
@@ -179,8 +179,8 @@ describe("other streams", () => {
   });
 });
 
-describe("a change that was acknowledged", () => {
-  it("holds at once at every member: nobody is let in late, and nobody is kept out", async () => {
+describe("an acknowledged change", () => {
+  it("of permissions takes effect immediately at every member", async () => {
     const kit = await authKit({ names: ["a", "b", "c"] });
     const servers = [...kit.servers.values()];
     const [root, rita] = [await loginAs(kit.leader, "root"), await loginAs(kit.leader, "rita")];
@@ -203,7 +203,7 @@ describe("a change that was acknowledged", () => {
     }
   });
 
-  it("holds for authentication itself", async () => {
+  it("that enables or disables authentication takes effect immediately", async () => {
     const kit = await authKit({ names: ["a", "b", "c"] });
     const [one, other] = kit.followers;
     assert.ok(one && other);
@@ -220,8 +220,8 @@ describe("a change that was acknowledged", () => {
   });
 });
 
-describe("a call under way", () => {
-  it("is tried again when it only crossed a change that does not concern it", async () => {
+describe("an in-flight call", () => {
+  it("is retried if it raced with an unrelated change", async () => {
     const kit = await authKit({ names: ["a", "b", "c"] });
     for (const server of [kit.leader, kit.followers[0] as TestServer]) {
       const [root, rita] = [await loginAs(server, "root"), await loginAs(server, "rita")];
@@ -245,7 +245,7 @@ describe("a call under way", () => {
     assert.equal((await server.call(range, ab, root)).count, 0);
   });
 
-  it("that waits for a lock ends with its permission, and holds up nobody", async () => {
+  it("that waits for a lock fails when its permission is revoked, and blocks no other waiter", async () => {
     const kit = await authKit();
     const server = kit.server();
     const [root, rita] = [await loginAs(server, "root"), await loginAs(server, "rita")];

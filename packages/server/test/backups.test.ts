@@ -93,7 +93,7 @@ class Kit {
   }
 }
 
-test("backups are whole files with time and revision; the oldest go, and nothing else", async (context) => {
+test("backups are complete files named by time and revision, and only the oldest are pruned", async (context) => {
   const kit = new Kit(context);
   const backups = kit.begin();
   assert.equal(await kit.planned(), 0);
@@ -143,7 +143,7 @@ test("a new backup is kept although the clock was set back behind the older ones
   await backups.stop();
 });
 
-test("a failure is told and tried again soon; what there was stays", async (context) => {
+test("a failed backup is reported and retried soon, and existing backups are kept", async (context) => {
   const kit = new Kit(context);
   const backups = kit.begin({ keptCount: 1 });
   await kit.next();
@@ -161,7 +161,7 @@ test("a failure is told and tried again soon; what there was stays", async (cont
   await backups.stop();
 });
 
-test("a directory that cannot be had is a failure as any other", async (context) => {
+test("an unusable backup directory is reported like any other failure", async (context) => {
   const kit = new Kit(context);
   writeFileSync(kit.dir, "a file");
   const backups = kit.begin();
@@ -173,7 +173,7 @@ test("a directory that cannot be had is a failure as any other", async (context)
   await backups.stop();
 });
 
-test("a member that stops breaks off its backup, and leaves nothing of it", async (context) => {
+test("a stopping member aborts its backup, and leaves no partial file", async (context) => {
   const kit = new Kit(context);
   const backups = kit.begin();
   const stopped = new Promise<void>((resolve) => {

@@ -29,7 +29,7 @@ async function read<Answer>(url: string, headers: Readonly<Record<string, string
   return JSON.parse(text) as Answer;
 }
 
-test("a member tells how it is, without any other", async () => {
+test("a single member serves its status, history, findings and configurations", async () => {
   const { url } = await serve();
   const cluster = await read<ClusterView>(`${url}/dashboard/cluster`);
   const [member] = cluster.members;
@@ -53,7 +53,7 @@ test("a member tells how it is, without any other", async () => {
   assert.equal(first?.version, 1);
 });
 
-test("only what is there is served, and pages only read", async () => {
+test("dashboard routes reject unknown paths, wrong methods and foreign origins", async () => {
   const { url } = await serve();
   assert.equal((await ask(`${url}/dashboard/nothing`)).status, 404);
   assert.equal((await ask(`${url}/dashboard`, "POST", "{}", json)).status, 405);
@@ -63,7 +63,7 @@ test("only what is there is served, and pages only read", async () => {
   assert.match((await ask(`${url}/dashboard`)).text, /^<!doctype html>/);
 });
 
-test("a snapshot is a whole file, and no page of somebody else gets it", async () => {
+test("a downloaded snapshot is complete, and is denied to foreign origins", async () => {
   const { url } = await serve();
   const snapshot = `${url}/dashboard/snapshot`;
   assert.equal((await ask(snapshot, "POST", "{}", { "content-type": "text/plain" })).status, 400);
@@ -77,7 +77,7 @@ test("a snapshot is a whole file, and no page of somebody else gets it", async (
   assert.deepEqual(createHash("sha256").update(file.subarray(0, -32)).digest(), file.subarray(-32));
 });
 
-test("with authentication on, strangers are told nothing, and users what they may", async () => {
+test("with authentication enabled, anonymous callers get no data and users only what is permitted", async () => {
   const { url } = await serve();
   const change = async (path: string, body: object): Promise<{ readonly token?: string }> => {
     const { status, text } = await ask(`${url}/v3/auth/${path}`, "POST", JSON.stringify(body), json);
@@ -103,7 +103,7 @@ test("with authentication on, strangers are told nothing, and users what they ma
 });
 
 describe("members that a dashboard does not reach", () => {
-  test("are asked by way of another one", async () => {
+  test("are queried through another member", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [a, b, c] = ["a", "b", "c"].map((name) => kit.server(name));
     assert.ok(a !== undefined && b !== undefined && c !== undefined);

@@ -38,7 +38,7 @@ function valuesOf(store: Store, revision = 0): readonly string[] {
   return all.response.kvs.map(({ value }) => Buffer.from(value).toString());
 }
 
-test("a state of the first format opens whole, and its commands are applied", () => {
+test("a state in format 1 opens completely, and its commands are applied", () => {
   const store = restored(cipher());
   assert.deepEqual(valuesOf(store), ["open", "second secret", ""]);
   assert.deepEqual(valuesOf(store, 3), ["open", "first secret"]);
@@ -57,7 +57,7 @@ test("a state of the first format opens whole, and its commands are applied", ()
   assert.deepEqual(valuesOf(store), ["open", "third secret", ""]);
 });
 
-test("a store without the key does not work, and one that only carries the state gives nothing away", () => {
+test("reads fail with the wrong key, and a store without keys reveals no plaintext", () => {
   const other = new ValueCipher([{ id: "other", secret: new Uint8Array(32) }]);
   assert.throws(() => restored(other).range(rangeRequest({ key: bytesOf("a") })), { code: "encryption-key" });
   assert.equal(
@@ -66,7 +66,7 @@ test("a store without the key does not work, and one that only carries the state
   );
 });
 
-test("a sealed value opens for its own key only, whole, and is never the same twice", () => {
+test("a ciphertext is randomized, and decrypts only unmodified and for its own key", () => {
   const keys = new ValueCipher([{ id: "k", secret: new Uint8Array(32).fill(7) }]);
   const [key, value] = [bytesOf("door"), bytesOf("open sesame")];
   const sealed = keys.seal("k", key, value);
@@ -84,7 +84,7 @@ test("a sealed value opens for its own key only, whole, and is never the same tw
   assert.equal(encryptValue(keys, "k", key, new Uint8Array(0)).length, 2 + 45);
 });
 
-test("keys that come and go: the first seals, former ones open, a name is one key's", () => {
+test("after a rotation former keys still decrypt, and a key's name cannot be reused", () => {
   const one = { id: "one", secret: new Uint8Array(32).fill(1) };
   const two = { id: "two", secret: new Uint8Array(32).fill(2) };
   const keys = new ValueCipher([one]);
@@ -98,7 +98,7 @@ test("keys that come and go: the first seals, former ones open, a name is one ke
   assert.throws(() => keys.replace([{ ...one, secret: two.secret }]), /"one" has changed/);
 });
 
-test("lines of keys: base64 or hex, comments, and what is wrong without what is secret", () => {
+test("a key file accepts base64, hex and comments, and its errors reveal no secret", () => {
   const hex = "ab".repeat(32);
   const base64 = Buffer.alloc(32, 5).toString("base64");
   const keys = parseKeys(`# the keys\n\n a ${hex}\r\nb.2 ${base64}\n`, "F");

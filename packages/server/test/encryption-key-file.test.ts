@@ -24,7 +24,7 @@ function scratch(context: TestContext): string {
   return dir;
 }
 
-test("every usual way to save the same keys gives the same keys", options, async (context) => {
+test("a key file yields the same keys in every common encoding", options, async (context) => {
   const path = join(scratch(context), "KEYS.TXT");
   const wide = Buffer.from(`\ufeff${lines.join("\r\n")}\r\n`, "utf16le");
   const saved = {
@@ -49,7 +49,7 @@ test("every usual way to save the same keys gives the same keys", options, async
   assert.deepEqual(await readKeys({ kind: "command", words: ["cat", path] }), expected);
 });
 
-test("what is no key file is named", options, async (context) => {
+test("an invalid key file is named in the error", options, async (context) => {
   const dir = scratch(context);
   const path = join(dir, "large");
   writeFileSync(path, new Uint8Array(2 * 1024 * 1024), { mode: 0o600 });

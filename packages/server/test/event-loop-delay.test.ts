@@ -10,7 +10,7 @@ function stall(durationMs: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs);
 }
 
-test("every running histogram sees a stall, and each is reset by itself", async (context) => {
+test("every running histogram records a stall, and each is reset independently", async (context) => {
   const [first, second, stopped] = [1, 2, 3].map(() => new EventLoopDelay().start());
   assert.ok(first && second && stopped);
   context.after(() => [first, second].forEach((delay) => delay.stop()));

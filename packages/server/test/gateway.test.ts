@@ -13,7 +13,7 @@ import { RpcCode, RpcError } from "@quorate/rpc";
 import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 
 describe("the gateway", () => {
-  test("maps messages both ways, under all names of a path", async () => {
+  test("converts requests and responses under every alias of a path", async () => {
     const { url } = await serveHttp({
       put: (request) =>
         PutResponse.create({ prevKv: { ...kvOf("k", (request as PutRequest).value), lease: 2n ** 62n } }),
@@ -32,7 +32,7 @@ describe("the gateway", () => {
     }
   });
 
-  test("takes a request without a body, and one in pieces", async () => {
+  test("accepts an empty body and a chunked body", async () => {
     const { url } = await serveHttp();
     assert.equal((await ask(`${url}/v3/kv/range`, "POST")).text, "{}");
     const { text } = await ask(`${url}/v3/kv/range`, "POST", `  {"limit":\n"7"}  `, {
@@ -41,7 +41,7 @@ describe("the gateway", () => {
     assert.equal(text, '{"count":"7"}');
   });
 
-  test("says errors in both forms, with the HTTP status of the gRPC code", async () => {
+  test("returns errors in both formats, with the HTTP status of the gRPC code", async () => {
     const codes: readonly [RpcCode, number][] = [
       [RpcCode.invalidArgument, 400],
       [RpcCode.notFound, 404],
@@ -60,7 +60,7 @@ describe("the gateway", () => {
     }
   });
 
-  test("refuses what is no request", async () => {
+  test("rejects malformed requests", async () => {
     const { url } = await serveHttp({}, { front: { limits: { gatewayBodyBytesMax: 1000 } } });
     const bad: readonly [string, number, RegExp][] = [
       ["{", 400, /unexpected EOF/],
@@ -78,7 +78,7 @@ describe("the gateway", () => {
     assert.equal(`${wrong.status} ${wrong.headers.allow}`, "405 POST");
   });
 
-  test("answers streams line by line; their requests come one after the other", async () => {
+  test("streams one response per line, and reads consecutive requests", async () => {
     const { url } = await serveHttp();
     const { text } = await ask(`${url}/v3/lease/keepalive`, "POST", '{"ID":"1"}{"ID":2}\n{"ID":"3"}');
     assert.deepEqual(
@@ -89,7 +89,7 @@ describe("the gateway", () => {
     assert.equal(chunks.length, 10);
   });
 
-  test("a stream answers while its requests still come, and ends with its client", async () => {
+  test("streams responses while requests still arrive, until the client disconnects", async () => {
     const { promise: gone, resolve: leave } = Promise.withResolvers<unknown>();
     const { url } = await serveHttp({
       watch: async (requests, context, sink) => {
@@ -115,7 +115,7 @@ describe("the gateway", () => {
     assert.match(String(await gone), /context canceled/);
   });
 
-  test("a stream that fails says so in a line, or as a whole if nothing was sent", async () => {
+  test("reports a stream's error as a line, or as an HTTP error if nothing was sent yet", async () => {
     const { url } = await serveHttp({
       keepAlive: async (requests, _context, sink) => {
         for await (const request of requests) {
@@ -134,7 +134,7 @@ describe("the gateway", () => {
     assert.equal((JSON.parse(early.text) as { error: string }).error, "no leader");
   });
 
-  test("passes metadata on, believes no certificate, and knows deadlines", async () => {
+  test("forwards metadata and deadlines, and ignores client certificates", async () => {
     const seen: unknown[] = [];
     const note = (context: CallContext): void => {
       seen.push(
@@ -159,7 +159,7 @@ describe("the gateway", () => {
     assert.deepEqual(seen, ["gateway", "token-1", "true", 3000, null, null, "/etcdserverpb.KV/Range"]);
   });
 
-  test("is unavailable until the front is open", async () => {
+  test("is unavailable until the listener is opened", async () => {
     const refusal = new RpcError(RpcCode.unavailable, "etcdserver: server is starting");
     const { url, front } = await serveHttp({}, { front: { refusal } });
     const early = await ask(`${url}/v3/kv/range`, "POST", "{}");
@@ -174,7 +174,7 @@ describe("the gateway", () => {
     assert.match(`${answer.status} ${answer.text}`, /^404 .*turned off/);
   });
 
-  test("cuts off a client that stops within its body", async () => {
+  test("disconnects a client that stalls in the request body", async () => {
     const { url } = await serveHttp({}, { front: { limits: { requestMs: 30 } } });
     const request = httpRequest(`${url}/v3/kv/range`, {
       method: "POST",

@@ -107,7 +107,7 @@ function* growthsOf(type: MessageType<object>, outer: readonly string[] = []): I
   }
 }
 
-describe("work grows no faster than the request", () => {
+describe("work is at most linear in the request size", () => {
   const headerNames = [
     ...new Set(
       ["../src", "../../rpc/src"].flatMap((folder) => headersReadIn(resolve(import.meta.dirname, folder))),
@@ -150,7 +150,7 @@ describe("work grows no faster than the request", () => {
     }
   }
 
-  test("the meter finds a list that is copied per item, and a pattern that backtracks", {
+  test("the meter detects a list that is copied per item, and a pattern that backtracks", {
     timeout,
   }, async () => {
     const copy = (length: number) =>

@@ -7,8 +7,8 @@ import { OriginGuard } from "../src/auth/origin-guard.ts";
 import type { HealthSource } from "../src/health/health-checks.ts";
 import { Profiles } from "../src/http/profiles.ts";
 
-describe("one port", () => {
-  test("serves HTTP/1.1, gRPC, and HTTP/2 that is no gRPC", async () => {
+describe("the client listener", () => {
+  test("serves HTTP/1.1, gRPC and plain HTTP/2 on one port", async () => {
     const { url, client } = await serveHttp();
     assert.equal((await ask(`${url}/version`)).text, '{"etcdserver":"3.6.0"}');
     assert.equal((await client.send("/etcdserverpb.KV/Range", Buffer.alloc(5))).code, 0);
@@ -19,7 +19,7 @@ describe("one port", () => {
     assert.equal(text, '{"etcdserver":"3.6.0"}');
   });
 
-  test("several URLs, and metrics on their own", async () => {
+  test("serves several URLs, and metrics on a separate one", async () => {
     const { front } = await serveHttp(
       {},
       { front: { urls: ["http://127.0.0.1:0", "http://127.0.0.1:0"], metricsUrls: ["http://127.0.0.1:0"] } },
@@ -38,7 +38,7 @@ describe("one port", () => {
     assert.equal((await client.send("/etcdserverpb.KV/Range", Buffer.alloc(5))).headers[":status"], 404);
   });
 
-  test("answers what it does not have, by name", async () => {
+  test("rejects unknown paths, wrong methods and wrong content types", async () => {
     const { url } = await serveHttp();
     const missing = await ask(`${url}/v3/nope?x=1`);
     assert.equal(`${missing.status} ${missing.text}`, "404 there is nothing at /v3/nope\n");
@@ -52,14 +52,14 @@ describe("one port", () => {
     assert.equal((await ask(`${url}/debug/pprof/`)).status, 404);
   });
 
-  test("a connection outlives the pause of a client that asks once a minute, or keeps it for five", async () => {
+  test("has a keep-alive timeout of more than five minutes", async () => {
     const { url } = await serveHttp();
     const { headers } = await fetch(`${url}/health`);
     const seconds = Number(/^timeout=(\d+)$/.exec(headers.get("keep-alive") ?? "")?.[1]);
     assert.ok(seconds > 300, `${seconds} s`);
   });
 
-  test("counts requests by a few names", async () => {
+  test("counts requests under a bounded set of labels", async () => {
     const { url, seen } = await serveHttp();
     await ask(`${url}/health`);
     await ask(`${url}/secret-path`);
@@ -73,7 +73,7 @@ describe("one port", () => {
     ]);
   });
 
-  test("a URL that is taken, or is none, is named with the remedy", async () => {
+  test("reports a URL that is in use or invalid, with a remedy", async () => {
     const { url } = await serveHttp();
     await assert.rejects(serve({}, { urls: [url] }), (error: Error) => {
       assert.ok(error.message.startsWith(`cannot listen on ${url}: the port is in use; `), error.message);
@@ -171,7 +171,7 @@ describe("health", () => {
 });
 
 describe("browsers", () => {
-  test("any origin, by default", async () => {
+  test("any origin is allowed by default", async () => {
     const { url } = await serveHttp();
     const preflight = await ask(`${url}/v3/kv/range`, "OPTIONS", null, { origin: "http://a.example" });
     assert.equal(preflight.status, 200);
@@ -179,7 +179,7 @@ describe("browsers", () => {
     assert.match(preflight.headers["access-control-allow-headers"] ?? "", /authorization/);
   });
 
-  test("origins on a list", async () => {
+  test("only listed origins are allowed if there is a list", async () => {
     const { url } = await serveHttp({}, { parts: { origins: new OriginGuard(["http://a.example"], []) } });
     const good = await ask(`${url}/version`, "GET", null, { origin: "http://a.example" });
     assert.equal(good.headers["access-control-allow-origin"], "http://a.example");
@@ -187,7 +187,7 @@ describe("browsers", () => {
     assert.equal(bad.headers["access-control-allow-origin"], undefined);
   });
 
-  test("only names on the list are answered to, against DNS rebinding", async () => {
+  test("only listed host names are served, to prevent DNS rebinding", async () => {
     const { url } = await serveHttp({}, { parts: { origins: new OriginGuard([], ["etcd.example"]) } });
     const status = async (host: string): Promise<number> =>
       (await ask(`${url}/version`, "GET", null, { host })).status;
@@ -200,7 +200,7 @@ describe("browsers", () => {
 });
 
 describe("profiles", () => {
-  test("of processor and heap, in forms that tools open", async () => {
+  test("of CPU and heap are served in standard formats", async () => {
     const { url } = await serveHttp({}, { parts: { profiles: new Profiles() } });
     assert.match((await ask(`${url}/debug/pprof/`)).text, /cpuprofile/);
     const cpu = JSON.parse((await ask(`${url}/debug/pprof/profile?seconds=0.05`)).text) as object;

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { Buckets, bucketsBy, countsBy, exponential, MetricSet } from "../src/metrics/metric-set.ts";
 import { Counter, Gauge, Histogram, Registry } from "../src/metrics/prometheus.ts";
 
-test("the text is that of prom-client's own classes", async () => {
+test("MetricSet's output matches prom-client's", async () => {
   const bounds = exponential(0.001, 2, 4);
   const values = [0, 0.001, 0.0011, 0.008, 5];
   const theirs = new Registry();

@@ -68,7 +68,7 @@ describe("a cluster of three", async () => {
   const leader = (): Server => servers.find(({ storeMember }) => storeMember.member.isLeader) as Server;
   const followers = (): Server[] => servers.filter((server) => server !== leader());
 
-  test("tells who its members are, at each of them", async () => {
+  test("lists its members at every member", async () => {
     // Who has just been elected has not heard of all logs yet.
     await until(async () => (await nodesOf(leader())).every(({ behind }) => behind !== null));
     for (const server of servers) {
@@ -87,7 +87,7 @@ describe("a cluster of three", async () => {
     }
   });
 
-  test("isolates a member through another, in sight of everybody, beyond a restart, and takes it back", async () => {
+  test("isolates a member through another, visibly to all and across a restart, then reinstates it", async () => {
     const [target, other] = followers() as [Server, Server];
     const position = servers.indexOf(target);
     const { name } = settings[position] as ServerSettings;
@@ -136,7 +136,7 @@ describe("a cluster of three", async () => {
     assert.equal((await ask(again, "/v3/kv/put", { body: { key: "aw==" } })).status, 200);
   });
 
-  test("says what a step-down would do, does it, and refuses who cannot lead", async () => {
+  test("previews and performs a step-down, and rejects an ineligible successor", async () => {
     const before = leader();
     const [target] = followers() as [Server];
     const plan = await ask(target, `/raft/stepdown?to=${hexOf(target)}`);
@@ -153,7 +153,7 @@ describe("a cluster of three", async () => {
     assert.equal(onwards.status, 200, onwards.text);
   });
 
-  test("refuses what makes no sense, with the reason", async () => {
+  test("rejects invalid requests with the reason", async () => {
     const [server] = servers as [Server];
     const path = "/nodes/a/status";
     const cases: readonly [string, Parameters<typeof ask>[2], number, RegExp][] = [
@@ -183,7 +183,7 @@ describe("a cluster of three", async () => {
     }
   });
 
-  test("takes no act from pages of others, nor under a name that they could have pointed here", async () => {
+  test("rejects actions from foreign origins and DNS-rebound host names", async () => {
     const [server] = servers as [Server];
     const { host, port } = new URL(server.urls[0] as string);
     const act = async (headers: Record<string, string>): Promise<number> =>
@@ -195,7 +195,7 @@ describe("a cluster of three", async () => {
     assert.equal(await act({ origin: `http://${rebound}`, host: rebound }), 403);
   });
 
-  test("is asked over HTTP/2, too", async () => {
+  test("serves the operator routes over HTTP/2 too", async () => {
     const [server] = servers as [Server];
     const session = connect(server.urls[0] as string);
     const headers = { ":method": "POST", ":path": "/nodes/a/status", "content-type": "application/json" };
@@ -208,7 +208,7 @@ describe("a cluster of three", async () => {
   });
 });
 
-test("where authentication is on only root may, on record, and even without a leader", async () => {
+test("with authentication enabled, operator routes need root, are audited and work without a leader", async () => {
   const audit: AuditRecord[] = [];
   const onAudit = (record: AuditRecord): void => void audit.push(record);
   const json = await JsonServer.start(await singleSettings(), { onAudit });

@@ -34,7 +34,7 @@ function ownTls(directory: string, name: string): TlsSettings {
   };
 }
 
-test("a certificate for clients is made once, and may be trusted", async () => {
+test("a self-signed certificate is generated once, and clients can trust it", async () => {
   const dataDir = await temporaryDirectory();
   const settings = await singleSettings({
     ...{ dataDir, listenClientUrls: ["https://127.0.0.1:0"] },
@@ -53,7 +53,7 @@ test("a certificate for clients is made once, and may be trusted", async () => {
   assert.equal(await readFile(certFile, "utf8"), ca);
 });
 
-test("members with certificates of their own form a cluster", async () => {
+test("members with self-signed certificates form a cluster", async () => {
   const names = ["a", "b"];
   const initialCluster = await Promise.all(
     names.map(async (name) => ({ name, peerUrls: [`https://127.0.0.1:${await freePort()}`] })),

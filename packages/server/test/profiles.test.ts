@@ -73,7 +73,7 @@ function findPrimes(): number {
 }
 
 describe("profiles", () => {
-  test("are what pprof reads when a program of Go asks", async () => {
+  test("are returned in pprof format to a Go client", async () => {
     let cpu = await busyUntil(read("profile?seconds=0.1"));
     // On a busy machine, a tenth of a second may pass with hardly any sample.
     if (!cpu.functions.includes("findPrimes")) cpu = await busyUntil(read("profile?seconds=1"));
@@ -93,7 +93,7 @@ describe("profiles", () => {
     }
   });
 
-  test("are only for root once authentication is on", async () => {
+  test("need root once authentication is enabled", async () => {
     for (const [path, body] of [
       ["user/add", { name: "root", password: "secret" }],
       ["user/add", { name: "alice", password: "other" }],

@@ -7,14 +7,14 @@ import { test } from "node:test";
 import * as whole from "prom-client";
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "../src/metrics/prometheus.ts";
 
-test("the classes are those of prom-client", () => {
+test("the directly loaded classes are those that prom-client exports", () => {
   assert.deepEqual(
     [Counter, Gauge, Histogram, Registry],
     [whole.Counter, whole.Gauge, whole.Histogram, whole.Registry],
   );
 });
 
-test("the metrics of the process are the default ones, in their order", async () => {
+test("process metrics match prom-client's defaults, in the same order", async () => {
   const described = async (collect: (register: whole.Registry) => void): Promise<readonly string[]> => {
     const register = new whole.Registry();
     collect(register);
@@ -26,7 +26,7 @@ test("the metrics of the process are the default ones, in their order", async ()
   );
 });
 
-test("processor time is counted from look to look", async () => {
+test("CPU time counters advance between scrapes", async () => {
   const register = new Registry();
   collectDefaultMetrics(register);
   const read = async (): Promise<readonly number[]> => {

@@ -8,8 +8,8 @@ import { AddressPolicy } from "../src/registry/probes/address-policy.ts";
 
 const everything = ["0.0.0.0/0", "::/0"];
 
-describe("where checks may go", () => {
-  test("to the client that registered the instance, however its address is written", () => {
+describe("the health check address policy", () => {
+  test("allows the registering client's address in any notation", () => {
     const policy = new AddressPolicy([]);
     for (const [to, from] of [
       ["10.1.2.3", "10.1.2.3"],
@@ -23,7 +23,7 @@ describe("where checks may go", () => {
       assert.equal(policy.refusal(to, from), null, `${to} registered from ${from}`);
   });
 
-  test("nowhere else unless it is set, and the refusal names address and setting", () => {
+  test("denies other addresses by default, and names the address and the setting", () => {
     const policy = new AddressPolicy([]);
     assert.equal(
       policy.refusal("10.1.2.4", "10.1.2.3"),
@@ -37,7 +37,7 @@ describe("where checks may go", () => {
     assert.notEqual(policy.refusal("0.0.0.0", "127.0.0.1"), null);
   });
 
-  test("to networks and addresses that are set", () => {
+  test("allows configured networks and addresses", () => {
     const policy = new AddressPolicy(["10.0.0.0/8", "192.0.2.7", "fd00::/8", "::ffff:198.51.100.0/120"]);
     for (const address of ["10.255.0.1", "192.0.2.7", "fd12::1", "::ffff:10.0.0.1", "198.51.100.9"])
       assert.equal(policy.refusal(address, undefined), null, address);
@@ -45,7 +45,7 @@ describe("where checks may go", () => {
       assert.notEqual(policy.refusal(address, undefined), null, address);
   });
 
-  test("never to link-local addresses, whoever registered and whatever is set", () => {
+  test("always denies link-local addresses", () => {
     const policy = new AddressPolicy([...everything, "169.254.0.0/16", "fe80::/10"]);
     for (const address of [
       "169.254.0.1",
@@ -66,18 +66,18 @@ describe("where checks may go", () => {
       assert.equal(policy.refusal(address, undefined), null, address);
   });
 
-  test("a network of one family says nothing about the other", () => {
+  test("keeps IPv4 and IPv6 networks separate", () => {
     assert.notEqual(new AddressPolicy(["::/0"]).refusal("10.0.0.1", undefined), null);
     assert.notEqual(new AddressPolicy(["0.0.0.0/0"]).refusal("fd00::1", undefined), null);
   });
 
-  test("not to what is no address", () => {
+  test("denies an invalid address", () => {
     const policy = new AddressPolicy(everything);
     for (const text of ["", "127.1", "localhost", "10.0.0.1:80", "[::1]", "2130706433"])
       assert.match(policy.refusal(text, text) ?? "allowed", /is not an IP address/, text);
   });
 
-  test("what is no network is refused by name", () => {
+  test("rejects an invalid network by name", () => {
     for (const text of [
       "",
       "10.0.0.0/33",

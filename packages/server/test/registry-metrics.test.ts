@@ -12,7 +12,7 @@ import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/serve
 
 const { methods } = registryService;
 
-test("every series is there from the start, and follows what happens", async () => {
+test("every registry series exists from startup, and tracks activity", async () => {
   const server = await startTestServer(await singleSettings());
   const url = server.urls[0] as string;
   const client = new Client(new URL(url).host, credentials.createInsecure());

@@ -114,8 +114,8 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   return Buffer.concat(parts).toString();
 }
 
-describe("a look by HTTP", () => {
-  test("2xx passes, 429 warns, the rest is critical; the answer is told", async () => {
+describe("an HTTP probe", () => {
+  test("passes on 2xx, warns on 429, is otherwise critical, and reports the response", async () => {
     const port = await serveHttp((request, response) => {
       response.statusCode = Number(request.url?.slice(1));
       response.end(`this is ${request.url}`);
@@ -136,7 +136,7 @@ describe("a look by HTTP", () => {
     ]);
   });
 
-  test("sends what the check says, and closes", async () => {
+  test("sends the configured request, and closes the connection", async () => {
     const asked: unknown[] = [];
     const port = await serveHttp((request, response) => {
       const { method, url, headers } = request;
@@ -169,7 +169,7 @@ describe("a look by HTTP", () => {
     ]);
   });
 
-  test("reads the beginning of an endless answer, and a record can hold it", async () => {
+  test("truncates an endless response to fit a record", async () => {
     const port = await serveHttp((_request, response) => {
       const more = (): void => {
         while (response.write("\u001b[2J\u{1f600}".repeat(1000)));
@@ -220,7 +220,7 @@ describe("a look by HTTP", () => {
     assert.deepEqual(elsewhere, []);
   });
 
-  test("by TLS, takes only a certificate of the name that is meant", async () => {
+  test("over TLS accepts only a certificate for the expected name", async () => {
     const port = await listen(createHttpsServer(certificate, (_request, response) => response.end("safe")));
     const url = `https://127.0.0.1:${port}/`;
     assert.match((await look(http(url))).output, /^200 OK.*: safe$/);
@@ -233,7 +233,7 @@ describe("a look by HTTP", () => {
     assert.equal((await look(named("other.internal", true))).status, "passing");
   });
 
-  test("what is no URL is told", async () => {
+  test("reports an invalid URL", async () => {
     for (const url of ["", "nonsense", "ftp://127.0.0.1/", "file:///etc/passwd"]) {
       const { status, output, isSilent } = await look(http(url));
       assert.deepEqual([status, isSilent], ["critical", false]);
@@ -241,7 +241,7 @@ describe("a look by HTTP", () => {
     }
   });
 
-  test("what cannot be sent is told", async () => {
+  test("reports a request that cannot be sent", async () => {
     const port = await serveHttp((_request, response) => response.end());
     const { status, output, isSilent } = await look(http(`http://127.0.0.1:${port}/`, { method: "GE T" }));
     assert.deepEqual([status, isSilent], ["critical", false]);
@@ -249,8 +249,8 @@ describe("a look by HTTP", () => {
   });
 });
 
-describe("silence", () => {
-  test("nobody listens", async () => {
+describe("probes of an unresponsive instance", () => {
+  test("report a refused connection", async () => {
     const server = createTcpServer();
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     const { port } = server.address() as AddressInfo;
@@ -262,7 +262,7 @@ describe("silence", () => {
     }
   });
 
-  test("somebody takes the connection and says nothing", async () => {
+  test("report a server that accepts the connection and never responds", async () => {
     const port = await listen(createTcpServer());
     for (const probe of [http(`http://127.0.0.1:${port}/`), grpc(port), ping(port)]) {
       const result = await look(probe, { timeoutMs: 50 });
@@ -270,7 +270,7 @@ describe("silence", () => {
     }
   });
 
-  test("the connection ends without an answer", async () => {
+  test("report a connection that closes without a response", async () => {
     const port = await listen(createTcpServer((socket) => socket.destroy()));
     for (const probe of [http(`http://127.0.0.1:${port}/`), grpc(port), ping(port)]) {
       const { status, isSilent } = await look(probe);
@@ -278,7 +278,7 @@ describe("silence", () => {
     }
   });
 
-  test("an answer of something else is no silence", async () => {
+  test("a response in another protocol is critical, but does not count as unresponsive", async () => {
     const port = await listen(createTcpServer((socket) => socket.end("220 mail.example.org ESMTP\r\n")));
     for (const probe of [http(`http://127.0.0.1:${port}/`), grpc(port), ping(port)]) {
       const { status, isSilent } = await look(probe);
@@ -287,15 +287,15 @@ describe("silence", () => {
   });
 });
 
-test("of a name with several addresses, all are tried", async () => {
+test("a probe tries every address of a host name", async () => {
   const port = await listen(createTcpServer());
   const check = checkOf({ kind: "tcp", target: `localhost:${port}`, tls: null });
   const wide = makeProber({ allowedNetworks: ["127.0.0.0/8", "::1"] });
   assert.equal((await wide(instanceWith(check, ""), check)).status, "passing");
 });
 
-describe("a look whose address is not allowed", () => {
-  test("leaves not at all, and says what would allow it", async () => {
+describe("a probe of a forbidden address", () => {
+  test("is not sent, and names the setting that would allow it", async () => {
     let count = 0;
     const port = await listen(createTcpServer(() => count++));
     for (const probe of [http(`http://127.0.0.1:${port}/`), tcp(port), grpc(port), ping(port)]) {
@@ -308,7 +308,7 @@ describe("a look whose address is not allowed", () => {
     assert.equal(count, 0);
   });
 
-  test("names count for the addresses behind them", async () => {
+  test("is detected from the addresses that a host name resolves to", async () => {
     const port = await serveHttp((_request, response) => response.end());
     const url = `http://localhost:${port}/`;
     assert.equal((await look(http(url))).status, "passing");
@@ -329,7 +329,7 @@ describe("a check of the member's own host", () => {
     return makeProber({ allowedNetworks, host: { member: 1, addresses } })(instance, check);
   }
 
-  test("knows the host's addresses in every spelling, and no others", () => {
+  test("recognizes the host's addresses in every notation, and no others", () => {
     for (const own of ["127.0.0.1", "[::1]", "[::ffff:127.0.0.1]", "", "[::ffff:10.254.0.1]", "127.0.0.12"])
       assert.ok(addresses.has(own), own);
     for (const other of ["127.0.0.21", "10.254.0.99", "example.org"]) assert.ok(!addresses.has(other), other);
@@ -374,7 +374,7 @@ function grpc(port: number, service = ""): Probe {
   return { kind: "grpc", target: `127.0.0.1:${port}`, service, tls: null };
 }
 
-describe("a look by TCP", () => {
+describe("a TCP probe", () => {
   test("passes when it connects", async () => {
     const port = await listen(createTcpServer());
     const { status, output, isSilent } = await look(tcp(port));
@@ -382,14 +382,14 @@ describe("a look by TCP", () => {
     assert.match(output, /^connected within \d+ ms$/);
   });
 
-  test("by TLS, when the certificate is right", async () => {
+  test("over TLS passes if the certificate is valid", async () => {
     const port = await listen(createTlsServer(certificate));
     assert.match((await look(tcp(port, { serverName: "", skipVerify: false }))).output, /^connected by TLS/);
     const other = await look(tcp(port, { serverName: "other", skipVerify: false }));
     assert.deepEqual([other.status, other.isSilent], ["critical", false]);
   });
 
-  test("what is no target is told", async () => {
+  test("reports an invalid target", async () => {
     for (const target of ["", "host", "host:", "host:0", "host:65536", "::1:80", "[::1]", "a b:80"]) {
       const { status, output, isSilent } = await look({ kind: "tcp", target, tls: null });
       assert.deepEqual([status, isSilent], ["critical", false]);
@@ -398,7 +398,7 @@ describe("a look by TCP", () => {
   });
 });
 
-describe("a look by gRPC", () => {
+describe("a gRPC probe", () => {
   const { SERVING, NOT_SERVING, SERVICE_UNKNOWN } = ServingStatus;
   const statuses: Record<string, ServingStatus> = { "": SERVING, busy: NOT_SERVING, odd: SERVICE_UNKNOWN };
 
@@ -431,13 +431,13 @@ describe("a look by gRPC", () => {
     ]);
   });
 
-  test("says that a server has no health service", async () => {
+  test("reports a server without a health service", async () => {
     const { status, output, isSilent } = await look(grpc(await serveGrpc(false)));
     assert.deepEqual([status, isSilent], ["critical", false]);
     assert.match(output, /^the server has no health service \(UNIMPLEMENTED\)/);
   });
 
-  test("says that a server speaks HTTP/2, but not gRPC", async () => {
+  test("reports a server that supports HTTP/2 but not gRPC", async () => {
     const port = await listen(createHttp2Server((_request, response) => response.end("hello")));
     const { status, output } = await look(grpc(port));
     assert.deepEqual([status, output], ["critical", "HTTP status 200, and not a gRPC response"]);

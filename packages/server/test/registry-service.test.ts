@@ -69,8 +69,8 @@ function openFollow(client: Client) {
   return client.makeBidiStreamRequest(methods.follow.path, serialize, deserialize, new Metadata());
 }
 
-describe("a namespace that is always available", () => {
-  test("takes registrations without a quorum, and says what its answers are worth", async () => {
+describe("an AP namespace", () => {
+  test("accepts registrations without a quorum, and reports staleness", async () => {
     const [a, b, c] = await startCluster();
     assert.ok(a !== undefined && b !== undefined && c !== undefined);
     const client = connect(a);
@@ -112,7 +112,7 @@ describe("a namespace that is always available", () => {
     assert.match(textOf(response), /UNAVAILABLE.*journal cannot be written.*repeat it at another member/);
   });
 
-  test("tells followers, and a drain waits until they confirm", async () => {
+  test("notifies watchers, and a drain waits until they confirm", async () => {
     const server = await startTestServer(await singleSettings());
     const client = connect(server);
     answered(await unary(client, methods.register, { registration: reporting("one") }));
@@ -137,7 +137,7 @@ describe("a namespace that is always available", () => {
     follow.on("error", () => undefined);
   });
 
-  test("refuses the heartbeat of a former life, and keeps what was removed away", async () => {
+  test("rejects an earlier incarnation's heartbeat, and keeps a removed instance out", async () => {
     const server = await startTestServer(await singleSettings());
     const client = connect(server);
     const request = { registration: reporting("one"), newLife: true };
@@ -181,7 +181,7 @@ describe("a namespace that is always available", () => {
 });
 
 describe("a consistent namespace", () => {
-  test("has one primary, whose next life has a higher fence, and refuses changes without a quorum", async () => {
+  test("has one primary, raises the fence per incarnation, and rejects changes without a quorum", async () => {
     const servers = await startCluster();
     const [a, b, c] = servers;
     assert.ok(a !== undefined && b !== undefined && c !== undefined);
@@ -212,7 +212,7 @@ describe("a consistent namespace", () => {
     assert.equal(await listed(client, "core"), winner);
   });
 
-  test("keeps away what was removed by hand, and an id from whoever had it before", async () => {
+  test("blocks automatic re-registration after a manual removal or an ID takeover", async () => {
     const server = await startTestServer(await singleSettings());
     const client = connect(server);
     answered(await unary(client, methods.setNamespace, { name: "core", mode: "cp" }));
@@ -234,7 +234,7 @@ describe("a consistent namespace", () => {
     answered(await unary(client, methods.register, { registration }));
   });
 
-  test("shows gRPC's resolvers what they expect, and what others wrote for them", async () => {
+  test("writes and reads the key format of gRPC's resolvers", async () => {
     const server = await startTestServer(await singleSettings());
     const client = connect(server);
     answered(await unary(client, methods.setNamespace, { name: "core", mode: "cp" }));

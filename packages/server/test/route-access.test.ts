@@ -75,17 +75,17 @@ describe("with --cors *", () => {
     assert.deepEqual(await rejectedMethods(guarded, { origin: foreign }), administrative);
   });
 
-  test("a name that was pointed at this member is not its own origin", { timeout }, async () => {
+  test("a DNS-rebound host name does not count as the member's own origin", { timeout }, async () => {
     const page = { origin: "http://rebound.example", host: "rebound.example" };
     assert.deepEqual(await rejectedMethods(guarded, page), administrative);
   });
 
-  test("a named origin and the member's own may call everything", { timeout }, async () => {
+  test("a listed origin and the member's own may call everything", { timeout }, async () => {
     for (const origin of [named, guarded.url])
       assert.deepEqual(await rejectedMethods(guarded, { origin }), []);
   });
 
-  test("HTTP routes that need a user, and /debug, need a named origin", { timeout }, async () => {
+  test("HTTP routes that need a user, and /debug, need a listed origin", { timeout }, async () => {
     for (const { path, methods, access } of httpRoutes) {
       for (const method of methods) {
         const send = (origin: string) => ask(`${guarded.url}${path}`, method, null, { ...json, origin });
@@ -97,7 +97,7 @@ describe("with --cors *", () => {
     }
   });
 
-  test("each HTTP route needs the user that its row names", { timeout }, async () => {
+  test("each HTTP route requires the user that the route table specifies", { timeout }, async () => {
     const bodies: Readonly<Record<string, string>> = {
       "/nodes/:id/status": '{"status":"active"}',
       "/nodes/:id/replace": '{"by":"b"}',
@@ -165,7 +165,7 @@ describe("with --cors *", () => {
   });
 });
 
-test("with named origins alone, other pages may call nothing", { timeout }, async () => {
+test("without * in --cors, pages of unlisted origins may call nothing", { timeout }, async () => {
   const guarded = await startGuardedServer({ corsOrigins: [named] });
   const all = allMethods.map(({ path }) => path);
   assert.deepEqual(await rejectedMethods(guarded, { origin: foreign }), all);
@@ -195,7 +195,7 @@ test("/debug/vars hides the values of secret flags while authentication is disab
   ]);
 });
 
-test("an origin may be named as it is copied from an address bar", () => {
+test("an allowed origin may be written as copied from an address bar", () => {
   const named = ["https://Admin.example/", "https://b.example:443", "https://c.example/app", "file:///"];
   const guard = new OriginGuard(named, []);
   const sent = [

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LineLimit, logRpcEvents } from "../src/rpc-log.ts";
 
-test("of lines that are alike some are written, then one a minute that says how many were left out", () => {
+test("repeated log lines are limited to a burst, then one per minute with the suppressed count", () => {
   let nowMs = 0;
   const limit = new LineLimit(() => nowMs);
   const take = (name: string, times: number): readonly (number | null)[] =>
@@ -17,7 +17,7 @@ test("of lines that are alike some are written, then one a minute that says how 
   assert.deepEqual(take("a", 2), [0, null]);
 });
 
-test("of lines that are not alike two a second are written for good", () => {
+test("distinct log lines are limited to a sustained two per second", () => {
   let nowMs = 0;
   const limit = new LineLimit(() => nowMs);
   const written = (): number =>
@@ -28,7 +28,7 @@ test("of lines that are not alike two a second are written for good", () => {
   assert.equal(written(), 2);
 });
 
-test("a refused certificate is a line with subject, address, reason and remedy, whichever port it comes from", () => {
+test("a rejected certificate is logged with subject, address, reason and remedy, from any port", () => {
   const lines: string[] = [];
   const emit = logRpcEvents({
     write: (level, message, fields) => void lines.push(`${level} ${message} ${JSON.stringify(fields)}`),

@@ -32,7 +32,7 @@ describe("a server", () => {
     await second.stop();
   });
 
-  test("ends streams as unavailable when it stops, and answers no more", async () => {
+  test("ends streams as unavailable on shutdown, and stops responding", async () => {
     const server = await startTestServer(await singleSettings());
     const client = clientOf(server);
     const watch = client.open(watchService.methods.watch.path);
@@ -47,7 +47,7 @@ describe("a server", () => {
     await assert.rejects(fetch(`${url}/health`));
   });
 
-  test("exports the metrics that dashboards want", async () => {
+  test("exports the metrics that dashboards use", async () => {
     const server = await startTestServer(await singleSettings({ listenMetricsUrls: ["http://127.0.0.1:0"] }));
     const client = clientOf(server);
     await client.call(put, { key: bytes("k"), value: bytes("v") });
@@ -67,7 +67,7 @@ describe("a server", () => {
     assert.match(text, /^etcd_server_has_leader 1$/m);
   });
 
-  test("answers probes, version and gateway from the member", async () => {
+  test("serves health probes, the version and the gateway", async () => {
     const server = await startTestServer(await singleSettings());
     const [url = ""] = server.urls;
     const get = async (path: string): Promise<string> => (await fetch(url + path)).text();
@@ -122,7 +122,7 @@ const metricNames = [
 ];
 
 describe("a start that fails", () => {
-  test("because the port is in use says so, before anything is written", async () => {
+  test("reports a port in use before anything is written", async () => {
     const taken = createServer();
     const port = await freePort();
     await new Promise<void>((resolve) => taken.listen(port, "127.0.0.1", resolve));
@@ -135,7 +135,7 @@ describe("a start that fails", () => {
     assert.deepEqual(await readdir(settings.dataDir), []);
   });
 
-  test("names settings that cannot be", async () => {
+  test("names the invalid settings", async () => {
     const [first, second] = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`);
     const tls = { certFile: "c", keyFile: "k", caFile: null, clientCertAuth: true, crlFile: null };
     const more = {
@@ -159,7 +159,7 @@ describe("a start that fails", () => {
     }
   });
 
-  test("leaves nothing that listens", async () => {
+  test("leaves no port open", async () => {
     const port = await freePort();
     const settings = await singleSettings({
       listenClientUrls: [`http://127.0.0.1:${port}`],

@@ -35,14 +35,14 @@ async function put(
   return kit.time.run(asking());
 }
 
-it("nobody is asked who it is while authentication is off", async () => {
+it("no credentials are required while authentication is disabled", async () => {
   const kit = await Kit.started();
   const callers = new Callers(kit.server().core);
   assert.equal(await put(kit, callers, null, "a"), "null");
   assert.equal(await put(kit, callers, "any:thing", "a"), "null");
 });
 
-it("a token or a name with its password says who asks, and the store judges by that", async () => {
+it("a token, or a name and password, identifies the caller for permission checks", async () => {
   const kit = await authKit();
   const callers = new Callers(kit.server().core);
   const { token = "" } = (await loginAs(kit.server(), "rita")).metadata ?? {};

@@ -24,7 +24,7 @@ async function join(kit: ServerKit, through: TestServer, name: string, member: M
 }
 
 describe("member list", () => {
-  it("tells ids, names, URLs, and no revision", async () => {
+  it("returns IDs, names and URLs, and no revision", async () => {
     const kit = await ServerKit.started({
       names: ["a", "b", "c"],
       store: { clientUrls: ["http://client:2379"] },
@@ -62,7 +62,7 @@ describe("member list", () => {
 });
 
 describe("member add", () => {
-  it("adds a voter that catches up first, and answers with it and all", async () => {
+  it("adds a voter that catches up first, and returns it with the member list", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const { header, member, members } = await server.call(memberAdd, { peerURLs: ["http://b:2380"] });
@@ -82,7 +82,7 @@ describe("member add", () => {
     assert.equal(await kit.server("b").put("k", "w"), 3);
   });
 
-  it("through a follower answers with what that follower then knows", async () => {
+  it("through a follower returns that follower's updated member list", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower] = kit.followers;
     assert.ok(follower);
@@ -96,7 +96,7 @@ describe("member add", () => {
     assert.equal(member?.isLearner, true);
   });
 
-  it("refuses URLs that are none, that are taken, and too many learners", async () => {
+  it("rejects invalid URLs, URLs in use, and too many learners", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const server = kit.server();
     for (const peerURLs of [
@@ -123,7 +123,7 @@ describe("member add", () => {
     );
   });
 
-  it("is refused while too few members were ever started, or can be reached", async () => {
+  it("is rejected while too few members have started or are reachable", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(memberAdd, { peerURLs: ["http://b:2380"] });
@@ -144,7 +144,7 @@ describe("member add", () => {
 });
 
 describe("member promote", () => {
-  it("makes a learner that is in step a voter, and nobody else", async () => {
+  it("promotes only a learner that has caught up", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const fields = { peerURLs: ["http://b:2380"], isLearner: true };
@@ -185,7 +185,7 @@ describe("member promote", () => {
 });
 
 describe("member remove and update", () => {
-  it("answers with the rest, and knows nobody twice", async () => {
+  it("remove returns the remaining members, and fails for an unknown or removed ID", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     const [follower] = kit.followers;
@@ -196,7 +196,7 @@ describe("member remove and update", () => {
       assert.equal(await leader.failure(memberRemove, { id }), "5 etcdserver: member not found");
   });
 
-  it("can be asked of the member itself", async () => {
+  it("a member can remove itself", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower] = kit.followers;
     assert.ok(follower);
@@ -204,7 +204,7 @@ describe("member remove and update", () => {
     assert.deepEqual(members.map(({ id }) => id).includes(follower.id), false);
   });
 
-  it("refuses to remove the last member", async () => {
+  it("the last member cannot be removed", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     assert.equal(
@@ -213,7 +213,7 @@ describe("member remove and update", () => {
     );
   });
 
-  it("changes addresses", async () => {
+  it("update changes a member's addresses", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower, other] = kit.followers;
     assert.ok(follower && other);
@@ -237,7 +237,7 @@ describe("member remove and update", () => {
 });
 
 describe("peer URLs", () => {
-  it("are addresses with a scheme in front", () => {
+  it("convert to and from host:port, and invalid ones are rejected", () => {
     assert.deepEqual(addressesOf(["https://b.example:2380", " http://10.0.0.1:1 "]), [
       "10.0.0.1:1",
       "b.example:2380",

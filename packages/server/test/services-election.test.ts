@@ -31,7 +31,7 @@ async function leaderOf(server: TestServer): Promise<string> {
 }
 
 describe("campaign", () => {
-  it("wins when nobody is before, and tells the key that leads", async () => {
+  it("wins if there is no earlier candidate, and returns the leader key", async () => {
     const { server } = await started(0x1fn);
     const won = await server.call(campaign, { name, lease: 0x1fn, value: bytesOf("v") });
     assert.equal(won.header?.revision, 2);
@@ -42,7 +42,7 @@ describe("campaign", () => {
     assert.equal(await leaderOf(server), "e/1f=v");
   });
 
-  it("waits its turn", async () => {
+  it("waits behind earlier candidates", async () => {
     const { kit, server } = await started(1n, 2n);
     const first = await server.call(campaign, { name, lease: 1n, value: bytesOf("one") });
     const second = server.begin(campaign, { name, lease: 2n, value: bytesOf("two") });
@@ -54,7 +54,7 @@ describe("campaign", () => {
     assert.equal(await leaderOf(server), "e/2=two");
   });
 
-  it("again with the same lease proclaims the new value", async () => {
+  it("repeated with the same lease proclaims the new value", async () => {
     const { server } = await started(1n);
     await server.call(campaign, { name, lease: 1n, value: bytesOf("one") });
     const again = await server.call(campaign, { name, lease: 1n, value: bytesOf("other") });
@@ -62,7 +62,7 @@ describe("campaign", () => {
     assert.equal(await leaderOf(server), "e/1=other");
   });
 
-  it("that is given up leaves no key", async () => {
+  it("that is cancelled leaves no key", async () => {
     const { kit, server } = await started(1n, 2n);
     await server.call(campaign, { name, lease: 1n });
     const second = server.begin(campaign, { name, lease: 2n });
@@ -72,7 +72,7 @@ describe("campaign", () => {
     assert.deepEqual(await server.keys("e/"), ["e/1"]);
   });
 
-  it("fails when its lease is not there, or ends while it waits", async () => {
+  it("fails if its lease does not exist, or ends while it waits", async () => {
     const { kit, server } = await started(1n, 2n);
     assert.equal(
       await server.failure(campaign, { name, lease: 77n }),
@@ -102,7 +102,7 @@ describe("proclaim and resign", () => {
     assert.equal(await server.failure(proclaim, { leader: key }), notLeader);
   });
 
-  it("need to be told which leader", async () => {
+  it("require a leader key", async () => {
     const { server } = await started();
     const missing = '2 "leader" field must be provided';
     assert.equal(await server.failure(proclaim, {}), missing);
@@ -111,7 +111,7 @@ describe("proclaim and resign", () => {
 });
 
 describe("observe", () => {
-  it("tells the leader, what it proclaims, and its followers in office", async () => {
+  it("reports the leader, its proclaimed values and its successors", async () => {
     const { kit, server } = await started(1n, 2n);
     const stream = server.stream(observe).send({ name });
     const next = async (): Promise<string> => {
@@ -136,7 +136,7 @@ describe("observe", () => {
     assert.equal(server.openWatches, 0);
   });
 
-  it("begins with the leader that is there", async () => {
+  it("starts with the current leader", async () => {
     const { kit, server } = await started(1n);
     await server.call(campaign, { name, lease: 1n, value: bytesOf("one") });
     await server.put("x");

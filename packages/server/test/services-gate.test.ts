@@ -40,7 +40,7 @@ async function withLearner(): Promise<{ readonly kit: ServerKit; readonly learne
 describe("a learner", () => {
   const refusal = "9 etcdserver: rpc not supported for learner";
 
-  it("answers status, serializable ranges and snapshots", async () => {
+  it("serves status, serializable ranges and snapshots", async () => {
     const { kit, learner } = await withLearner();
     const { isLearner, leader } = await learner.call(maintenanceService.methods.status, {});
     assert.deepEqual([isLearner, leader], [true, kit.server().id]);
@@ -50,7 +50,7 @@ describe("a learner", () => {
     assert.equal(await kit.time.run(snapshot.ended), null);
   });
 
-  it("refuses everything else", async () => {
+  it("rejects all other requests", async () => {
     const { kit, learner } = await withLearner();
     assert.equal(await learner.failure(range, { key: bytesOf("k") }), refusal);
     assert.equal(await learner.failure(put, { key: bytesOf("k") }), refusal);
@@ -68,7 +68,7 @@ describe("a learner", () => {
 });
 
 describe("a member that was added as a voter", () => {
-  it("serves from its first moment, while it still waits for its vote", async () => {
+  it("serves clients immediately, before it is promoted", async () => {
     const kit = await ServerKit.started();
     const leader = kit.server();
     await leader.put("k", "v");
@@ -87,7 +87,7 @@ describe("a member that was added as a voter", () => {
 });
 
 describe("hasleader", () => {
-  it("lets calls pass while there is a leader", async () => {
+  it("admits calls while there is a leader", async () => {
     const kit = await ServerKit.started();
     await kit.server().call(put, { key: bytesOf("k") }, hasleader);
     const stream = kit.server().stream(watch, hasleader).send(create(all));
@@ -96,7 +96,7 @@ describe("hasleader", () => {
     assert.equal(stream.isEnded, false);
   });
 
-  it("refuses calls and streams at once when there is none", async () => {
+  it("rejects calls and streams immediately without a leader", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     kit.cutOff(leader);
@@ -110,7 +110,7 @@ describe("hasleader", () => {
     assert.equal(`${status?.code} ${status?.message}`, refusal);
   });
 
-  it("ends streams after three seconds without one, however short elections are, and no others", async () => {
+  it("ends only the streams that set it, after at least three seconds without a leader", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     const patient = leader.stream(watch).send(create(all));
@@ -147,7 +147,7 @@ describe("hasleader", () => {
     assert.ok(kit.time.nowMs - fromMs >= 7500);
   });
 
-  it("bears a short election", async () => {
+  it("tolerates a short election", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const former = kit.leader;
     const [follower] = kit.followers;
@@ -166,7 +166,7 @@ describe("hasleader", () => {
 });
 
 describe("client-api-version", () => {
-  it("must be UTF-8, as characters of bytes or decoded", async () => {
+  it("must be valid UTF-8, whether raw or already decoded", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const ask = (version: string): Promise<unknown> =>

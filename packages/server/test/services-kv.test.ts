@@ -11,7 +11,7 @@ const { put, range, deleteRange, compact } = kvService.methods;
 const everything = { key: bytesOf("\0"), rangeEnd: bytesOf("\0") };
 
 describe("put", () => {
-  it("begins at revision 2 and says who answers", async () => {
+  it("starts at revision 2, and identifies the responding member", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const { header, prevKv } = await server.call(put, { key: bytesOf("k"), value: bytesOf("v") });
@@ -24,7 +24,7 @@ describe("put", () => {
     assert.equal(prevKv, null);
   });
 
-  it("gives the previous version when asked", async () => {
+  it("returns the previous version on request", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.put("k", "old");
@@ -33,7 +33,7 @@ describe("put", () => {
     assert.equal(prevKv?.modRevision, 2);
   });
 
-  it("keeps value or lease when told to, and refuses contradictions", async () => {
+  it("keeps the value or lease on request, and rejects contradictory options", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const key = bytesOf("k");
@@ -55,7 +55,7 @@ describe("put", () => {
     assert.equal(kvs[0]?.version, 2);
   });
 
-  it("refuses a request whose command is larger than allowed", async () => {
+  it("rejects a request above the size limit", async () => {
     const kit = await ServerKit.started({ store: { limits: { commandBytesMax: 4096 } } });
     const value = new Uint8Array(5000);
     assert.equal(
@@ -64,7 +64,7 @@ describe("put", () => {
     );
   });
 
-  it("keeps no view of the request's bytes", async () => {
+  it("keeps no reference to the request's buffer", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const calls = Array.from({ length: 20 }, (_, at) =>
@@ -78,7 +78,7 @@ describe("put", () => {
     );
   });
 
-  it("is refused over the quota, and the alarm is on then", async () => {
+  it("is rejected over the quota, and raises the alarm", async () => {
     const kit = await ServerKit.started({ store: { quotaBytes: 4096 } });
     const server = kit.server();
     const refused = await server.failure(put, { key: bytesOf("k"), value: new Uint8Array(5000) });
@@ -94,7 +94,7 @@ describe("put", () => {
 });
 
 describe("range", () => {
-  it("passes every field on", async () => {
+  it("honours every request field", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (const [key, value] of [
@@ -126,7 +126,7 @@ describe("range", () => {
     assert.deepEqual(await ask({ maxCreateRevision: 3 }), ["a=3", "b=4"]);
   });
 
-  it("counts beyond the limit, says more, and the current revision even of a read in the past", async () => {
+  it("returns the full count, the more flag, and the current revision even for a historical read", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (const key of ["a", "b", "c"]) await server.put(key);
@@ -136,7 +136,7 @@ describe("range", () => {
     assert.deepEqual([past.count, past.more, past.header?.revision], [1, false, 4]);
   });
 
-  it("refuses what is malformed, compacted or in the future", async () => {
+  it("rejects malformed requests, and compacted or future revisions", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.put("a");
@@ -161,7 +161,7 @@ describe("range", () => {
     assert.equal((await server.call(range, { key, revision: 3 })).count, 1);
   });
 
-  it("answers from every member what was acknowledged by another", async () => {
+  it("at any member returns a write that another acknowledged", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower] = kit.followers;
     for (let at = 0; at < 5; at++) {
@@ -171,7 +171,7 @@ describe("range", () => {
     }
   });
 
-  it("without a quorum answers serializable reads only", async () => {
+  it("serves only serializable reads without a quorum", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     await leader.put("k", "v");
@@ -184,7 +184,7 @@ describe("range", () => {
 });
 
 describe("delete", () => {
-  it("counts, gives what was there, and takes no revision for nothing", async () => {
+  it("returns the count and previous values, and uses no revision if nothing matches", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (const key of ["a", "b"]) await server.put(key, `of ${key}`);
@@ -201,7 +201,7 @@ describe("delete", () => {
 });
 
 describe("compact", () => {
-  it("refuses what is compacted and what is in the future", async () => {
+  it("rejects compacted and future revisions", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 0; at < 4; at++) await server.put("k", String(at));
@@ -219,7 +219,7 @@ describe("compact", () => {
     }
   });
 
-  it("is answered when the backend is clean, if it is to be physical", async () => {
+  it("with physical set responds only after the backend is compacted", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 0; at < 50; at++) await server.put("k", String(at));

@@ -21,7 +21,7 @@ describe("lease grant", () => {
     assert.equal((await server.call(leaseGrant, { ttl: 10, id: -3n })).id, -3n);
   });
 
-  it("refuses an id that is taken and a TTL that is too large, and raises one that is too small", async () => {
+  it("rejects an ID in use and a TTL that is too large, and raises one that is too small", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 10, id: 7n });
@@ -35,7 +35,7 @@ describe("lease grant", () => {
 });
 
 describe("lease revoke", () => {
-  it("deletes the keys in one revision, and knows no lease twice", async () => {
+  it("deletes the keys in one revision, and fails when repeated", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 10, id: 7n });
@@ -48,7 +48,7 @@ describe("lease revoke", () => {
 });
 
 describe("lease time to live", () => {
-  it("tells what is left, what was granted, and the keys if asked", async () => {
+  it("returns the remaining and granted TTL, and the keys on request", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 100, id: 7n });
@@ -61,7 +61,7 @@ describe("lease time to live", () => {
     assert.deepEqual(withKeys.keys.map(textOf), ["a"]);
   });
 
-  it("says -1 of a lease that is not there", async () => {
+  it("returns -1 for an unknown lease", async () => {
     const kit = await ServerKit.started();
     const { header, ...rest } = await kit.server().call(leaseTimeToLive, { id: 9n, keys: true });
     assert.deepEqual(rest, { id: 9n, ttl: -1, grantedTTL: 0, keys: [] });
@@ -70,7 +70,7 @@ describe("lease time to live", () => {
 });
 
 describe("lease list", () => {
-  it("is what this member knows", async () => {
+  it("returns the leases known to this member", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 100, id: 7n });
@@ -83,8 +83,8 @@ describe("lease list", () => {
   });
 });
 
-describe("the order of leases", () => {
-  it("is that of their ends, and of their grants where they end together", async () => {
+describe("listed leases", () => {
+  it("are sorted by expiry, then by grant order", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const ids = async (): Promise<readonly bigint[]> =>
@@ -101,7 +101,7 @@ describe("the order of leases", () => {
     assert.deepEqual(await ids(), [5n, 7n, 9n]);
   });
 
-  it("is that of their numbers at a member that does not lead", async () => {
+  it("are sorted by ID at a follower", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     for (const id of [9n, 5n]) await kit.leader.call(leaseGrant, { id, ttl: 100 });
     const [follower] = kit.followers;
@@ -116,7 +116,7 @@ describe("the order of leases", () => {
 });
 
 describe("lease keep alive", () => {
-  it("renews on any member, and answers in the order of the requests", async () => {
+  it("renews at any member, and responds in request order", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower] = kit.followers;
     assert.ok(follower);
@@ -140,7 +140,7 @@ describe("lease keep alive", () => {
     assert.ok((await follower.call(leaseTimeToLive, { id: 7n })).ttl > 0);
   });
 
-  it("says the revision from before the renewal", async () => {
+  it("returns the revision from before the renewal", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 10, id: 7n });
@@ -151,7 +151,7 @@ describe("lease keep alive", () => {
     assert.equal(answer?.header?.revision, 1);
   });
 
-  it("ends well when the client has said everything, after the last answer", async () => {
+  it("ends with OK after the last response once the client half-closes", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 10, id: 7n });
@@ -161,7 +161,7 @@ describe("lease keep alive", () => {
     assert.equal(stream.received.length, 1);
   });
 
-  it("reads no more than it can answer when the client does not take the answers", async () => {
+  it("stops reading requests while the client does not read responses", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.call(leaseGrant, { ttl: 100, id: 7n });
@@ -175,7 +175,7 @@ describe("lease keep alive", () => {
     await kit.take(stream, 1000);
   });
 
-  it("fails when no leader answers in time", async () => {
+  it("fails if no leader responds in time", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     await leader.call(leaseGrant, { ttl: 100, id: 7n });

@@ -32,7 +32,7 @@ describe("lock", () => {
     assert.deepEqual([kv?.lease, kv?.createRevision, kv?.value.length], [0xabcn, 2, 0]);
   });
 
-  it("without a lease gets one of 60 s that nobody renews", async () => {
+  it("without a lease gets a 60 s lease that is not renewed", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const { key } = await server.call(lock, { name: bytesOf("l") });
@@ -42,7 +42,7 @@ describe("lock", () => {
     assert.deepEqual(await server.keys("l/"), []);
   });
 
-  it("held again by the same lease is the same lock", async () => {
+  it("is reentrant for the same lease", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await grant(server, 1n);
@@ -52,7 +52,7 @@ describe("lock", () => {
     assert.equal(server.core.revision, 2);
   });
 
-  it("is passed on in the order of asking", async () => {
+  it("is granted in request order", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const servers = [...kit.servers.values()];
     await grant(servers[0] as TestServer, 1n, 2n, 3n, 4n);
@@ -74,7 +74,7 @@ describe("lock", () => {
     assert.deepEqual(order, [1n, 2n, 3n, 4n]);
   });
 
-  it("lets other names alone, and is freed by the end of a lease", async () => {
+  it("does not block other names, and is released when its lease ends", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await grant(server, 1n, 2n);
@@ -88,7 +88,7 @@ describe("lock", () => {
     assert.equal(header?.revision, server.core.revision);
   });
 
-  it("that is given up while waiting leaves no key, and wakes nobody too early", async () => {
+  it("that is cancelled while waiting leaves no key, and wakes no waiter early", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await grant(server, 1n, 2n, 3n);
@@ -113,7 +113,7 @@ describe("lock", () => {
     assert.equal(server.openWatches, 0);
   });
 
-  it("that is given up takes a lease of its own back, too, but no key that was there before", async () => {
+  it("that is cancelled revokes its implicit lease, but keeps a pre-existing key", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await grant(server, 1n, 2n);
@@ -187,7 +187,7 @@ describe("lock", () => {
     assert.deepEqual(await server.keys("l/"), ["l/1"]);
   });
 
-  it("needs a lease that is there", async () => {
+  it("requires an existing lease", async () => {
     const kit = await ServerKit.started();
     assert.equal(
       await kit.server().failure(lock, { name: bytesOf("l"), lease: 77n }),
@@ -210,7 +210,7 @@ describe("lock", () => {
 });
 
 describe("unlock", () => {
-  it("deletes the key, whoever asks, and minds none that is not there", async () => {
+  it("deletes the key for any caller, and ignores a missing key", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const { key } = await server.call(lock, { name: bytesOf("l") });

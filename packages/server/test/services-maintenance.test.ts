@@ -15,7 +15,7 @@ const { alarm, status, defragment, hash, hashKV, moveLeader, downgrade, snapshot
   maintenanceService.methods;
 
 describe("status", () => {
-  it("tells version, leader, indexes and sizes", async () => {
+  it("returns version, leader, indexes and sizes", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"], settings: { quotaBytes: 1_000_000 } });
     const { leader } = kit;
     await leader.put("k", "v".repeat(1000));
@@ -36,7 +36,7 @@ describe("status", () => {
     }
   });
 
-  it("tells of a missing leader and of alarms", async () => {
+  it("reports a missing leader and alarms", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     await leader.call(alarm, { action: AlarmAction.ACTIVATE, memberID: 5n, alarm: AlarmType.NOSPACE });
@@ -54,7 +54,7 @@ describe("status", () => {
 });
 
 describe("alarm", () => {
-  it("is raised, listed and disarmed, and stops what it must", async () => {
+  it("is raised, listed and disarmed, and blocks the affected requests", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const raise = { action: AlarmAction.ACTIVATE, memberID: server.id };
@@ -72,7 +72,7 @@ describe("alarm", () => {
     await assert.rejects(server.keys(""), { code: 15, message: "etcdserver: corrupt cluster" });
   });
 
-  it("with an action that etcd does not know is refused, and harms nobody", async () => {
+  it("with an unknown action is rejected without side effects", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     assert.match(await server.failure(alarm, { action: 7 }), /^3 etcdserver: /);
@@ -82,7 +82,7 @@ describe("alarm", () => {
 });
 
 describe("hash", () => {
-  it("is the same on all members at a revision, and another at another", async () => {
+  it("is equal on all members at one revision, and differs between revisions", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     for (let at = 0; at < 5; at++) await kit.leader.put("k", String(at));
     await kit.until(() => kit.followers.every((server) => server.core.revision === 6));
@@ -101,7 +101,7 @@ describe("hash", () => {
     assert.equal(new Set(whole.map((answer) => answer.hash)).size, 1);
   });
 
-  it("is told of a revision as before when that was compacted, and is not 0 without keys", async () => {
+  it("of a revision is unchanged by compacting to it, and is not 0 for an empty store", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const servers = [kit.leader, ...kit.followers];
     assert.notEqual((await kit.leader.call(hash, {})).hash, 0);
@@ -127,7 +127,7 @@ describe("hash", () => {
 });
 
 describe("defragment", () => {
-  it("answers without a header", async () => {
+  it("responds without a header", async () => {
     const kit = await ServerKit.started();
     assert.deepEqual(await kit.server().call(defragment, {}), { header: null });
   });
@@ -148,7 +148,7 @@ describe("move leader", () => {
 });
 
 describe("downgrade", () => {
-  it("is valid to the minor version before, and is not begun", async () => {
+  it("validates only the previous minor version, and cannot be enabled", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const { VALIDATE, ENABLE, CANCEL } = DowngradeAction;
@@ -181,7 +181,7 @@ function stateIn(file: Buffer): Uint8Array {
 }
 
 describe("snapshot", () => {
-  it("is the whole state in blobs of 32 KiB, and its SHA-256", async () => {
+  it("streams the whole state in 32 KiB blobs, then its SHA-256", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 0; at < 20; at++) await server.put(`k${at}`, "v".repeat(10_000));
@@ -204,7 +204,7 @@ describe("snapshot", () => {
     assert.deepEqual(store.hashKv(0), server.storeMember.store.hashKv(0));
   });
 
-  it("goes as fast as its client takes it", async () => {
+  it("respects the client's backpressure", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 0; at < 20; at++) await server.put(`k${at}`, "v".repeat(10_000));
@@ -223,7 +223,7 @@ describe("snapshot", () => {
     assert.ok(stream.received.at(-1)?.blob.length !== 32, "a snapshot that was given up has no checksum");
   });
 
-  it("fits its blocks whatever the size of the state", async () => {
+  it("is padded to 512-byte blocks for any state size", async () => {
     for (const bytes of [0, 1, 500, 503, 504, 505, 511, 512, 32_760, 32_768, 32_769, 100_000]) {
       const state = new Uint8Array(bytes).fill(7);
       const chunks: Uint8Array[] = [];

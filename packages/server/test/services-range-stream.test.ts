@@ -37,8 +37,8 @@ function merged(parts: readonly RangeResponse[]): RangeResponse {
   return RangeResponse.create({ header, more, count, kvs: parts.flatMap(({ kvs }) => kvs) });
 }
 
-describe("a range as a stream", () => {
-  it("is what Range answers, in parts; only the last has header, more and count", async () => {
+describe("RangeStream", () => {
+  it("returns Range's result in chunks; only the last has header, more and count", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await fill(server, 23);
@@ -71,7 +71,7 @@ describe("a range as a stream", () => {
     );
   });
 
-  it("begins with ten keys and doubles its parts, as etcd does", { timeout: 20_000 }, async () => {
+  it("starts with ten keys and doubles the chunk size, as etcd does", { timeout: 20_000 }, async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 10; at < 85; at++) await server.put(`k${at}`, "v");
@@ -132,7 +132,7 @@ describe("a range as a stream", () => {
     );
   });
 
-  it("gives nothing more when its revision is compacted, or its caller loses the permission, on the way", async () => {
+  it("stops if its revision is compacted or its caller loses permission mid-stream", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await fill(server, 12);

@@ -11,16 +11,16 @@ import { StoreError } from "@quorate/store";
 import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { etcdError, goStatusText, rejectionError, toRpcError } from "../src/protocol/error-table.ts";
 
-describe("health", () => {
+describe("gRPC health", () => {
   const { check, watch } = healthService.methods;
 
-  it("is of the service without a name", async () => {
+  it("is reported for the empty service name", async () => {
     const kit = await ServerKit.started();
     assert.deepEqual(await kit.server().call(check, {}), { status: ServingStatus.SERVING });
     assert.equal(await kit.server().failure(check, { service: "x" }), "5 unknown service");
   });
 
-  it("is told again when it changes", async () => {
+  it("is sent again when it changes", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower] = kit.followers;
     assert.ok(follower);
@@ -41,7 +41,7 @@ describe("health", () => {
 describe("authentication", () => {
   const { authStatus, authDisable, authEnable, authenticate } = authService.methods;
 
-  it("is off", async () => {
+  it("is disabled by default", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const { enabled, authRevision, header } = await server.call(authStatus, {});
@@ -54,7 +54,7 @@ describe("authentication", () => {
 });
 
 describe("the router", () => {
-  it("answers every method of every service", async () => {
+  it("handles every method of every service", async () => {
     const { router } = (await ServerKit.started()).server();
     const missing = services.flatMap(({ methods }) =>
       Object.values(methods).flatMap(({ path }) => (router.find(path) === undefined ? [path] : [])),
@@ -69,7 +69,7 @@ describe("errors", () => {
     return `${status} ${message}`;
   };
 
-  it("of the member keep apart what did not happen and what may have", () => {
+  it("of the member distinguish definite failures from unknown outcomes", () => {
     const promises = new Set(["14 etcdserver: no leader", "14 etcdserver: leader changed"]);
     const codes = [
       ...(["no-leader", "no-quorum", "transferring", "superseded", "isolated"] as const),
@@ -93,7 +93,7 @@ describe("errors", () => {
     assert.equal(told("refused", true), "9 etcdserver: what happened");
   });
 
-  it("of the store and of nobody are told, too", () => {
+  it("of the store, and unexpected ones, map to gRPC statuses", () => {
     assert.equal(rejectionError("compacted"), etcdError("compacted"));
     assert.equal(toRpcError(new StoreError("corrupt", "x")), etcdError("corruptCluster"));
     assert.equal(toRpcError(new StoreError("closed", "x")), etcdError("serverStopped"));
@@ -106,7 +106,7 @@ describe("errors", () => {
     assert.equal(toRpcError("text").message, "text");
   });
 
-  it("print like Go's where a text carries them", () => {
+  it("are formatted as in Go when embedded in a message", () => {
     assert.equal(
       goStatusText(etcdError("permissionDenied")),
       "rpc error: code = PermissionDenied desc = etcdserver: permission denied",

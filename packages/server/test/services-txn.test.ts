@@ -47,7 +47,7 @@ async function holds(server: TestServer, fields: Partial<Compare>): Promise<bool
 }
 
 describe("txn", () => {
-  it("answers each operation, with nothing but the revision in the inner headers", async () => {
+  it("returns a response per operation, with only the revision in the inner headers", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.put("gone", "g");
@@ -107,7 +107,7 @@ describe("txn", () => {
       assert.equal(await holds(server, fields), expected, String(fields.target));
   });
 
-  it("takes the failure branch when a condition does not hold, ranged ones for all keys", async () => {
+  it("takes the failure branch if a comparison fails; range comparisons must hold for all keys", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.put("k1", "same");
@@ -127,7 +127,7 @@ describe("txn", () => {
     assert.deepEqual(await server.keys(""), ["k1", "k2"]);
   });
 
-  it("refuses malformed ones with etcd's words", async () => {
+  it("rejects malformed requests with etcd's messages", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const many = (count: number): RequestOp[] => Array.from({ length: count }, (_, at) => putOf(`k${at}`));
@@ -157,7 +157,7 @@ describe("txn", () => {
     );
   });
 
-  it("keeps a smaller bound of operations that the settings ask for", async () => {
+  it("enforces a lower configured limit on operations", async () => {
     const kit = await ServerKit.started({ settings: { txnOpsMax: 2 } });
     const server = kit.server();
     const tooMany = "3 etcdserver: too many operations in txn request";
@@ -169,7 +169,7 @@ describe("txn", () => {
     );
   });
 
-  it("is refused as a whole when an operation fails", async () => {
+  it("is rejected as a whole if an operation fails", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.put("a", "1");

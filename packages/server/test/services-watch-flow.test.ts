@@ -32,7 +32,7 @@ function assertProgress(response: WatchResponse | undefined, watchId: bigint, re
   assert.deepEqual(response?.events, []);
 }
 
-describe("asked progress", () => {
+describe("requested progress", () => {
   it("is one response for all watches, with the current revision", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
@@ -49,7 +49,7 @@ describe("asked progress", () => {
     assert.equal(stream.received.length, 0);
   });
 
-  it("never comes before what it says was told", async () => {
+  it("never overtakes the events that it covers", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create(all));
@@ -82,7 +82,7 @@ describe("asked progress", () => {
     assertProgress(stream.received.at(-1), -1n, 41);
   });
 
-  it("is not sent for a future watch before its time, nor on a stream without watches", async () => {
+  it("is not sent before a watch's future start revision, nor on a stream without watches", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const idle = server.stream(watch).send(askProgress());
@@ -103,7 +103,7 @@ describe("asked progress", () => {
 describe("periodic progress", () => {
   const settings = { watchProgressIntervalMs: 1000 };
 
-  it("comes to those who want it while nothing happens, and is skipped after events", async () => {
+  it("is sent to idle watches that enabled it, and is skipped after events", async () => {
     const kit = await ServerKit.started({ settings });
     const server = kit.server();
     const stream = server
@@ -122,7 +122,7 @@ describe("periodic progress", () => {
     assert.ok(kit.time.nowMs - fromMs > 1000, `after ${kit.time.nowMs - fromMs} ms`);
   });
 
-  it("keeps its interval, with up to a tenth more, and never below 100 ms", async () => {
+  it("keeps its interval, with up to 10 % jitter and a minimum of 100 ms", async () => {
     for (const [intervalMs, lowMs, highMs] of [
       [1000, 1000, 1100],
       [1, 100, 110],
@@ -141,7 +141,7 @@ describe("periodic progress", () => {
     }
   });
 
-  it("does not pile up for a client that takes nothing", async () => {
+  it("does not pile up for a client that does not read", async () => {
     const kit = await ServerKit.started({ settings });
     const stream = kit
       .server()
@@ -173,7 +173,7 @@ describe("fragments", () => {
   const settings = { requestBytesMax: 4096 };
   const bytesMax = 4096 + 512 * 1024;
 
-  it("split a revision for who takes them, in a row, the last one marked by its lack of a mark", async () => {
+  it("split a revision into consecutive responses if enabled, all flagged except the last", async () => {
     const kit = await ServerKit.started({ settings });
     const server = kit.server();
     const stream = server
@@ -199,7 +199,7 @@ describe("fragments", () => {
     assert.equal((places.at(-1) as number) - (places[0] as number), 2);
   });
 
-  it("stay in a row when the client takes them one by one while more is asked of the stream", async () => {
+  it("stay consecutive while a slow client sends more requests on the stream", async () => {
     const kit = await ServerKit.started({ settings });
     const server = kit.server();
     const stream = server.stream(watch).send(create({ ...all, fragment: true }));
@@ -225,7 +225,7 @@ describe("fragments", () => {
 });
 
 describe("a slow client", () => {
-  it("costs its own delay only, and gets everything in order when it takes it", async () => {
+  it("delays only itself, and gets all events in order when it resumes", async () => {
     const kit = await ServerKit.started({ store: { watchLimits: { bufferEventsMax: 4 } } });
     const server = kit.server();
     const slow = server.stream(watch).send(create(all));
@@ -242,7 +242,7 @@ describe("a slow client", () => {
     assert.deepEqual(await takeEvents(kit, slow, 60), expected);
   });
 
-  it("catches up in a turn of its own when many read on at once", async () => {
+  it("catches up in its own event-loop iteration when many resume together", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const streams = Array.from({ length: 3 }, () => server.stream(watch).send(create(all)));
@@ -258,7 +258,7 @@ describe("a slow client", () => {
     await kit.until(() => resumed() === 3);
   });
 
-  it("that is left behind a compaction hears of it", async () => {
+  it("is notified when it falls behind a compaction", async () => {
     const kit = await ServerKit.started({
       store: { watchLimits: { bufferEventsMax: 2 } },
     });
@@ -274,7 +274,7 @@ describe("a slow client", () => {
     assert.equal(server.openWatches, 0);
   });
 
-  it("is not read while it takes no answers", async () => {
+  it("has its requests paused while it reads no responses", async () => {
     const kit = await ServerKit.started();
     const stream = kit.server().stream(watch);
     stream.room = 1;
@@ -304,7 +304,7 @@ describe("catching up", () => {
     );
   });
 
-  it("takes responses of bearable size, whole revisions each, whose headers never promise too much", async () => {
+  it("sends bounded responses of complete revisions, whose headers never run ahead", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 0; at < 12; at++) await putLarge(server, 3, 100_000);
@@ -324,8 +324,8 @@ describe("catching up", () => {
   });
 });
 
-describe("bounds of a watch stream", () => {
-  it("are answered by a refusal that says why", async () => {
+describe("limits of a watch stream", () => {
+  it("are enforced with an error that gives the reason", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch);

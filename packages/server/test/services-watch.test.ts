@@ -12,7 +12,7 @@ const { watch } = watchService.methods;
 const { compact, txn } = kvService.methods;
 
 describe("watch creation", () => {
-  it("is answered once for each, in order, with ids from 0 or those given", async () => {
+  it("is confirmed once per request, in order, with the given IDs or IDs from 0", async () => {
     const kit = await ServerKit.started();
     const stream = kit.server().stream(watch);
     for (const watchId of [0n, 1n, 0n, 77n, 0n]) stream.send(create({ ...all, watchId }));
@@ -25,7 +25,7 @@ describe("watch creation", () => {
     assert.equal(created[0]?.header?.revision, 1);
   });
 
-  it("is refused for an id that is taken, an empty range, and a negative start", async () => {
+  it("is rejected for an ID in use, an empty range or a negative start revision", async () => {
     const kit = await ServerKit.started();
     const stream = kit.server().stream(watch);
     stream
@@ -73,7 +73,7 @@ describe("watch creation", () => {
     assert.deepEqual(await takeEvents(kit, stream, 2), ["PUT k=3@5", "PUT k=4@6"]);
   });
 
-  it("passes over what it does not know", async () => {
+  it("still works after an empty request and the cancellation of an unknown ID", async () => {
     const kit = await ServerKit.started();
     const stream = kit.server().stream(watch);
     stream.send({ requestUnion: null }).send(cancel(99n)).send(create(all));
@@ -81,7 +81,7 @@ describe("watch creation", () => {
     assert.equal(created?.created, true);
   });
 
-  it("reads an empty key as the lowest", async () => {
+  it("treats an empty key as the lowest key", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create({ rangeEnd: bytesOf("\0") }));
@@ -92,7 +92,7 @@ describe("watch creation", () => {
 });
 
 describe("watch events", () => {
-  it("come after the creation, from the revision asked for, and then as they happen", async () => {
+  it("follow the creation response, from the requested revision and then live", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     await server.put("k", "1");
@@ -105,7 +105,7 @@ describe("watch events", () => {
     assert.deepEqual(await takeEvents(kit, stream, 3), ["PUT k=1@2", "PUT k=2@4", "DEL k=@5"]);
   });
 
-  it("of a future start wait for it", async () => {
+  it("are not sent before a future start revision", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create({ ...all, startRevision: 4 }));
@@ -114,7 +114,7 @@ describe("watch events", () => {
     assert.deepEqual(await takeEvents(kit, stream, 1), ["PUT k=4@4"]);
   });
 
-  it("of one revision come in one response, whose header says it", async () => {
+  it("of one revision arrive in one response, with that revision in its header", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create(all));
@@ -138,7 +138,7 @@ describe("watch events", () => {
     assert.equal(response?.header?.revision, 2);
   });
 
-  it("carry what was there before, if asked, and no more of a deletion than its key and revision", async () => {
+  it("include the previous value on request; a deletion has only its key and revision", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create({ ...all, prevKv: true }));
@@ -180,7 +180,7 @@ describe("watch events", () => {
     assert.deepEqual(new Set(told), new Set(["0 DEL k=@3", "1 PUT k=1@2"]));
   });
 
-  it("reach every watch of a stream, and its keys are its own", async () => {
+  it("reach each watch of a stream, even if request buffers are reused", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch);
@@ -195,7 +195,7 @@ describe("watch events", () => {
     );
   });
 
-  it("come from a follower as from the leader", async () => {
+  it("are the same from a follower as from the leader", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const [follower] = kit.followers;
     assert.ok(follower);
@@ -206,8 +206,8 @@ describe("watch events", () => {
   });
 });
 
-describe("watch end", () => {
-  it("of one is confirmed, and nothing follows", async () => {
+describe("watch cancellation", () => {
+  it("is confirmed, and no events follow", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create(all)).send(create(all));
@@ -226,7 +226,7 @@ describe("watch end", () => {
     assert.equal(server.openWatches, 1);
   });
 
-  it("of a half-closed stream is not yet there: events go on", async () => {
+  it("does not happen when the client half-closes the stream", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     const stream = server.stream(watch).send(create(all));
@@ -237,7 +237,7 @@ describe("watch end", () => {
     assert.equal(stream.isEnded, false);
   });
 
-  it("of the call takes all watches away", async () => {
+  it("of the whole call removes all its watches", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (const isHalfClosed of [false, true]) {

@@ -75,7 +75,7 @@ test("http and https share a port, whichever is named first", async () => {
 
 const isLinux = process.platform === "linux";
 
-test("TCP asks silent clients for a sign of life", {
+test("client connections have TCP keepalive enabled", {
   skip: isLinux ? false : "only Linux tells",
 }, async () => {
   const { url, front } = await serveHttp();
@@ -91,7 +91,7 @@ test("TCP asks silent clients for a sign of life", {
   assert.ok(Number.parseInt(left, 16) <= 3000);
 });
 
-test("HTTP has URLs of its own, if it is given some, and gRPC the others", async () => {
+test("HTTP is served on separate URLs if configured, and gRPC on the others", async () => {
   const [grpcUrl, httpUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
   await serveHttp({}, { front: { urls: [grpcUrl], httpUrls: [httpUrl] } });
   assert.equal(await callStatus(grpcUrl), 0);

@@ -25,7 +25,7 @@ describe("@grpc/grpc-js", () => {
     return client;
   };
 
-  test("puts, gets, and is told errors with their codes", async () => {
+  test("puts, gets, and receives errors with their codes", async () => {
     const client = connectClient();
     const value = Buffer.alloc(1_000_000, 3);
     const stored = await unary(client, put, { key: bytes("big"), value });
@@ -43,7 +43,7 @@ describe("@grpc/grpc-js", () => {
     assert.match(large.details, /received message larger than max \(30000\d\d vs\. 2097152\)/);
   });
 
-  test("reads a stream, and talks both ways", async () => {
+  test("uses server streams and bidirectional streams", async () => {
     const client = connectClient();
     const { serialize, deserialize } = codecs(maintenanceService.methods.snapshot);
     const stream = client.makeServerStreamRequest(
@@ -100,7 +100,7 @@ describe("the npm etcd3 client", () => {
     assert.equal(await client.get("e3/a").string(), null);
   });
 
-  test("watches", async () => {
+  test("receives watch events", async () => {
     const client = connectClient();
     const watcher = await client.watch().prefix("w3/").create();
     const seen = new Promise<string>((resolve) =>

@@ -98,7 +98,7 @@ describe("a WebSocket", () => {
     assert.equal(seen[0], "/etcdserverpb.Lease/LeaseKeepAlive GET 101");
   });
 
-  test("answers a single call, and says errors, then ends", async () => {
+  test("returns a unary call's response or error, then closes", async () => {
     const { url } = await serveHttp({
       put: () => Promise.reject(new RpcError(RpcCode.unavailable, "no leader")),
     });
@@ -115,7 +115,7 @@ describe("a WebSocket", () => {
     assert.deepEqual(error, { code: 14, message: "no leader", details: [], grpc_code: 14, http_code: 503 });
   });
 
-  test("says who calls by its subprotocol, or by a cookie", async () => {
+  test("takes credentials from the subprotocol or a cookie", async () => {
     const told: (string | null)[] = [];
     const { url } = await serveHttp({
       range: (_request, context) => {
@@ -138,7 +138,7 @@ describe("a WebSocket", () => {
     assert.deepEqual(told, ["Bearer abc.123", "Bearer def.4", "Bearer def.4", null]);
   });
 
-  test("takes messages in any pieces, answers pings within them, and ends with its client", async () => {
+  test("accepts fragmented messages with interleaved pings, and closes with its client", async () => {
     const { promise: gone, resolve: leave } = Promise.withResolvers<unknown>();
     const { url } = await serveHttp({
       watch: async (requests, { signal }) => {
@@ -169,7 +169,7 @@ describe("a WebSocket", () => {
     await gone;
   });
 
-  test("ends when its client breaks the protocol", async () => {
+  test("closes on a protocol violation", async () => {
     const { url } = await serveHttp();
     const broken = {
       "no mask": Buffer.from([0x81, 2, 0x7b, 0x7d]),
@@ -220,7 +220,7 @@ describe("a WebSocket", () => {
     assert.equal(await new RawSocket(url, "/v3/watch", headers).status(), "400");
   });
 
-  test("is refused to pages of other origins, as far as --cors does not allow them", async () => {
+  test("is rejected for origins that --cors does not allow", async () => {
     const { url } = await serveHttp(
       {},
       { parts: { origins: new OriginGuard(["https://good.example"], ["*"]) } },
@@ -243,7 +243,7 @@ describe("a WebSocket", () => {
   });
 });
 
-test("a request that asks for another protocol in vain is answered as it is", async () => {
+test("a request for an unsupported protocol upgrade is served as plain HTTP", async () => {
   const { url } = await serveHttp();
   const upgrade = { connection: "Upgrade, HTTP2-Settings", upgrade: "h2c", "http2-settings": "AAMAAABk" };
   // As curl --http2 sends it.

@@ -29,7 +29,7 @@ const rangesOf = (count: number): readonly RequestOp[] =>
   }));
 
 describe("a transaction of many operations", () => {
-  it("takes as many as the setting allows, at one revision, and answers each in its place", async () => {
+  it("runs up to the configured limit at one revision, with responses in order", async () => {
     const kit = await ServerKit.started({ settings: { txnOpsMax: 10_000 } });
     const server = kit.server();
     for (const count of [129, 4096, 10_000]) {
@@ -47,7 +47,7 @@ describe("a transaction of many operations", () => {
     }
   });
 
-  it("does what its conditions say, in either list", async () => {
+  it("runs the branch that its comparisons select", async () => {
     const kit = await ServerKit.started({ settings: { txnOpsMax: 1000 } });
     const server = kit.server();
     const isThere = Compare.create({ key: bytesOf("k0"), result: CompareResult.GREATER });
@@ -58,7 +58,7 @@ describe("a transaction of many operations", () => {
     assert.deepEqual([second.succeeded, second.responses.length], [true, 2]);
   });
 
-  it("leaves the same with all members, whatever they allow themselves", async () => {
+  it("has the same result on all members, whatever their own limits", async () => {
     const kit = await ServerKit.started({
       names: ["wide", "usual", "narrow"],
       settingsOf: (name) => ({ txnOpsMax: { wide: 1000, usual: 128 }[name] ?? 1 }),
@@ -80,7 +80,7 @@ describe("a transaction of many operations", () => {
       await assert.rejects(kit.server(name).call(txn, { success: [...putsOf(129)] }), /too many operations/);
   });
 
-  it("is refused beyond the setting, and when a key would change twice", async () => {
+  it("is rejected above the limit, or if it changes a key twice", async () => {
     const kit = await ServerKit.started({ settings: { txnOpsMax: 200 } });
     const server = kit.server();
     await assert.rejects(

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { Mutator } from "../fixtures/fuzz/mutator.ts";
 
-test("a seed fixes a mutation, and seeds differ", () => {
+test("a mutation is deterministic per seed, and differs between seeds", () => {
   const mutate = (seed: number): string =>
     new Mutator(seed).bytes(Buffer.from("a valid input")).toString("hex");
   const seeds = Array.from({ length: 100 }, (_, seed) => seed);

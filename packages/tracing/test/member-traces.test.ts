@@ -72,7 +72,7 @@ function only(name: string): ReadableSpan {
   return found[0] as ReadableSpan;
 }
 
-test("one trace has a write from its client to the disks of all members", async () => {
+test("one trace covers a write from its client to the disks of all members", async () => {
   const [asked, other] = cluster.followers();
   assert.ok(asked && other);
   const lead = (await cluster.leader()).name;
@@ -98,7 +98,7 @@ test("one trace has a write from its client to the disks of all members", async 
   );
 });
 
-test("a read has the leader's part in its trace", async () => {
+test("a read's trace includes the leader's span", async () => {
   const [asked] = cluster.followers();
   assert.ok(asked);
   const lead = (await cluster.leader()).name;
@@ -110,7 +110,7 @@ test("a read has the leader's part in its trace", async () => {
   ]);
 });
 
-test("an election is a trace with a vote of each member that answered", async () => {
+test("an election's trace has the vote of each member that responded", async () => {
   const old = await cluster.leader();
   old.kill();
   const next = await cluster.leader(old);
@@ -129,7 +129,7 @@ test("an election is a trace with a vote of each member that answered", async ()
   await cluster.ready();
 });
 
-test("a membership change is a trace, and so is a snapshot for the new member", async () => {
+test("a membership change and the new member's snapshot are each traced", async () => {
   const [asked] = cluster.followers();
   assert.ok(asked);
   const lead = (await cluster.leader()).name;

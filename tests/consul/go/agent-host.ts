@@ -1,6 +1,4 @@
-/**
- * Runs the agents that Consul's own tests ask for: each is a member of its own with Consul's API in front, in this process.
- */
+/** Runs the agents for Consul's own tests. Each is a separate in-process member that serves Consul's API. */
 
 import { chmodSync, writeFileSync } from "node:fs";
 import { createServer, type Socket } from "node:net";

@@ -1,6 +1,6 @@
 /**
- * Plays the program `consul` for Consul's own tests, which start one for each of them and give it two seconds. So this only
- * passes on what it is told, to the process that has everything loaded (`agent-host.ts`), and ends as an agent does.
+ * Stands in for the `consul` program in Consul's own tests, which allow it two seconds to start. It therefore only
+ * forwards its arguments to the already loaded `agent-host.ts`, and exits as an agent does.
  */
 
 import { readFileSync, writeFileSync } from "node:fs";
