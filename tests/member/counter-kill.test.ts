@@ -1,9 +1,10 @@
 /**
- * The counter survives kill -9 of any member, then of all three, and no acknowledged increment is lost or doubled.
+ * The counter survives kill -9 of any member, then of all three, and no acknowledged increment is lost or
+ * duplicated.
  *
- * Every command has a counter of its own, so that what became of each can be told at the end: acknowledged means exactly
- * once, definitely refused means never, unknown means never or once. `QUORATE_ROUNDS` sets how many rounds are played
- * (12; the full campaign has 50), `QUORATE_SEED` chooses other victims and moments.
+ * Every command has a counter of its own, so that its outcome can be checked at the end: acknowledged means
+ * exactly once, definitely rejected means never, unknown means never or once. `QUORATE_ROUNDS` sets how many
+ * rounds are run (12; the full campaign has 50), `QUORATE_SEED` chooses other victims and moments.
  */
 
 import assert from "node:assert/strict";
@@ -91,7 +92,7 @@ async function playRound(cluster: RealCluster, victims: readonly RealMember[], l
   );
 }
 
-test(`${rounds} rounds of kill -9 under load lose and double nothing`, async (t) => {
+test(`${rounds} rounds of kill -9 under load lose and duplicate nothing`, async (t) => {
   // Snapshots are made and sent along the way, too.
   const cluster = await RealCluster.make(
     t,

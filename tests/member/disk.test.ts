@@ -1,6 +1,6 @@
 /**
- * A disk that fails under a running member: full, or with a sync that reports an error. The member says so in one line
- * and ends with exit code 70; the others go on; started again on a good disk, it has everything.
+ * A full disk or a failed sync makes a member log one line and exit with code 70. The others continue, and the
+ * member has all its data when restarted on a healthy disk.
  */
 
 import assert from "node:assert/strict";
@@ -31,7 +31,7 @@ async function assertEnded(member: RealMember, trouble: RegExp): Promise<void> {
   assert.match(said[0] ?? "", trouble);
 }
 
-test("a full disk ends the member with one line and 70; with space again it goes on", async (t) => {
+test("on a full disk a member logs one line and exits with 70, and recovers once there is space", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b"], ["--segment-bytes", String(segmentBytes)]);
   const small = join(cluster.directory, "small");
   if (!mountSmall(cluster, small)) {
@@ -75,7 +75,7 @@ function fill(file: string, directory: string): void {
   assert.ok(statSync(file).size > 0);
 }
 
-test("a failed fsync ends the member with one line and 70; on a good disk it goes on", async (t) => {
+test("on a failed fsync a member logs one line and exits with 70, and recovers on a healthy disk", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b", "c"]);
   const trigger = join(cluster.directory, "break");
   const preload = join(import.meta.dirname, "broken-sync.ts");

@@ -1,6 +1,6 @@
 /**
- * The examples do what their READMEs say: every command in an `sh` block is run, in order, and what stands in a `text`
- * block behind it is what it prints. Ports and folders are others than those written there, so that this disturbs nobody.
+ * Runs each `sh` block of the examples' READMEs in order, and compares its output with the `text` block after it.
+ * Ports and directories are replaced to avoid conflicts.
  */
 
 import assert from "node:assert/strict";

@@ -30,7 +30,7 @@ async function nodesFor(context: TestContext) {
   return { folder, addresses, start };
 }
 
-test("three nodes that know one address found a cluster over mutual TLS", {
+test("three nodes that know one address bootstrap a cluster over mutual TLS", {
   timeout: 60_000,
 }, async (context) => {
   const { folder, addresses, start } = await nodesFor(context);
@@ -50,7 +50,7 @@ test("three nodes that know one address found a cluster over mutual TLS", {
   assert.deepEqual(members[2]?.status().autopilot, { voters: 3, isPaused: false });
 });
 
-test("a start that waits ends on its timeout or signal, says why, and keeps its ID", {
+test("a waiting start fails with the reason on timeout or abort, and keeps its member ID", {
   timeout: 60_000,
 }, async (context) => {
   const { folder, addresses, start } = await nodesFor(context);

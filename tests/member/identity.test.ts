@@ -1,7 +1,4 @@
-/**
- * A process that knows addresses only joins a cluster over real sockets, with and without TLS, is killed, and comes back
- * without asking anybody who it is.
- */
+/** A process that knows only addresses joins over real sockets, with and without TLS, and restarts with its stored ID. */
 
 import assert from "node:assert/strict";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
@@ -80,7 +77,7 @@ async function vote(first: Member<number>, id: number): Promise<void> {
 }
 
 for (const withTls of [false, true]) {
-  test(`a process joins by look-up and comes back by itself${withTls ? ", with TLS" : ""}`, async (t) => {
+  test(`a process joins by ID lookup and restarts with its stored ID${withTls ? ", with TLS" : ""}`, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), "quorate-identity-"));
     const [addressA, addressB] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
     const files = withTls ? certificates(directory) : null;
@@ -148,7 +145,7 @@ for (const withTls of [false, true]) {
   });
 }
 
-test("a directory is read for its ID, and another member's is refused", async (t) => {
+test("the member ID is read from the data directory, and another member's directory is rejected", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "quorate-identity-"));
   t.after(() => rmSync(directory, { recursive: true, force: true }));
   const [addressA, addressB] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];

@@ -1,6 +1,6 @@
 /**
- * A process that joins as a server would: by what its directory remembers, or by asking who it is. It reports to its
- * parent in lines of JSON, and ends when the parent does.
+ * A process that joins as a server does, with a stored ID or by looking it up. It reports to its parent in JSON
+ * lines, and exits with the parent.
  */
 
 import { lookUpMember, readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";

@@ -59,7 +59,7 @@ test("one member grows to three, and a dead one is replaced", async (t) => {
   assert.equal(await cluster.add1("default", [first, fourth]), 6);
 });
 
-test("a new cluster of three serves with two, and the third takes part when it comes", async (t) => {
+test("a new cluster of three serves with two, and the third joins later", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b", "c"]);
   const present = [cluster.member("a"), cluster.member("b")];
   for (const member of present) member.start();

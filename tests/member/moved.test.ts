@@ -101,7 +101,7 @@ async function refusal(member: Member<number>): Promise<string> {
   }
 }
 
-test("who is not found where is said in the error, the status and the events, on both sides", async (context) => {
+test("an address mismatch appears in the error, the status and the events, on both sides", async (context) => {
   const members = new Members(context);
   const [a, old, moved] = await freeAddresses();
   const both = { a, b: old };
@@ -144,7 +144,7 @@ test("a member that was removed while it was away learns it when it comes back",
 });
 
 for (const role of ["leader", "follower"]) {
-  test(`the ${role} whose address is updated before it moves goes on, and is found there afterwards`, async (context) => {
+  test(`the ${role} whose address is updated before it moves keeps running, and is reachable after the move`, async (context) => {
     const members = new Members(context);
     const [a, b, c] = await freeAddresses();
     const [moved] = await freeAddresses();

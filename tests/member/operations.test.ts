@@ -33,7 +33,7 @@ test("a member starts from the rescued directory with all that the survivor had"
   assert.deepEqual(stateMachine.texts, ["before", "after"]);
 });
 
-test("a member that is isolated already may be isolated once more, through another", async (t) => {
+test("isolating an already isolated member via a peer succeeds", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-isolation-"));
   const peers: Record<string, string> = {};
   for (const name of ["a", "b", "c"]) peers[name] = `127.0.0.1:${await freePort()}`;

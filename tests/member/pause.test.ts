@@ -1,10 +1,12 @@
 /**
- * A leader that is stopped (SIGSTOP) for two seconds and resumed (SIGCONT). Another member leads and serves meanwhile, and no
- * linearizable read is ever stale. The old leader waits a whole election timeout for its successor, and never raises the term.
+ * A leader that is stopped (SIGSTOP) for two seconds and resumed (SIGCONT). Another member is the leader
+ * meanwhile, and no linearizable read is ever stale. The old leader waits a whole election timeout for its
+ * successor, and never raises the term.
  *
- * The others have closed their connections to it by then. Whether they are back within that timeout depends on the machine's load, so
- * this test fixes the worst case: they are stopped until it has timed out. The usual case, in which it starts no election at all, is
- * tested in virtual time by `packages/stack-sim/test/paused-leader.test.ts`.
+ * The others have closed their connections to it by then. Whether they are back within that timeout depends on the
+ * machine's load, so this test fixes the worst case: they are stopped until it has timed out. The usual case, in
+ * which it starts no election at all, is tested in virtual time by
+ * `packages/stack-sim/test/paused-leader.test.ts`.
  */
 
 import assert from "node:assert/strict";
@@ -54,7 +56,7 @@ class Reader {
   }
 }
 
-test("a leader that was paused reads nothing stale and comes back quietly", async (t) => {
+test("a paused leader serves no stale read, and resumes without raising the term", async (t) => {
   const cluster = await RealCluster.make(t, ["a", "b", "c"], ["--profile", "wan"]);
   cluster.start();
   const old = await cluster.leader();

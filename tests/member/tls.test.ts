@@ -1,6 +1,6 @@
 /**
- * Three members with mutual TLS, their certificates made as the examples' README says; whoever shows a certificate of
- * another authority stays outside, and both sides say so.
+ * Three members with mutual TLS, with certificates made as in the examples' README. A certificate from another CA
+ * is rejected, and both sides report it.
  */
 
 import assert from "node:assert/strict";
@@ -20,7 +20,7 @@ function tlsArgs(directory: string, name: string): readonly string[] {
   ];
 }
 
-test("members with certificates of one authority work together, one of another is refused", async (t) => {
+test("members with certificates from one CA connect, and one from another CA is rejected", async (t) => {
   const cluster = await RealCluster.make(t, []);
   const [ours, foreign] = ["ours", "foreign"].map((name) => join(cluster.directory, name)) as [
     string,

@@ -163,7 +163,7 @@ test(
 );
 
 test(
-  "old code stops at a switch in the log, and code without the data's version does not start",
+  "old code stops at a version switch in the log, and code without the data's version does not start",
   options,
   async (context) => {
     const deploy = await makeCluster(context, ["a"]);
@@ -195,44 +195,40 @@ test("a migration that throws is not put into the log", options, async (context)
   assert.equal(await (await deploy("a", version1)).read((state) => state.total), 1);
 });
 
-test(
-  "a faulty migration that is fixed on one member after the other stops none",
-  options,
-  async (context) => {
-    const deploy = await makeCluster(context, ["a", "b", "c"]);
-    const release = (migrate: (state: { total: number }) => { total: number }) =>
-      version1.upgrade({ migrate, commands: version1.commands });
-    const [broken, fixed] = [
-      release(() => assert.fail("a typo")),
-      release(({ total }) => ({ total: total * 100 })),
-    ];
-    const [, , c] = await Promise.all([deploy("a", broken), deploy("b", broken), deploy("c", broken)]);
-    const add = async (one: typeof c): Promise<number> =>
-      (await one.openSession({ timeoutMs: 30_000 })).propose("add", 1);
-    assert.equal(await add(c), 1);
-    const a = await deploy("a", fixed);
-    await untilObstacle(a, /on member [bc] \(\d+\), the migration to version 2 fails: a typo/);
-    assert.equal(await add(c), 2);
+test("fixing a faulty migration in a rolling deploy stops no member", options, async (context) => {
+  const deploy = await makeCluster(context, ["a", "b", "c"]);
+  const release = (migrate: (state: { total: number }) => { total: number }) =>
+    version1.upgrade({ migrate, commands: version1.commands });
+  const [broken, fixed] = [
+    release(() => assert.fail("a typo")),
+    release(({ total }) => ({ total: total * 100 })),
+  ];
+  const [, , c] = await Promise.all([deploy("a", broken), deploy("b", broken), deploy("c", broken)]);
+  const add = async (one: typeof c): Promise<number> =>
+    (await one.openSession({ timeoutMs: 30_000 })).propose("add", 1);
+  assert.equal(await add(c), 1);
+  const a = await deploy("a", fixed);
+  await untilObstacle(a, /on member [bc] \(\d+\), the migration to version 2 fails: a typo/);
+  assert.equal(await add(c), 2);
 
-    const b = await deploy("b", fixed);
-    const other = await deploy(
-      "c",
-      release(({ total }) => ({ total: -total })),
-    );
-    await untilObstacle(other, /different results on the members/);
-    // Without a pause, this load would change the state between every trial and its switch.
-    const load = [a, a, a, b, b, b].map(async (one) => {
-      const session = await one.openSession({ timeoutMs: 30_000 });
-      while (one.version === 1) await session.propose("add", 0);
-    });
-    const last = await deploy("c", fixed);
-    await Promise.all([...load, last.waitForVersion({ timeoutMs: 30_000 })]);
-    assert.equal(await add(last), 201);
-  },
-);
+  const b = await deploy("b", fixed);
+  const other = await deploy(
+    "c",
+    release(({ total }) => ({ total: -total })),
+  );
+  await untilObstacle(other, /different results on the members/);
+  // Without a pause, this load would change the state between every trial and its switch.
+  const load = [a, a, a, b, b, b].map(async (one) => {
+    const session = await one.openSession({ timeoutMs: 30_000 });
+    while (one.version === 1) await session.propose("add", 0);
+  });
+  const last = await deploy("c", fixed);
+  await Promise.all([...load, last.waitForVersion({ timeoutMs: 30_000 })]);
+  assert.equal(await add(last), 201);
+});
 
 test(
-  "a command between the trial of a migration and the switch stops no member",
+  "a command between a migration's dry run and the version switch stops no member",
   options,
   async (context) => {
     const deploy = await makeCluster(context, ["a"]);

@@ -1,6 +1,4 @@
-/**
- * What the page of the browser test runs: plans from seeds, and what each came to. The test runs the same on Node.
- */
+/** Runs plans from seeds and returns their results. The browser test runs this both in a page and on Node. */
 
 import { allCheckers, describeVerdict, runPlan, swarmPlan } from "@quorate/sim";
 

@@ -1,6 +1,4 @@
-/**
- * The simulator runs in a browser, and a seed is the same run there, event by event: the same hash.
- */
+/** The simulator runs in a browser, where a seed produces the same events and the same hash as on Node. */
 
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -116,14 +114,14 @@ function openPage(url: string, profile: string): ChildProcess {
 }
 
 describe("the simulator in a browser", () => {
-  test("bundles without a module of Node's", async () => {
+  test("bundles without Node's built-in modules", async () => {
     const { metafile, outputFiles } = await bundle("() => undefined");
     const imports = Object.values(metafile.outputs).flatMap((output) => output.imports);
     assert.deepEqual(imports, []);
     assert.doesNotMatch(outputFiles[0]?.text ?? "", /["']node:|\brequire\(/);
   });
 
-  test("a seed is the same run where a macrotask has to empty the queue of promises", async () => {
+  test("a seed gives the same run when promises are drained by a macrotask", async () => {
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     const channels: MessageChannel[] = [];
     const makeChannel = function makeChannel(): MessageChannel {
@@ -145,7 +143,7 @@ describe("the simulator in a browser", () => {
     }
   });
 
-  test("a seed is the same run in a page of headless Chromium", async (t) => {
+  test("a seed gives the same run in headless Chromium", async (t) => {
     if (!isOnPath("chromium")) {
       t.skip("chromium is not on PATH (on Debian: apt-get install chromium)");
       return;

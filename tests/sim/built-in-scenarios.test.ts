@@ -1,4 +1,4 @@
-/** Every scenario of the book comes to what it says; of those with parameters some plans are run here, and all by `quorate sim`. */
+/** Built-in scenarios give their expected results. Parameterized ones are sampled here; `quorate sim` runs them all. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -23,7 +23,7 @@ for (const name of scenarioNames()) {
   }
 }
 
-test("every set of links among three members is in the book once", () => {
+test("built-in scenarios cover each subset of links among three members once", () => {
   const cuts = ["links-cut-majority-left", "links-cut-nothing-left"]
     .flatMap((name) => findScenarios(name) ?? [])
     .flatMap(({ plan }) => plan.faults)
@@ -32,7 +32,7 @@ test("every set of links among three members is in the book once", () => {
   assert.equal(cuts.length, 64);
 });
 
-test("no other name is in the book", () => {
+test("an unknown name matches no built-in scenario", () => {
   assert.equal(findScenarios("no-such-scenario"), null);
   assert.equal(findScenarios("../package"), null);
 });

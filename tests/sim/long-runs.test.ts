@@ -1,4 +1,4 @@
-/** What only time brings about does come about, within what a run may cost. */
+/** Long runs reach the conditions that need much virtual time, at a bounded cost. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,7 +14,7 @@ async function run(flavour: string, seed: number): Promise<RunReport> {
   return report;
 }
 
-test("hours pass in as many entries as minutes of a busy cluster, with hundreds of leases, and the same every time", async () => {
+test("a run of hours with hundreds of leases writes few entries and is deterministic", async () => {
   const { virtualUs, figures, coverage, hash } = await run("long-life", 5);
   assert.ok(virtualUs >= 3_600_000_000, `${virtualUs} µs`);
   assert.ok(figures.entries < 300_000, `${figures.entries} entries`);
@@ -22,13 +22,13 @@ test("hours pass in as many entries as minutes of a busy cluster, with hundreds 
   assert.equal((await run("long-life", 5)).hash, hash);
 });
 
-test("members that sleep deeply lose their leaders, and leases run out meanwhile", async () => {
+test("mostly idle members lose their leaders while leases expire", async () => {
   const { coverage } = await run("deep-sleepers", 1);
   assert.ok((coverage.get("store lease-removed") ?? 0) > 0);
   assert.ok((coverage.get("member leader-changed") ?? 0) > 10);
 });
 
-test("disks that are slow for long change the timeouts", async () => {
+test("persistently slow disks change the election timeouts", async () => {
   const { coverage } = await run("weary-disks", 1);
   assert.ok((coverage.get("member election-window") ?? 0) > 0);
 });
@@ -38,7 +38,7 @@ test("members are restored while more sessions are in use than the table keeps",
   assert.ok((coverage.get("member snapshot-restored") ?? 0) > 0);
 });
 
-test("power fails again and again while writes are out", async () => {
+test("a run has repeated power failures with writes in flight", async () => {
   let failures = 0;
   for (const seed of [1, 2])
     failures += (await run("untimely-power-loss", seed)).coverage.get("life crashed") ?? 0;

@@ -1,6 +1,6 @@
 /**
- * The store over LMDB survives kill -9 of any member, then of all three: nothing that was acknowledged is lost, nothing is
- * executed twice, and a restart goes on from the disk. `QUORATE_ROUNDS` sets how many rounds are played (5),
+ * The store over LMDB survives kill -9 of any member, then of all three: nothing that was acknowledged is lost,
+ * nothing is executed twice, and a restart recovers from disk. `QUORATE_ROUNDS` sets how many rounds are run (5),
  * `QUORATE_SEED` chooses other victims and moments.
  */
 
@@ -125,7 +125,7 @@ class Writers {
   }
 }
 
-test(`${rounds} rounds of kill -9 lose and double nothing, and restarts go on from LMDB`, async (t) => {
+test(`${rounds} rounds of kill -9 lose and duplicate nothing, and restarts recover from LMDB`, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-kill-"));
   const random = new SeededRandom(seed, "kills");
   const peers: Record<string, string> = {};

@@ -1,6 +1,4 @@
-/**
- * A member as a process of its own: the store over LMDB. Its parent asks over the channel; when that is cut, it stops.
- */
+/** A store member on LMDB in its own process. It serves its parent's IPC requests, and stops when the channel closes. */
 
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";

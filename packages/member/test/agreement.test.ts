@@ -139,7 +139,7 @@ const safe: Readonly<Record<string, Model>> = {
 };
 
 for (const [title, model] of Object.entries(safe)) {
-  test(`never two clusters: ${title}`, { timeout: 120_000 }, (context) => {
+  test(`bootstrap never forms two clusters: ${title}`, { timeout: 120_000 }, (context) => {
     const { states, chosen, conflicts } = explore(model);
     context.diagnostic(`${states} states`);
     assert.equal(conflicts, 0);
@@ -147,7 +147,7 @@ for (const [title, model] of Object.entries(safe)) {
   });
 }
 
-test("the search finds two clusters where the assumptions do not hold", () => {
+test("the bootstrap model check finds two clusters when its assumptions are violated", () => {
   assert.ok(explore({ nodes: 4, quorum: 2, ballots: [1, 1] }).conflicts > 0);
   assert.ok(explore({ nodes: 3, quorum: 2, ballots: [1, 1], wiped: 2 }).conflicts > 0);
 });

@@ -67,7 +67,7 @@ function settle(start: ClusterView): ClusterView {
   return assert.fail("the decisions do not end");
 }
 
-test("decisions end, keep the number of voters, and leave no standby idle beside a dead voter", () => {
+test("autopilot terminates, keeps the voter count, and replaces dead voters with standbys", () => {
   fc.assert(
     fc.property(views, (start) => {
       const view = settle(start);
@@ -86,7 +86,7 @@ test("decisions end, keep the number of voters, and leave no standby idle beside
   );
 });
 
-test("in a healthy cluster the voters cover as many zones as they can, and the highest priority among them leads", () => {
+test("autopilot maximizes the voters' zones and makes the highest-priority voter leader", () => {
   fc.assert(
     fc.property(views, (start) => {
       const healthy = start.members.map((member) => ({

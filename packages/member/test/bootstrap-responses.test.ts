@@ -1,4 +1,4 @@
-/** What a member with an empty disk makes of answers that no member of a running cluster of today gives. */
+/** How a member with an empty disk handles bootstrap responses that are malformed or from older versions. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -32,16 +32,16 @@ async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> 
   return cluster.clock.until(() => host.member !== null, 2000);
 }
 
-test("a new cluster begins with members of a version that knows no births", async () => {
+test("a cluster bootstraps with members of a version without cluster incarnations", async () => {
   assert.ok(await beginsAmong(Uint8Array.of(0), false));
 });
 
-test("a member that joins does not wait for a birth that nobody can tell it", async () => {
+test("a joining member does not wait for a cluster incarnation that no peer can provide", async () => {
   // They follow somebody else, so there is nothing to begin together with them.
   const unborn = { isKnown: false, stage: "unborn", incarnation: 7, follows: 9, isOtherList: false } as const;
   assert.ok(await beginsAmong(encodeBootstrapResponse(unborn), true));
 });
 
-test("a list of members with a hole in it is no answer", () => {
+test("a bootstrap response with an incomplete member list is ignored", () => {
   assert.throws(() => decodeLookUpAnswer(text('{"ids":[],"members":[null]}')), FormatError);
 });

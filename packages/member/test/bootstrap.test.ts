@@ -1,4 +1,4 @@
-/** New clusters begin with a majority of their members; whoever comes later joins, or is told why it cannot. */
+/** A majority bootstraps a new cluster. Later members join it, or report why they cannot. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -21,7 +21,7 @@ async function lostMajority(): Promise<VirtualCluster> {
 }
 
 for (const late of names) {
-  test(`a new cluster of three serves with two, and the third takes part when it comes: ${late}`, async () => {
+  test(`a new cluster of three serves with two, and the third joins later: ${late}`, async () => {
     const cluster = new VirtualCluster();
     const present = names.filter((name) => name !== late);
     for (const name of present) cluster.host(name).start();
@@ -36,7 +36,7 @@ for (const late of names) {
   });
 }
 
-test("one of three does not begin alone, however long it waits", async () => {
+test("one member of three never bootstraps alone", async () => {
   const cluster = new VirtualCluster();
   cluster.host("a").start();
   await cluster.advance(60_000);
@@ -44,7 +44,7 @@ test("one of three does not begin alone, however long it waits", async () => {
   assert.equal(cluster.host("a").failure, null);
 });
 
-test("a majority without data does not begin anew beside somebody who has them", async () => {
+test("a majority without data does not bootstrap again beside a member with data", async () => {
   const cluster = await lostMajority();
   cluster.host("a").start();
   cluster.host("b").start();
@@ -55,7 +55,7 @@ test("a majority without data does not begin anew beside somebody who has them",
   assert.deepEqual(cluster.host("c").running.members().length, 3);
 });
 
-test("a member with older data is refused, says so, and changes nothing; without them it takes part", async () => {
+test("a member with an earlier cluster's data is rejected harmlessly, and joins once wiped", async () => {
   const cluster = await lostMajority();
   cluster.host("a").start();
   cluster.host("b").start();
@@ -85,7 +85,7 @@ function withOtherList(peers: Readonly<Record<string, string>>): VirtualCluster 
   return cluster;
 }
 
-test("a member that was given itself alone serves alone: the others share neither a birth nor a vote with it", async () => {
+test("a member configured alone serves alone, sharing no incarnation or vote with the others", async () => {
   const cluster = withOtherList({ c: "c:1" });
   const [a, b, c] = names.map((name) => cluster.host(name)) as [VirtualHost, VirtualHost, VirtualHost];
   c.start();
@@ -99,7 +99,7 @@ test("a member that was given itself alone serves alone: the others share neithe
   assert.match(told?.event.message ?? "", /another bootstrap/);
 });
 
-test("a member that was given one member more waits, and says whose list is another", async () => {
+test("a member configured with an extra peer waits, and reports whose member list differs", async () => {
   const cluster = withOtherList({ a: "a:1", b: "b:1", c: "c:1", d: "d:1" });
   for (const name of names) cluster.host(name).start();
   await cluster.advance(10_000);
@@ -112,7 +112,7 @@ test("a member that was given one member more waits, and says whose list is anot
   assert.deepEqual(waiting?.event.unheard, ["d"]);
 });
 
-test("learners that are there from the beginning have the same list as the voters", async () => {
+test("initial learners have the same member list as the voters", async () => {
   const roles = { a: "voter", b: "voter", c: "learner", d: "learner" } as const;
   const peers = Object.entries(roles).map(([name, role]) => ({ name, addresses: [`${name}:7000`], role }));
   const cluster = new VirtualCluster({ names: Object.keys(roles), settings: { peers } });
@@ -141,7 +141,7 @@ async function startInAnyOrder(cluster: VirtualCluster): Promise<void> {
   await cluster.ready(30_000);
 }
 
-test("whenever members come, and whoever dies meanwhile, a new cluster has one birth", async () => {
+test("bootstrap yields one cluster incarnation, for any start order and crashes", async () => {
   for (let seed = 1; seed <= 12; seed++) {
     const size = seed % 2 === 0 ? 3 : 5;
     const cluster = new VirtualCluster({
@@ -156,7 +156,7 @@ test("whenever members come, and whoever dies meanwhile, a new cluster has one b
   }
 });
 
-test("a member that has begun with the others says so at once, however long its disk takes", async () => {
+test("a member reports its bootstrap to peers at once, even with a slow disk", async () => {
   const cluster = new VirtualCluster();
   const slow = cluster.host("c");
   for (const name of ["a", "b"]) cluster.host(name).start();

@@ -1,6 +1,6 @@
 /**
- * Chaos: members crash, pause and are cut off, disks and links are slow, while clients at all members propose and read.
- * Everything follows from a seed.
+ * Chaos: members crash, pause and are partitioned, disks and links are slow, while clients at all members propose
+ * and read. Everything follows from a seed.
  */
 
 import assert from "node:assert/strict";

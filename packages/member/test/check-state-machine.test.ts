@@ -13,14 +13,14 @@ function problemsOf(makeMachine: () => StateMachine): string {
   return report.problems.join("\n");
 }
 
-test("a good machine passes", () => {
+test("checkStateMachine: accepts a correct machine", () => {
   assert.equal(
     problemsOf(() => new Tally()),
     "",
   );
 });
 
-test("a clock in apply is found", () => {
+test("checkStateMachine: detects an apply that reads the clock", () => {
   let nowMs = 0;
   const makeMachine = (): StateMachine => {
     const machine = new Tally();
@@ -33,7 +33,7 @@ test("a clock in apply is found", () => {
   assert.match(problemsOf(makeMachine), /a second time: the state differs/);
 });
 
-test("a random result is found although the state is the same", () => {
+test("checkStateMachine: detects a random result even if the state is the same", () => {
   let drawn = 0;
   const makeMachine = (): StateMachine => {
     const machine = new Tally();
@@ -42,7 +42,7 @@ test("a random result is found although the state is the same", () => {
   assert.match(problemsOf(makeMachine), /results differ/);
 });
 
-test("dependence on the batch is found", () => {
+test("checkStateMachine: detects dependence on batching", () => {
   const makeMachine = (): StateMachine => {
     const machine = new Tally();
     const apply = (commands: readonly Command[]): readonly number[] => {
@@ -55,7 +55,7 @@ test("dependence on the batch is found", () => {
   assert.match(problemsOf(makeMachine), /all commands in one batch: the state differs/);
 });
 
-test("state that a snapshot forgets is found", () => {
+test("checkStateMachine: detects state that a snapshot omits", () => {
   const makeMachine = (): StateMachine => {
     const machine = new Tally();
     const snapshot = (): Uint8Array => text(JSON.stringify(machine.texts.slice(1)));
@@ -64,7 +64,7 @@ test("state that a snapshot forgets is found", () => {
   assert.match(problemsOf(makeMachine), /a snapshot and restore after command 6: the state differs/);
 });
 
-test("a snapshot that changes while it is read is found", () => {
+test("checkStateMachine: detects a snapshot that changes while it is read", () => {
   const makeMachine = (): StateMachine => {
     const machine = new Tally();
     let isOut = false;
@@ -81,7 +81,7 @@ test("a snapshot that changes while it is read is found", () => {
   assert.match(problemsOf(makeMachine), /a snapshot and restore/);
 });
 
-test("a wrong number of results and a missing digest are named", () => {
+test("checkStateMachine: reports a wrong number of results and a missing digest", () => {
   const short = (): StateMachine => ({ ...methodsOf(new Tally()), apply: () => [] });
   assert.match(problemsOf(short), /0 results for 12 commands/);
   const blind = (): StateMachine => {
@@ -104,7 +104,7 @@ function methodsOf(machine: Tally): StateMachine & { readonly digest: () => stri
   };
 }
 
-test("snapshots that are read in chunks are closed", () => {
+test("checkStateMachine: closes snapshots that it reads in chunks", () => {
   const open = new Set<object>();
   let taken = 0;
   const makeMachine = (): StateMachine => {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 
-test("a member whose wall clock is off is told of by the others, once, and again when it is right", async () => {
+test("peers report a member's clock skew once, and again when it is corrected", async () => {
   const cluster = await VirtualCluster.started();
   const { events, clock } = cluster;
   const off = cluster.host("b");

@@ -1,4 +1,4 @@
-/** What is written into entries, snapshots and requests comes back, and garbage is refused with a clear error. */
+/** Entries, snapshots and requests round-trip, and malformed input is rejected with a clear error. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -55,7 +55,7 @@ function assertSafe(decode: (garbage: Uint8Array) => unknown, valid: Uint8Array)
   );
 }
 
-test("numbers of all sizes come back", () => {
+test("numbers of all sizes round-trip", () => {
   const values = [0, 1, 127, 128, 2 ** 31, 2 ** 32 + 1, 2 ** 49, 2 ** 50 - 1, Number.MAX_SAFE_INTEGER];
   for (const value of values)
     assert.equal(new ByteReader(new ByteWriter().varint(value).copy()).varint(), value);
@@ -63,7 +63,7 @@ test("numbers of all sizes come back", () => {
     assert.throws(() => new ByteWriter().varint(value), RangeError);
 });
 
-test("envelopes come back", () => {
+test("entry envelopes round-trip", () => {
   fc.assert(
     fc.property(origin, body, (from, what) => {
       assert.deepEqual(decodeEnvelope(encodeEnvelope(from, what)), { origin: from, ...what });
@@ -71,7 +71,7 @@ test("envelopes come back", () => {
   );
 });
 
-test("an envelope of another version or kind names the remedy", () => {
+test("an envelope of an unknown version or kind gets an error with the remedy", () => {
   const data = encodeEnvelope({ member: 1, nonce: 2, serial: 3 }, { kind: "open-session" });
   const newer = data.slice();
   newer[0] = 0x22;
@@ -81,12 +81,12 @@ test("an envelope of another version or kind names the remedy", () => {
   assert.throws(() => decodeEnvelope(stranger), /unknown kind 15; upgrade/);
 });
 
-test("garbage for an envelope is refused", () => {
+test("a malformed envelope is rejected", () => {
   const data = encodeEnvelope({ member: 1, nonce: 2, serial: 3 }, { kind: "close-session", session: 4 });
   assertSafe(decodeEnvelope, data);
 });
 
-test("a long command goes to the leader without another copy, as often as it has to", () => {
+test("a large command is forwarded to the leader without copying, also on retries", () => {
   const payload = new Uint8Array(100_000).fill(7);
   const data = encodeEnvelope({ member: 1, nonce: 2, serial: 3 }, { kind: "command", payload });
   const copy = data.slice();
@@ -100,7 +100,7 @@ test("a long command goes to the leader without another copy, as often as it has
     assert.deepEqual(decodeProposals(encodeProposals(9, batch)), { term: 9, batch: batch.map(() => copy) });
 });
 
-test("requests between members come back", () => {
+test("requests between members round-trip", () => {
   fc.assert(
     fc.property(fc.array(bytes), safe, safe, (batch, index, term) => {
       assert.deepEqual(decodeProposals(encodeProposals(7, batch)), { term: 7, batch });
@@ -114,7 +114,7 @@ test("requests between members come back", () => {
   assertSafe(decodePlacement, encodePlacement(definiteError("no-leader", "nobody")));
 });
 
-test("a session table comes back in the order of use", () => {
+test("a session table round-trips in order of use", () => {
   const table = new SessionTable(3);
   for (const id of [1, 2, 3]) table.open(id);
   table.judge(1, 5);
@@ -130,7 +130,7 @@ test("a session table comes back in the order of use", () => {
   assert.deepEqual(copy.judge(3, 1), { kind: "execute" });
 });
 
-test("behind a restored session table the same sessions are evicted as everywhere else", () => {
+test("a restored session table evicts the same sessions as the original", () => {
   const table = new SessionTable(3);
   for (const id of [1, 2, 3]) table.open(id);
   table.use(1);
@@ -145,7 +145,7 @@ test("behind a restored session table the same sessions are evicted as everywher
   }
 });
 
-test("garbage for a session table is refused", () => {
+test("a malformed session table is rejected", () => {
   const table = new SessionTable(3);
   table.open(7);
   table.record(7, 1, text("result"));
@@ -179,7 +179,7 @@ function makeRoster(): Roster {
   return roster;
 }
 
-test("a roster comes back: members, removed IDs, activity, history", () => {
+test("a roster round-trips with its members, removed IDs, activity and history", () => {
   const roster = makeRoster();
   const copy = new Roster();
   copy.decode(roster.encode());
@@ -202,7 +202,7 @@ test("a roster comes back: members, removed IDs, activity, history", () => {
   );
 });
 
-test("garbage for a roster, and for a change's context, is refused", () => {
+test("a malformed roster or membership change context is rejected", () => {
   assertSafe((garbage) => new Roster().decode(garbage), makeRoster().encode());
   for (const other of ["null", "7", "{}", '{"format":1}', '{"format":2,"members":[]}'])
     assert.throws(() => new Roster().decode(text(other)), FormatError, other);
@@ -216,7 +216,7 @@ function entry(index: number, data: Uint8Array): Entry {
   return { type: EntryType.normal, term: 1, index, data };
 }
 
-test("a replica's snapshot comes back whole, in chunks of any size, and garbage changes nothing", () => {
+test("a replica's snapshot round-trips in chunks of any size, and a malformed one changes nothing", () => {
   const replica = new Replica(new Tally(), 10);
   const from = { member: 1, nonce: 2, serial: 3 };
   replica.apply([

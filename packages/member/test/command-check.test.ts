@@ -1,4 +1,4 @@
-/** Commands that the state machine cannot take: kept out of the log, or, once in it, told with the way out. */
+/** Invalid commands are kept out of the log. One that is already in it causes an error that names the remedy. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
 
-test("a command that the check refuses never gets into the log, in a session or without one", async () => {
+test("a command that fails validation never enters the log, with or without a session", async () => {
   const cluster = await VirtualCluster.started();
   cluster.host("a").machine.checkCommand = (command) => {
     if (command.length === 0) throw new RangeError("an empty command says nothing");
@@ -27,7 +27,7 @@ test("a command that the check refuses never gets into the log, in a session or 
   assert.deepEqual(await cluster.converged(), ["one"]);
 });
 
-test("a machine that throws ends the member, which says how to go on; a machine that answers then goes on", async () => {
+test("a state machine that throws stops the member with a remedy, and a fixed one resumes", async () => {
   const cluster = await VirtualCluster.started({ names: ["a"] });
   const host = cluster.host("a");
   await cluster.propose("a", "good");

@@ -27,19 +27,19 @@ async function written(pauseMs: number, isAwaited = false) {
   return { time, sent, notices };
 }
 
-test("writes that follow each other tell each other's commits, and the last is told a moment later", async () => {
+test("back-to-back writes piggyback the commit index, and the last commit is sent shortly after", async () => {
   const { time, sent } = await written(0.5);
   assert.deepEqual(sent.slice(-3), [append(18), append(19), append(20)]);
   await time.advance(2);
   assert.deepEqual(sent.at(-1), notice(20));
 });
 
-test("commits of writes with pauses between them, and of a follower's own, are told at once", async () => {
+test("the commit index is sent at once for isolated writes and for a follower's own writes", async () => {
   assert.equal((await written(5)).sent.length, 40);
   assert.equal((await written(0.5, true)).sent.length, 40);
 });
 
-test("the answer to a read does not leave before the commit that it names", async () => {
+test("a ReadIndex response is not sent before the commit index that it refers to", async () => {
   const { sent, notices } = await written(0.5);
   const answer = makeMessage(MessageType.MsgReadIndexResp, { to: 2, index: 20 });
   notices.send([answer], 0);

@@ -1,4 +1,4 @@
-/** Disks that stall, fail, fill up, are empty or rotten. */
+/** Disks that stall, fail, fill up, are empty or corrupt. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -28,7 +28,7 @@ test("a leader whose disk stalls hands over, and does not campaign before it has
   assert.equal(lead.running.status().isDiskStalled, false);
 });
 
-test("a long write has the time that a slow disk needs before the disk counts as stalled", async () => {
+test("a large write gets extra time before the disk counts as stalled", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { commandBytesMax: 20_000_000 } } });
   const lead = await cluster.leader();
   lead.stallDisk();
@@ -53,7 +53,7 @@ test("a leader with a stalled disk and no successor gives up leadership", async 
   await cluster.propose(other.name, "after");
 });
 
-test("a follower's stalled disk stops nobody", async () => {
+test("a follower's stalled disk does not block the cluster", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   const lead = await cluster.leader();
@@ -72,7 +72,7 @@ for (const [name, code, kind] of [
   ["a failed write", "io", "write"],
   ["a full disk", "full", "write"],
 ] as const) {
-  test(`${name} ends the member with a clear error; the others go on, and a restart recovers`, async () => {
+  test(`${name} stops the member with a clear error; the others continue, and a restart recovers`, async () => {
     const cluster = await VirtualCluster.started();
     const lead = await cluster.leader();
     await cluster.propose(lead.name, "before");
@@ -111,7 +111,7 @@ test("a disk without room for another snapshot does not lose what is acknowledge
   assert.deepEqual(await cluster.converged(), ["before"]);
 });
 
-test("a member whose data was lost is refused, and one of another name takes its place", async () => {
+test("a member that lost its data is rejected, and one with another name replaces it", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.propose("a", "before");
   await cluster.converged();
@@ -132,7 +132,7 @@ test("a member whose data was lost is refused, and one of another name takes its
   assert.deepEqual(await cluster.converged(), ["before"]);
 });
 
-test("a learner whose data was lost is refused too", async () => {
+test("a learner that lost its data is rejected", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const joiner = cluster.startJoiner("d");
@@ -150,7 +150,7 @@ test("a learner whose data was lost is refused too", async () => {
   assert.equal(joiner.failure.code, "refused");
 });
 
-test("data that was lost is noticed also while the others are restarting", async () => {
+test("a member's data loss is detected even while its peers restart", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.propose("a", "acknowledged");
   await cluster.converged();
@@ -170,7 +170,7 @@ test("data that was lost is noticed also while the others are restarting", async
   assert.deepEqual(await cluster.converged(), ["acknowledged"]);
 });
 
-test("a log that is corrupt in what was acknowledged is refused", async () => {
+test("a log with corrupt acknowledged entries is rejected", async () => {
   const cluster = await VirtualCluster.started();
   for (let count = 0; count < 20; count++) await cluster.propose("a", `value ${count}`);
   await cluster.converged();
@@ -194,7 +194,7 @@ test("a log that is corrupt in what was acknowledged is refused", async () => {
   assert.match(sick.failure?.message ?? "", /replace|remove it from the cluster/i);
 });
 
-test("writes take their time, and everything goes on: group commit", async () => {
+test("group commit keeps the cluster progressing when disk writes are slow", async () => {
   const cluster = await VirtualCluster.started();
   for (const host of cluster.hosts.values()) host.syncMs = 30;
   const lead = await cluster.leader();
@@ -205,7 +205,7 @@ test("writes take their time, and everything goes on: group commit", async () =>
   assert.ok(writes < 20, `${writes} writes for 300 proposals of one turn`);
 });
 
-test("what recovery repaired is told, and the member runs", async () => {
+test("a member reports what log recovery repaired, and runs", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.propose("a", "before");
   await cluster.converged();
@@ -224,7 +224,7 @@ test("what recovery repaired is told, and the member runs", async () => {
   assert.deepEqual(await cluster.converged(), ["before", "after"]);
 });
 
-test("an error while a snapshot comes in ends the member, which nothing else would; a restart gets the snapshot", async () => {
+test("a disk error while receiving a snapshot stops the member, and a restart gets the snapshot", async () => {
   const cluster = await VirtualCluster.started({
     settings: { limits: { snapshotEntries: 50, catchUpEntries: 10 } },
   });
@@ -245,7 +245,7 @@ test("an error while a snapshot comes in ends the member, which nothing else wou
   assert.equal((await cluster.converged()).length, 150);
 });
 
-test("election timeouts follow a disk that is slow, and come back when it is fast again", async () => {
+test("election timeouts grow with a slow disk, and shrink when it is fast again", async () => {
   const cluster = await VirtualCluster.started();
   const [slow] = cluster.followers();
   assert.ok(slow);
@@ -266,7 +266,7 @@ test("election timeouts follow a disk that is slow, and come back when it is fas
 });
 
 for (const place of [0, 1]) {
-  test(`a leader whose disk stalls hands over to the follower with the longest log: not number ${place}`, async () => {
+  test(`a leader whose disk stalls hands over to the longest log, not to lagging follower ${place}`, async () => {
     const cluster = await VirtualCluster.started();
     const lead = await cluster.leader();
     await cluster.converged();

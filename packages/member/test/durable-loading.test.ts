@@ -1,4 +1,4 @@
-/** What a member goes on from, and what it refuses to go on from; rescue from such a member. */
+/** Which combinations of state and log a member starts from or rejects, and rescue from such a member. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -56,7 +56,7 @@ test("a member that lost its log, but not its state, does not start", async () =
   assert.match(await refusal(cluster, host), /there is no log, but a state on disk/);
 });
 
-test("a state that was put back from a time before the log was cut is refused", async () => {
+test("a restored state that predates the log's compaction is rejected", async () => {
   const cluster = await VirtualCluster.started({ hasStateDisks: true, settings: { limits } });
   await cluster.propose("a", "one");
   await cluster.advance(500);
@@ -72,7 +72,7 @@ test("a state that was put back from a time before the log was cut is refused", 
   assert.match(await refusal(cluster, host), /state's file was lost, or replaced by an older one/);
 });
 
-test("a state that is ahead of the log is refused: the log lost what had been acknowledged", async () => {
+test("a state that is ahead of the log is rejected, since the log lost acknowledged entries", async () => {
   const { cluster, host } = await grown();
   const backup = host.disk.fork();
   await cluster.run(cluster.member("a").propose(text("later")));
@@ -82,7 +82,7 @@ test("a state that is ahead of the log is refused: the log lost what had been ac
   assert.match(await refusal(cluster, host), /the log ends at \d+: acknowledged entries were lost/);
 });
 
-test("a state of another history is refused", async () => {
+test("a state from a different log history is rejected", async () => {
   const { cluster, host } = await grown();
   const other = new VirtualStateDisk();
   const { applied } = host.running.status();
@@ -94,7 +94,7 @@ test("a state of another history is refused", async () => {
   assert.match(await refusal(cluster, host), /they do not belong together/);
 });
 
-test("a state without the member's part, as older versions left it, is made anew from the full snapshot", async () => {
+test("an older version's state without member metadata is rebuilt from the full snapshot", async () => {
   const cluster = await VirtualCluster.started({ hasStateDisks: true });
   const member = cluster.member("a");
   await cluster.run(Promise.all(Array.from({ length: 80 }, (_, at) => member.propose(text(`${at}`)))));
@@ -112,7 +112,7 @@ test("a state without the member's part, as older versions left it, is made anew
   assert.deepEqual(host.machine.texts, cluster.host("a").machine.texts);
 });
 
-test("a survey knows a member whose addition and name are only in the log", async () => {
+test("a rescue survey finds a member whose addition and name are only in the log", async () => {
   const { cluster, host } = await grown();
   await cluster.converged();
   host.flushMs = 1e6;
@@ -131,7 +131,7 @@ test("a survey knows a member whose addition and name are only in the log", asyn
   assert.deepEqual(members.map(({ name }) => name).sort(), ["a", "b", "c", "d"]);
 });
 
-test("rescue goes on from a copy of the survivor's state, and the survey changes nothing", async () => {
+test("rescue starts from a copy of the survivor's state, and the survey changes nothing", async () => {
   const { cluster, host } = await grown();
   const texts = await cluster.converged();
   host.flushMs = 1e6;

@@ -1,7 +1,4 @@
-/**
- * The replica over a machine with its own disk, without any cluster: data, sessions and members are always of the same
- * entry, whatever is lost in a crash.
- */
+/** A replica with a durable state machine: data, sessions and members reflect the same entry after any crash. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -61,7 +58,7 @@ function entryAt(index: number, one: EnvelopeBody | null): ReturnType<typeof mak
   return makeEntry(EntryType.normal, 1, index, data);
 }
 
-test("after any crash the replica is that of the entries up to its place, and goes on like one that never crashed", () => {
+test("after any crash a replica matches its applied index, and continues as if it had not crashed", () => {
   fc.assert(
     fc.property(steps, (plan) => {
       const log: (EnvelopeBody | null)[] = [];
@@ -124,7 +121,7 @@ test("a session that only repeated its command counts as used after a crash, too
   );
 });
 
-test("a commit that begins while entries are being applied is refused: it would part data and sessions", () => {
+test("a commit during apply is rejected, since data and sessions would diverge", () => {
   const machine = new StoreTally(new MemoryBackend({ isPersistent: true }));
   const impatient = {
     durable: machine.durable,
@@ -141,7 +138,7 @@ test("a commit that begins while entries are being applied is refused: it would 
   assert.throws(() => replica.apply([entry]), StateMachineError);
 });
 
-test("a restored snapshot and the sidecars are one step: a crash before it leaves the old state whole", () => {
+test("a snapshot and its sidecars are restored atomically: a crash leaves the old state intact", () => {
   // A sender whose machine keeps nothing has no sidecars in its snapshot; the receiver makes its own.
   const sender = new Replica<number>(new StoreTally(new MemoryBackend()), sessionsMax);
   sender.apply([entryAt(1, { kind: "open-session" })]);

@@ -1,4 +1,4 @@
-/** Machines that keep themselves on disk: restarts, the log behind them, failing and slow disks. */
+/** Durable state machines: restarts, log compaction, and failing or slow disks. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -35,7 +35,7 @@ function diskOf(host: VirtualHost): VirtualStateDisk {
   return host.stateDisk;
 }
 
-test("a restart does again only what was not durable", async () => {
+test("a restart replays only the entries whose effects were not durable", async () => {
   const cluster = await start();
   const [host] = cluster.followers();
   assert.ok(host);
@@ -56,7 +56,7 @@ test("a restart does again only what was not durable", async () => {
   assert.equal(cluster.events.of("snapshot-restored", host.name).length, 0);
 });
 
-test("after an orderly stop nothing is done again", async () => {
+test("a restart after a graceful stop replays nothing", async () => {
   const cluster = await start();
   await write(cluster, "a", 120);
   const texts = await cluster.converged();
@@ -70,7 +70,7 @@ test("after an orderly stop nothing is done again", async () => {
   assert.deepEqual(await cluster.converged(), texts);
 });
 
-test("the log is cut behind what is durable, by light snapshots; no state is written into files", async () => {
+test("the log is compacted up to the durable state without writing that state to snapshot files", async () => {
   const cluster = await start();
   for (let round = 0; round < 5; round++) {
     await write(cluster, "a", 100);
@@ -87,7 +87,7 @@ test("the log is cut behind what is durable, by light snapshots; no state is wri
   assert.equal((await cluster.converged()).length, 500);
 });
 
-test("the log is never cut behind what is not durable", async () => {
+test("the log is never compacted beyond the durable state", async () => {
   const cluster = await start({ flushEntries: 20 });
   const lead = await cluster.leader();
   let isStalled = false;
@@ -103,7 +103,7 @@ test("the log is never cut behind what is not durable", async () => {
   assert.ok(cluster.events.of("log-compacted", lead.name).length > 0);
 });
 
-test("a commit that fails ends the member, and the others go on", async () => {
+test("a failed state commit stops the member, and the others continue", async () => {
   const cluster = await start();
   await write(cluster, "a", 30);
   const [host] = cluster.followers();
@@ -119,7 +119,7 @@ test("a commit that fails ends the member, and the others go on", async () => {
   assert.equal((await cluster.converged()).length, 60);
 });
 
-test("while its disk is behind, a member applies no more than fits into memory; then it goes on in order", async () => {
+test("a member with a lagging disk pauses apply at its memory limit, then resumes in order", async () => {
   const cluster = await start({ bufferedBytesMax: 40_000, flushBytes: 10_000 });
   const [host] = cluster.followers();
   assert.ok(host);
@@ -176,7 +176,7 @@ test("a member that was away for long gets a full snapshot under load, once, and
   assert.equal(machineOf(away).applied, 0);
 });
 
-test("once the leader's snapshot is on its way, nothing older is applied any more", async () => {
+test("no older entry is applied once the leader's snapshot is being installed", async () => {
   const cluster = await start({ bufferedBytesMax: 4000, flushBytes: 1000, laggardBytesMax: 0 });
   const [host] = cluster.followers();
   assert.ok(host);
@@ -230,7 +230,7 @@ test("a leader's snapshot waits until the state's file is defragmented", async (
   assert.equal(cluster.events.of("snapshot-restored", host.name).length, 1);
 });
 
-test("whoever joins gets a full snapshot, however many light ones there are", async () => {
+test("a joining member gets a full snapshot even if the leader has taken light ones", async () => {
   const cluster = await start();
   for (let round = 0; round < 3; round++) {
     await write(cluster, "a", 100);
@@ -248,7 +248,7 @@ test("whoever joins gets a full snapshot, however many light ones there are", as
   assert.deepEqual(cluster.member("d").status().config, cluster.member("a").status().config);
 });
 
-test("a crash at any step of taking the leader's snapshot ends in a right restart", async () => {
+test("a member restarts correctly after a crash at any step of installing a snapshot", async () => {
   let crashes = 0;
   const stride = Number(process.env["QUORATE_STRIDE"] ?? 2);
   for (let step = 0; ; step += stride) {
@@ -348,7 +348,7 @@ for (const isAnyUnreached of [false, true]) {
 }
 
 for (const bound of [{ flushEntries: 20 }, { flushBytes: 2000 }]) {
-  test(`a commit begins before its time when enough is gathered: ${JSON.stringify(bound)}`, async () => {
+  test(`a commit starts early when the buffer reaches its limit: ${JSON.stringify(bound)}`, async () => {
     const commitsWith = async (more: object): Promise<number> => {
       const cluster = await start(more);
       const { name } = await cluster.leader();
@@ -359,7 +359,7 @@ for (const bound of [{ flushEntries: 20 }, { flushBytes: 2000 }]) {
   });
 }
 
-test("entries that are on their way to a follower that answers are kept until it has them", async () => {
+test("entries in flight to a responsive follower are kept until it has them", async () => {
   const cluster = await start();
   const lead = await cluster.leader();
   const [slow] = cluster.followers();

@@ -1,4 +1,4 @@
-/** Fail-over: a leader dies, and nothing that was acknowledged is lost or doubled. */
+/** Fail-over: a leader dies, and nothing that was acknowledged is lost or duplicated. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { text } from "@quorate/testkit/fixtures/member/tally";
 import { electionTimeoutMs, VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError, tickMs } from "../src/index.ts";
 
-test("a leader that dies under load loses nothing acknowledged and doubles nothing", async () => {
+test("a leader crash under load loses no acknowledged write and duplicates none", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const acknowledged: string[] = [];
@@ -120,7 +120,7 @@ test("members that sleep between heartbeats wait a whole election timeout from t
   }
 });
 
-test("over links whose round trip is longer than the configured election timeout a leader is elected, and stays", async () => {
+test("a stable leader is elected even if the round trip exceeds the configured election timeout", async () => {
   for (const oneWayMs of [80, 120, 200]) {
     const cluster = new VirtualCluster();
     cluster.delayMs = () => oneWayMs;

@@ -15,7 +15,7 @@ function heardAt(
   return { lastHeardAtMs, srttMs, rttvarMs };
 }
 
-test("a peer is alive when heard, suspect after a silence, probed once, failed after another", () => {
+test("a silent peer becomes suspect, is probed once, and is then marked failed", () => {
   const detector = new FailureDetector(beatMs, toleranceMs);
   assert.equal(detector.health(7), "suspect");
   assert.equal(detector.observe(7, heardAt(100), 110).change?.health, "alive");
@@ -32,14 +32,14 @@ test("a peer is alive when heard, suspect after a silence, probed once, failed a
   assert.equal(detector.health(7), "alive");
 });
 
-test("the answer to the probe makes a suspect alive again", () => {
+test("a response to the probe marks a suspect peer alive again", () => {
   const detector = new FailureDetector(beatMs, toleranceMs);
   detector.observe(7, heardAt(100), 110);
   assert.equal(detector.observe(7, heardAt(100), 300).probe, true);
   assert.equal(detector.observe(7, heardAt(310), 330).change?.health, "alive");
 });
 
-test("a slow, unsteady link is given more time", () => {
+test("the failure detector allows more time on a slow, jittery link", () => {
   const detector = new FailureDetector(beatMs, toleranceMs);
   // 3 beats, the round trip and four deviations: 150 + 200 + 200.
   detector.observe(7, heardAt(0, 200, 50), 10);
@@ -47,13 +47,13 @@ test("a slow, unsteady link is given more time", () => {
   assert.equal(detector.observe(7, heardAt(0, 200, 50), 560).change?.health, "suspect");
 });
 
-test("a peer that was never heard fails in its time", () => {
+test("a peer that never responded is marked failed after the timeout", () => {
   const detector = new FailureDetector(beatMs, toleranceMs);
   assert.deepEqual(detector.observe(7, heardAt(null, null, null), 1000), { change: null, probe: false });
   assert.equal(detector.observe(7, heardAt(null, null, null), 1160).change?.health, "failed");
 });
 
-test("peers that are gone are forgotten", () => {
+test("the failure detector forgets removed peers", () => {
   const detector = new FailureDetector(beatMs, toleranceMs);
   detector.observe(7, heardAt(100), 110);
   detector.observe(8, heardAt(100), 110);

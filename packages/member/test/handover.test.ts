@@ -38,14 +38,14 @@ const departures: Record<string, (cluster: VirtualCluster, host: VirtualHost) =>
 };
 
 for (const [how, depart] of Object.entries(departures)) {
-  test(`a stopping leader passes over a follower that ${how} a moment ago`, async () => {
+  test(`a stopping leader does not hand over to a follower that ${how} a moment ago`, async () => {
     const { cluster, lead, first } = await fiveMembers();
     await depart(cluster, first);
     void lead.stop();
     await assertWritableWithin(cluster, lead, 200);
   });
 
-  test(`a leader whose disk stalls passes over a follower that ${how}`, async () => {
+  test(`a leader whose disk stalls does not hand over to a follower that ${how}`, async () => {
     const { cluster, lead, first } = await fiveMembers();
     lead.stallDisk();
     lead.running.propose(text("during")).catch(() => undefined);

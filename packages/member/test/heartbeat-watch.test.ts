@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { MessageType, makeMessage } from "@quorate/raft";
 import { HeartbeatWatch } from "../src/loop/heartbeat-watch.ts";
 
-test("heartbeats are late when a whole interval was left out, in one term", () => {
+test("heartbeats count as late when a full interval is missed within one term", () => {
   const late: [number, number][] = [];
   const watch = new HeartbeatWatch(50, (peers, lateMs) => late.push([peers, lateMs]));
   const beat = (atMs: number, term: number): void => {

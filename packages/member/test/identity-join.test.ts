@@ -1,4 +1,4 @@
-/** A member that was added by its address finds out who it is, joins, says its name, and gets its vote. */
+/** A member that was added by address looks up its ID, joins, publishes its name and is promoted. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -67,7 +67,7 @@ function assertError(error: Error, code: string, pattern: RegExp): void {
 
 const clientUrls = ["http://d:2379", "http://d.example:2379"];
 
-test("added by address, a member looks itself up, joins, publishes, and gets its vote", async () => {
+test("a member added by address looks up its ID, joins, publishes its name and is promoted", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   assert.ok(follower);
@@ -94,7 +94,7 @@ test("added by address, a member looks itself up, joins, publishes, and gets its
   assert.equal(lead.running.history().at(-1)?.by, "leader");
 });
 
-test("two that wait for each other's start both get in, one after the other", async () => {
+test("two added members that wait for each other's start both join, one after the other", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   for (const name of ["d", "e"])
@@ -107,7 +107,7 @@ test("two that wait for each other's start both get in, one after the other", as
   assert.ok(await cluster.clock.until(has(fifth), 10_000), cluster.describe());
 });
 
-test("one that never starts does not keep those behind it from their votes", async () => {
+test("an added member that never starts does not block the promotion of later ones", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   for (const name of ["d", "e"])
@@ -117,7 +117,7 @@ test("one that never starts does not keep those behind it from their votes", asy
   assert.ok(await cluster.clock.until(isVoter, 10_000), cluster.describe());
 });
 
-test("the wish for a vote outlives the leader, and a restart from a snapshot", async () => {
+test("a pending promotion survives a leader change and a restart from a snapshot", async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const cluster = await VirtualCluster.started({ seed });
     const lead = await cluster.leader();
@@ -143,7 +143,7 @@ test("the wish for a vote outlives the leader, and a restart from a snapshot", a
   }
 });
 
-test("who waits for its vote is not taken out however long it takes, and removal ends the wish", async () => {
+test("a pending promotion never times out, and removing the member cancels it", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { changeTimeoutMs: 1000 } } });
   const lead = await cluster.leader();
   const added = atAddress("d");
@@ -156,7 +156,7 @@ test("who waits for its vote is not taken out however long it takes, and removal
   await cluster.converged();
 });
 
-test("the address of a removed member is given to a new one, which the links then prefer", async () => {
+test("a new member can reuse a removed member's address, and the transport prefers the new one", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const first = atAddress("d", 1);
@@ -181,7 +181,7 @@ test("the address of a removed member is given to a new one, which the links the
   assert.equal(found.id, second.id);
 });
 
-test("a member that lost its data is not let in again, though it finds its ID", async () => {
+test("a member that lost its data is not readmitted, although it finds its ID", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.run(lead.running.addMember(atAddress("d"), { as: "voter-later" }));
@@ -199,7 +199,7 @@ test("a member that lost its data is not let in again, though it finds its ID", 
   assert.match(joiner.failure?.message ?? "", /its disk is empty/);
 });
 
-test("a removed member with an empty disk hears of its removal while its links are still kept", async () => {
+test("a removed member with an empty disk learns of its removal while its links are still kept", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [host] = cluster.followers();
@@ -244,7 +244,7 @@ test("a restarted member publishes only what has changed", async () => {
   assert.ok(await cluster.clock.until(isNew, 10_000));
 });
 
-test("a name that another has is not taken; what to do is said once", async () => {
+test("a member cannot publish a name that is in use, and the remedy is reported once", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.run(lead.running.addMember(atAddress("d"), { as: "voter-later" }));
@@ -262,7 +262,7 @@ test("a name that another has is not taken; what to do is said once", async () =
   assert.equal(lead.running.members().find((member) => member.id === id)?.name, "");
 });
 
-test("a look-up that finds nothing says what to do", async () => {
+test("a failed ID lookup reports the remedy", async () => {
   const cluster = await VirtualCluster.started();
   const failed = (self: string, asking: Asking = {}): Promise<Error> =>
     cluster.rejection(ask(cluster, self, asking));
@@ -284,7 +284,7 @@ test("a look-up that finds nothing says what to do", async () => {
   assertError(await failed("d"), "unreachable", /accepts only its operator's requests/);
 });
 
-test("a look-up waits until it is added, and only the present owner of an address is found", async () => {
+test("an ID lookup waits until the member is added, and finds only the address's current owner", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const pending = ask(cluster, "d", { timeoutMs: 10_000 });

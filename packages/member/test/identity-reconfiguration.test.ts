@@ -1,4 +1,4 @@
-/** What speaks against a membership change, told as exactly as a client of etcd is told. */
+/** Membership changes are rejected with errors as specific as etcd's. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -24,7 +24,7 @@ function assertRefused(error: Error, code: string, pattern = /./): void {
   assert.match(error.message, pattern);
 }
 
-test("IDs and addresses are not given twice, names neither", async () => {
+test("duplicate member IDs, addresses and names are rejected", async () => {
   const cluster = await VirtualCluster.started();
   const { running } = await cluster.leader();
   const refusal = (member: NewMember): Promise<Error> =>
@@ -47,7 +47,7 @@ test("IDs and addresses are not given twice, names neither", async () => {
   assertRefused(await cluster.rejection(running.replaceMember(4711, ghost(4))), "member-not-found");
 });
 
-test("several may be nameless, and a number of learners may be set", async () => {
+test("several members may be unnamed, and the learner limit is configurable", async () => {
   const cluster = await VirtualCluster.started();
   const { running } = await cluster.leader();
   await cluster.run(running.addMember(ghost(1), { as: "voter-later" }));
@@ -60,7 +60,7 @@ test("several may be nameless, and a number of learners may be set", async () =>
   assertRefused(await cluster.rejection(running.promoteMember(ghost(2).id)), "learner-not-ready");
 });
 
-test("a voter is added only if those that have run can make the new quorum", async () => {
+test("a voter is added only if the started members can form the new quorum", async () => {
   const cluster = await VirtualCluster.started({ names: ["a"] });
   const first = cluster.member("a");
   // One to two is how every cluster grows; the second that has not run yet is one too many for a third.
@@ -89,7 +89,7 @@ test("a voter is added only if the new quorum can be reached, unless the check i
   }
 });
 
-test("a dead member may be removed, a live one only if the rest can go on", async () => {
+test("a dead member may be removed, a live one only if the rest keep a quorum", async () => {
   const cluster = await VirtualCluster.started();
   const [dead, alive] = cluster.followers();
   assert.ok(dead && alive);
@@ -103,7 +103,7 @@ test("a dead member may be removed, a live one only if the rest can go on", asyn
   assertRefused(await cluster.rejection(running.removeMember(running.id)), "not-enough-started");
 });
 
-test("without the check even a member that is needed is removed", async () => {
+test("with the quorum check off, even a member needed for the quorum can be removed", async () => {
   const cluster = await VirtualCluster.started({ settings: { strictReconfig: false } });
   const [dead, alive] = cluster.followers();
   assert.ok(dead && alive);
@@ -114,7 +114,7 @@ test("without the check even a member that is needed is removed", async () => {
   assert.deepEqual(new Set(config.voters), new Set([dead.id, running.id]));
 });
 
-test("what a follower is asked, and the leader refuses, keeps its code", async () => {
+test("a change that a follower forwards and the leader rejects keeps its error code", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   assert.ok(follower);

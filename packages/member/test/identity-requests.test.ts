@@ -1,4 +1,4 @@
-/** What a member says of itself at little cost, and requests between members for the layer above. */
+/** A member's cheap statistics, and application requests between members. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -22,7 +22,7 @@ async function pair(): Promise<{ cluster: VirtualCluster; lead: VirtualHost; oth
   return { cluster, lead, other };
 }
 
-test("a member's figures are those of its status", async () => {
+test("a member's statistics match its status", async () => {
   const { cluster, lead, other } = await pair();
   await cluster.propose(other.name, "one");
   await cluster.converged();
@@ -54,7 +54,7 @@ test("a member's figures are those of its status", async () => {
   assert.deepEqual(alone.connectedVoters, [other.id]);
 });
 
-test("a request is answered by the other's handler, or by one's own", async () => {
+test("a request reaches the handler of the target member, whether remote or local", async () => {
   const { cluster, lead, other } = await pair();
   for (const { running } of cluster.hosts.values()) {
     running.onRequest(async (peer, bytes) => text(`${peer} asks ${running.id}: ${bytes.length}`));
@@ -70,7 +70,7 @@ test("a request is answered by the other's handler, or by one's own", async () =
   assert.throws(() => lead.running.onRequest(async (_peer, bytes) => bytes), RangeError);
 });
 
-test("errors of a handler keep code and definiteness", async () => {
+test("a handler's error reaches the caller with its code and its definite flag", async () => {
   const { cluster, lead, other } = await pair();
   let failure: Error = definiteError("member-not-found", "no such lease holder");
   lead.running.onRequest(async () => {
@@ -84,7 +84,7 @@ test("errors of a handler keep code and definiteness", async () => {
   assertError(await ask(), "failed", false, /a bug/);
 });
 
-test("a request that cannot be answered says whether it was seen", async () => {
+test("a failed peer request reports whether it may have been delivered", async () => {
   const { cluster, lead, other } = await pair();
   const ask = (to: number, timeoutMs = 1000): Promise<Error> =>
     cluster.rejection(other.running.request(to, text("?"), timeoutMs));
@@ -96,7 +96,7 @@ test("a request that cannot be answered says whether it was seen", async () => {
   assertError(await ask(other.id, 300), "timeout", false);
 });
 
-test("isolated and stopped members neither ask nor answer", async () => {
+test("isolated and stopped members neither send nor serve peer requests", async () => {
   const { cluster, lead, other } = await pair();
   for (const { running } of cluster.hosts.values()) running.onRequest(async (_peer, bytes) => bytes);
   other.running.isolate(true);
@@ -112,7 +112,7 @@ test("isolated and stopped members neither ask nor answer", async () => {
   assertError(await cluster.rejection(running.request(lead.id, text("?"), 500)), "stopped", true);
 });
 
-test("leadership goes where it is told to, or stays with the reason", async () => {
+test("a leadership transfer reaches the requested member, or fails with the reason", async () => {
   const { cluster, lead, other } = await pair();
   await cluster.advance(500);
   const elsewhere = cluster.rejection(other.running.transferLeadership(lead.id));

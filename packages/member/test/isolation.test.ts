@@ -1,4 +1,4 @@
-/** Isolation as an operator's act: who may be isolated, what survives, and the way back. */
+/** Isolating a member on an operator's request: preconditions, persistence and reconnection. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,7 +11,7 @@ function assertRefused(error: Error, code: string, reasons: RegExp): void {
   assert.match(error.reasons.join("\n"), reasons);
 }
 
-test("a follower is isolated through another, stays so when it starts again, and comes back with all it had", async () => {
+test("a follower isolated via a peer stays isolated across a restart, and reconnects with its data", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [one, other] = cluster.followers();
@@ -39,7 +39,7 @@ test("a follower is isolated through another, stays so when it starts again, and
   assert.equal(one.running.isIsolated, false);
 });
 
-test("a leader hands over before it is isolated, and can be asked at itself to come back", async () => {
+test("a leader hands over before it is isolated, and accepts a direct request to reconnect", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.advance(500);
@@ -53,7 +53,7 @@ test("a leader hands over before it is isolated, and can be asked at itself to c
   assert.deepEqual(await cluster.converged(), ["again"]);
 });
 
-test("nobody is isolated whom the others need, unless it is forced; one after the other is no way around", async () => {
+test("isolation that would break the quorum is rejected unless forced, even one member at a time", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [one, other] = cluster.followers();
@@ -75,7 +75,7 @@ test("nobody is isolated whom the others need, unless it is forced; one after th
   assert.deepEqual(await cluster.converged(), ["again"]);
 });
 
-test("two that are to be isolated at the same time are not both", async () => {
+test("two concurrent isolation requests do not both succeed", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.advance(500);
@@ -103,7 +103,7 @@ test("a learner that has caught up takes the place of a dead voter in one change
   assert.equal(config.voters.length, 3);
 });
 
-test("what a step-down would do is told by the leader, and changes nothing", async () => {
+test("a step-down dry run returns the leader's plan and changes nothing", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [one, other] = cluster.followers();
@@ -125,7 +125,7 @@ test("what a step-down would do is told by the leader, and changes nothing", asy
   assert.equal(await cluster.leader(), lead);
 });
 
-test("without a leader that is what speaks against an isolation, and it can be forced", async () => {
+test("isolation is rejected when there is no leader, unless forced", async () => {
   const cluster = await VirtualCluster.started();
   for (const name of ["b", "c"]) cluster.host(name).kill();
   await cluster.advance(1000);
@@ -135,7 +135,7 @@ test("without a leader that is what speaks against an isolation, and it can be f
   assert.ok(last.isIsolated);
 });
 
-test("an operator's question sits out an election", async () => {
+test("an operator's request waits for an election to finish", async () => {
   const cluster = await VirtualCluster.started({ names: ["a", "b", "c", "d", "e"] });
   const [asked] = cluster.followers();
   assert.ok(asked);
@@ -146,7 +146,7 @@ test("an operator's question sits out an election", async () => {
   assert.doesNotMatch((await cluster.run(plan)).join(), /no leader/);
 });
 
-test("an isolation that is taken back at any moment of its beginning can be asked for again", async () => {
+test("an isolation that is cancelled at any point of its start can be requested again", async () => {
   for (const afterMs of [2, 5, 10, 20, 40]) {
     const cluster = await VirtualCluster.started();
     const [one] = cluster.followers();

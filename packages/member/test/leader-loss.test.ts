@@ -48,7 +48,7 @@ const cases: readonly (readonly [
   ],
 ];
 
-test("why a leader went follows from what happened before", () => {
+test("the cause of a leader loss is derived from the preceding events", () => {
   for (const [leader, events, reason, by] of cases) {
     const loss = new LeaderLoss();
     assert.equal(loss.take(lead(leader)), null, "nobody was lost when the first was found");

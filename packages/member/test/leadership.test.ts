@@ -37,7 +37,7 @@ function workEverywhere(
   return { works, overlaps, errors };
 }
 
-test("work runs at one member at a time, with a token that rises", async () => {
+test("leader-only work runs on one member at a time, with an increasing token", async () => {
   for (let seed = 1; seed <= 4; seed++) {
     const cluster = await VirtualCluster.started({ seed });
     const stop = new AbortController();
@@ -71,7 +71,7 @@ test("work runs at one member at a time, with a token that rises", async () => {
   }
 });
 
-test("where a round takes longer than an election timeout work begins once, and goes on", async () => {
+test("leader-only work starts once and continues when a round trip exceeds the election timeout", async () => {
   const cluster = new VirtualCluster();
   cluster.delayMs = () => 100;
   cluster.startAll();
@@ -85,7 +85,7 @@ test("where a round takes longer than an election timeout work begins once, and 
   assert.deepEqual(errors, []);
 });
 
-test("work begins only when a quorum has confirmed leadership", async () => {
+test("leader-only work starts only when a quorum has confirmed leadership", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   cluster.cutOff(lead);
@@ -101,7 +101,7 @@ test("work begins only when a quorum has confirmed leadership", async () => {
   await cluster.run(run);
 });
 
-test("a paused leader's work is aborted when it goes on; the successor's token is higher", async () => {
+test("a paused leader's work is aborted when it resumes; the successor's token is higher", async () => {
   const cluster = await VirtualCluster.started();
   const stop = new AbortController();
   const { works } = workEverywhere(cluster, stop.signal);
@@ -121,7 +121,7 @@ test("a paused leader's work is aborted when it goes on; the successor's token i
   stop.abort();
 });
 
-test("work that throws ends the call with that error", async () => {
+test("leader-only work that throws rejects the call with that error", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const run = lead.running.runWhileLeader(
@@ -131,7 +131,7 @@ test("work that throws ends the call with that error", async () => {
   await assert.rejects(cluster.run(run), RangeError);
 });
 
-test("work ends when the member stops", async () => {
+test("leader-only work ends when the member stops", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   let signal: AbortSignal | null = null;

@@ -1,7 +1,4 @@
-/**
- * Lease reads while event loops are busy and clocks are right: however late a process comes to its turns, a leader that was
- * replaced answers nothing from its lease.
- */
+/** With busy event loops and correct clocks, a replaced leader never serves a read from its lease. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -116,7 +113,7 @@ class LeaseTrial {
 const stepMs = process.env["QUORATE_LONG_TESTS"] === undefined ? 3 : 1;
 
 for (const late of ["leader", "followers", "all"] as const) {
-  test(`no lease read is stale when turns are late by 1 to 60 ms: ${late}`, async () => {
+  test(`no lease read is stale when the event loop lags by 1 to 60 ms: ${late}`, async () => {
     const stale: string[] = [];
     let answered = 0;
     for (let delayMs = 1; delayMs <= 60; delayMs += stepMs) {

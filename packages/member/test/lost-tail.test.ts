@@ -62,7 +62,7 @@ for (const isCopyClean of [false, true]) {
   });
 }
 
-test("the wait for a silent voter counts from the return of the others", async () => {
+test("the wait for an unresponsive voter starts when the other members return", async () => {
   const { cluster, intact, damaged, behind } = await afterLoss(4);
   damaged.start();
   await cluster.advance(40_000);
@@ -72,7 +72,7 @@ test("the wait for a silent voter counts from the return of the others", async (
   assert.deepEqual(await cluster.converged(), ["kept"]);
 });
 
-test("a reachable voter that does not report its tail is awaited until it campaigns", async () => {
+test("a reachable voter that does not report its last log position is awaited until it campaigns", async () => {
   const { cluster, intact } = await afterLoss(5);
   rejectTailRequests(intact);
   intact.settings = { timing: { electionMinMs: 8000, electionMaxMs: 9000 } };
@@ -142,7 +142,7 @@ test("overwritten entries that an older log brings back are not applied", async 
   assert.equal(damaged.failure, null);
 });
 
-test("a member that has learned of its loss elects nobody without those entries, however long it waits", async () => {
+test("a member that knows it lost entries never votes for a candidate that lacks them", async () => {
   const cluster = await VirtualCluster.started();
   const intact = await cluster.leader();
   const [damaged = assert.fail(), behind = assert.fail()] = cluster.followers();

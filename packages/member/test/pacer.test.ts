@@ -1,32 +1,32 @@
-/** The pacer: ticks follow the clock, and are never made up for. */
+/** The pacer derives ticks from the clock and drops those that were missed. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Pacer } from "../src/loop/ticker.ts";
 import { tickMs } from "../src/timing.ts";
 
-test("turns in time count one tick per tick length, however often they come", () => {
+test("pacer: counts one tick per interval, however often it is polled", () => {
   const pacer = new Pacer(0);
   let ticks = 0;
   for (let nowMs = 1; nowMs <= 1000; nowMs++) ticks += pacer.begin(nowMs).ticks;
   assert.equal(ticks, 1000 / tickMs);
 });
 
-test("a turn that is a little late makes up for it by two ticks, and says nothing is short", () => {
+test("pacer: a slightly late wake-up counts two ticks and reports no shortfall", () => {
   const pacer = new Pacer(0);
   const beat = pacer.begin(25);
   assert.deepEqual([beat.ticks, beat.pausedMs, beat.isShort], [2, 0, false]);
   assert.equal(pacer.begin(30).ticks, 1);
 });
 
-test("what cannot be made up for by two ticks is given up, and said", () => {
+test("pacer: drops and reports a delay of more than two ticks", () => {
   const pacer = new Pacer(0);
   const beat = pacer.begin(45);
   assert.deepEqual([beat.ticks, beat.pausedMs, beat.isShort], [2, 0, true]);
   assert.equal(pacer.begin(46).ticks, 0);
 });
 
-test("after a pause nothing is counted, and the next tick is a whole tick away", () => {
+test("pacer: counts no tick after a pause, and the next is a full interval away", () => {
   const pacer = new Pacer(0);
   const beat = pacer.begin(5000);
   assert.deepEqual([beat.quietTicks, beat.ticks, beat.isShort], [0, 0, true]);
@@ -36,7 +36,7 @@ test("after a pause nothing is counted, and the next tick is a whole tick away",
   assert.equal(pacer.begin(5000 + tickMs).ticks, 1);
 });
 
-test("ticks never exceed the time that has passed, whatever the rhythm", () => {
+test("pacer: ticks never exceed elapsed time, for any polling pattern", () => {
   for (const stepMs of [1, 3, 7, 9.5, 11, 19, 23, 31, 49, 51, 120]) {
     for (const planned of [1, 2, 3, 10]) {
       const pacer = new Pacer(0);
@@ -51,14 +51,14 @@ test("ticks never exceed the time that has passed, whatever the rhythm", () => {
   }
 });
 
-test("a turn planned for a later tick counts the quiet ones before what it takes in, and its own after", () => {
+test("pacer: a planned wake-up counts idle ticks before the input, and its own tick after", () => {
   const pacer = new Pacer(0);
   assert.equal(pacer.plan(7), 7 * tickMs);
   const beat = pacer.begin(7 * tickMs);
   assert.deepEqual(beat, { quietTicks: 6, ticks: 1, pausedMs: 0, isShort: false });
 });
 
-test("a turn before the planned one counts what has passed, all of it quiet", () => {
+test("pacer: an early wake-up counts all elapsed ticks as idle", () => {
   const pacer = new Pacer(0);
   pacer.plan(7);
   assert.deepEqual(pacer.begin(3 * tickMs), { quietTicks: 3, ticks: 0, pausedMs: 0, isShort: false });
@@ -67,7 +67,7 @@ test("a turn before the planned one counts what has passed, all of it quiet", ()
   assert.deepEqual(pacer.begin(7 * tickMs), { quietTicks: 3, ticks: 1, pausedMs: 0, isShort: false });
 });
 
-test("a planned turn that is late counts one tick more than planned, and no more", () => {
+test("pacer: a late planned wake-up counts only one extra tick", () => {
   for (const [lateTicks, ticks, isShort] of [
     [1, 2, false],
     [2, 2, true],
@@ -80,7 +80,7 @@ test("a planned turn that is late counts one tick more than planned, and no more
   }
 });
 
-test("a pause is what the planned turn is late by, and takes the quiet ticks with it", () => {
+test("pacer: measures a pause from the planned wake-up, and drops the idle ticks", () => {
   const pacer = new Pacer(0);
   pacer.plan(10);
   assert.deepEqual(pacer.begin(15 * tickMs), {
@@ -93,7 +93,7 @@ test("a pause is what the planned turn is late by, and takes the quiet ticks wit
   assert.equal(pacer.begin(16 * tickMs).ticks, 1);
 });
 
-test("quiet ticks counted outside of a turn are not counted again", () => {
+test("pacer: idle ticks counted between wake-ups are not counted again", () => {
   const pacer = new Pacer(0);
   pacer.plan(10);
   assert.equal(pacer.countQuiet(4 * tickMs + 5), 4);

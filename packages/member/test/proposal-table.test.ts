@@ -1,4 +1,4 @@
-/** Proposals that wait: what may be called definite, in which order ever answers, entries and snapshots come. */
+/** Pending proposals: which outcomes are definite, for any order of responses, entries and snapshots. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -23,7 +23,7 @@ function foreign(index: number, term: number): Applied {
   return { index, term, origin: null, result: undefined, error: null };
 }
 
-test("the leader's answer comes after a snapshot that may have the entry in it: nobody knows", () => {
+test("a proposal's outcome is unknown if the leader responds after a snapshot that may contain it", () => {
   const { table, ends } = tableWith(7);
   table.noteSent(7, 10);
   table.skipTo(696);
@@ -35,7 +35,7 @@ test("the leader's answer comes after a snapshot that may have the entry in it: 
   assert.equal(table.size, 0);
 });
 
-test("placed behind the snapshot, it is settled by what is applied", () => {
+test("a proposal with an index after the snapshot is settled by the applied entry", () => {
   const { table, ends } = tableWith(7);
   table.noteSent(7, 10);
   table.skipTo(696);
@@ -44,7 +44,7 @@ test("placed behind the snapshot, it is settled by what is applied", () => {
   assert.ok(ends[0] !== "resolved" && ends[0]?.definite === true, "another entry is in its place");
 });
 
-test("in flight while a snapshot came, and never answered: a later term says nothing", () => {
+test("a later term does not settle an unacknowledged proposal that overlapped a snapshot", () => {
   const { table, ends } = tableWith(7);
   table.noteSent(7, 10);
   table.skipTo(696);
@@ -54,7 +54,7 @@ test("in flight while a snapshot came, and never answered: a later term says not
   assert.ok(ends[0] !== "resolved" && ends[0]?.definite === false);
 });
 
-test("the bound of bytes may be reached, and not passed", () => {
+test("pending proposals may reach the byte limit but not exceed it", () => {
   const table = new ProposalTable({ proposalsMax: 10, bytesMax: 100 });
   table.add(1, 60, 1000, { resolve: () => undefined, reject: () => undefined });
   assert.deepEqual([table.refusal(40), table.refusal(41)?.code], [null, "too-many-requests"]);

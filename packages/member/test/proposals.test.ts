@@ -1,4 +1,4 @@
-/** Proposals: results, order, bounds, and what callers are told when it does not work out. */
+/** Proposals: results, order, limits and errors. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { text } from "@quorate/testkit/fixtures/member/tally";
 import { electionTimeoutMs, VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
 
-test("a proposal is answered with the state machine's result, at every member", async () => {
+test("a proposal resolves with the state machine's result, at every member", async () => {
   const cluster = await VirtualCluster.started();
   assert.equal(await cluster.propose("a", "one"), 1);
   assert.equal(await cluster.propose("b", "two"), 2);
@@ -31,7 +31,7 @@ test("proposals of one member are applied in the order of the calls", async () =
   assert.equal(texts.length, 300);
 });
 
-test("whoever proposed at a follower sees it there at once, even in a stale read", async () => {
+test("a write proposed at a follower is visible there at once, even to a stale read", async () => {
   const cluster = await VirtualCluster.started();
   for (const host of cluster.hosts.values()) {
     const member = host.running;
@@ -44,7 +44,7 @@ test("whoever proposed at a follower sees it there at once, even in a stale read
   }
 });
 
-test("proposals beyond the bound are refused definitely, and the rest goes on", async () => {
+test("proposals over the limit get a definite error, and the others succeed", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { proposalsMax: 10 } } });
   for (const name of ["a", "b", "c"]) {
     const calls = Array.from({ length: 15 }, (_, count) =>
@@ -58,7 +58,7 @@ test("proposals beyond the bound are refused definitely, and the rest goes on", 
   assert.equal((await cluster.converged()).length, 30);
 });
 
-test("callers who fill the bound do not keep a leader from what it decides itself", async () => {
+test("a full proposal queue does not block the leader's internal proposals", async () => {
   const cluster = await VirtualCluster.started({
     settings: { limits: { proposalsMax: 2, proposalBytesMax: 120 } },
   });
@@ -70,7 +70,7 @@ test("callers who fill the bound do not keep a leader from what it decides itsel
   await cluster.run(Promise.all(calls));
 });
 
-test("bytes that wait are bounded too", async () => {
+test("the total size of pending proposals is limited", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { proposalBytesMax: 1000 } } });
   const member = cluster.member("b");
   const calls = Array.from({ length: 5 }, (_, count) =>
@@ -83,7 +83,7 @@ test("bytes that wait are bounded too", async () => {
   );
 });
 
-test("a command of exactly the bound is taken, one byte more is too large", async () => {
+test("a command of exactly the size limit is accepted, and one byte more is rejected", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { commandBytesMax: 100 } } });
   for (const name of ["a", "b", "c"]) {
     await cluster.run(cluster.member(name).propose(new Uint8Array(100)));
@@ -93,7 +93,7 @@ test("a command of exactly the bound is taken, one byte more is too large", asyn
   }
 });
 
-test("without a leader a proposal waits, and is definitely not made when its time is over", async () => {
+test("without a leader, a proposal waits and then times out with a definite error", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   assert.ok(follower);
@@ -107,7 +107,7 @@ test("without a leader a proposal waits, and is definitely not made when its tim
   assert.deepEqual(await cluster.converged(), []);
 });
 
-test("a proposal that the leader may have taken times out indefinitely", async () => {
+test("a proposal that the leader may have accepted times out with an indeterminate error", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   const lead = await cluster.leader();
@@ -134,7 +134,7 @@ test("a leader's proposal that another entry replaces is superseded, and never a
   assert.deepEqual(await cluster.converged(), ["before", "after 1", "after 2"]);
 });
 
-test("what was sent to a leader that died is superseded as soon as another one commits, and may be proposed again", async () => {
+test("a proposal sent to a crashed leader is superseded once a new leader commits, and can be retried", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [asker] = cluster.followers();
@@ -156,7 +156,7 @@ test("what was sent to a leader that died is superseded as soon as another one c
   assert.deepEqual(await cluster.converged(), ["again"]);
 });
 
-test("a signal ends the wait: definitely before the call, indefinitely during it", async () => {
+test("aborting a proposal gives a definite error before the call, an indeterminate one during it", async () => {
   const cluster = await VirtualCluster.started();
   const member = cluster.member("a");
   const early = await cluster.rejection(member.propose(text("never"), { signal: AbortSignal.abort() }));
@@ -171,7 +171,7 @@ test("a signal ends the wait: definitely before the call, indefinitely during it
   assert.equal((await cluster.converged()).includes("never"), false);
 });
 
-test("calls that wait for a leader that fell silent hold up none of those that the next one can answer", async () => {
+test("calls waiting for an unresponsive leader do not block calls to its successor", async () => {
   const cluster = await VirtualCluster.started();
   const silent = await cluster.leader();
   const [busy] = cluster.followers();
@@ -194,7 +194,7 @@ test("calls that wait for a leader that fell silent hold up none of those that t
   assert.equal(new Set(texts).size, texts.length, "nothing took effect twice");
 });
 
-test("a proposal that comes late to its leader, which was replaced and leads again, is not taken", async () => {
+test("a re-elected leader rejects a delayed proposal from its earlier term", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.advance(300);
   const lead = await cluster.leader();
@@ -215,7 +215,7 @@ test("a proposal that comes late to its leader, which was replaced and leads aga
   assert.deepEqual(await cluster.converged(), ["between", "after"]);
 });
 
-test("what a leader refused while it tried to hand over is taken when it has given that up", async () => {
+test("a proposal rejected during a leadership transfer is accepted once the transfer is abandoned", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [target, other] = cluster.followers();
@@ -229,7 +229,7 @@ test("what a leader refused while it tried to hand over is taken when it has giv
   assert.equal(lead.running.term, term);
 });
 
-test("proposals of one turn that fill several batches are all applied, in order", async () => {
+test("simultaneous proposals that fill several batches are all applied, in order", async () => {
   const cluster = await VirtualCluster.started();
   for (const [round, { running }] of [await cluster.leader(), ...cluster.followers().slice(1)].entries()) {
     const calls = [1, 2, 3].map(() => running.propose(text("x".repeat(300_000))));
@@ -240,7 +240,7 @@ test("proposals of one turn that fill several batches are all applied, in order"
   }
 });
 
-test("a proposal that got lost ends in its time, however much else is applied meanwhile", async () => {
+test("a lost proposal times out on schedule while other entries are applied", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { requestTimeoutMs: 1000 } } });
   const lead = await cluster.leader();
   const [follower] = cluster.followers();
@@ -255,7 +255,7 @@ test("a proposal that got lost ends in its time, however much else is applied me
   assert.equal(end, "timeout");
 });
 
-test("an inbox that is smaller than the cluster does not leave the same member unheard for ever", async () => {
+test("an inbox smaller than the cluster does not starve any member", async () => {
   const names = ["a", "b", "c", "d", "e"];
   const cluster = await VirtualCluster.started({ names, settings: { limits: { inboxMax: 3 } } });
   const lead = await cluster.leader();
@@ -267,7 +267,7 @@ test("an inbox that is smaller than the cluster does not leave the same member u
   }
 });
 
-test("of more appends than the inbox holds the first are kept: the others are of no use without them", async () => {
+test("an overflowing inbox keeps the earliest appends, on which the later ones depend", async () => {
   const cluster = await VirtualCluster.started({
     settings: { limits: { inboxMax: 10, messageBytesMax: 1 } },
   });

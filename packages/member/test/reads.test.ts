@@ -40,7 +40,7 @@ test("many reads share one round of heartbeats", async () => {
   }
 });
 
-test("a lease read at the leader needs nobody", async () => {
+test("a lease read at the leader contacts no peer", async () => {
   const cluster = await VirtualCluster.started({ settings: { leaseReads: true } });
   const lead = await cluster.leader();
   await cluster.propose(lead.name, "one");
@@ -52,7 +52,7 @@ test("a lease read at the leader needs nobody", async () => {
   await cluster.rejection(count(lead, "linearizable", 1000));
 });
 
-test("a stale read works without anybody, and may be old", async () => {
+test("a stale read works without peers, and may return old data", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.propose("a", "one");
   await cluster.converged();
@@ -67,7 +67,7 @@ test("a stale read works without anybody, and may be old", async () => {
   assert.equal(await cluster.run(count(follower, "stale")), 1);
 });
 
-test("a read that throws rejects, and harms nobody else", async () => {
+test("a read callback that throws rejects only its own call", async () => {
   const cluster = await VirtualCluster.started();
   const member = cluster.member("a");
   for (const consistency of ["linearizable", "stale"] as const) {
@@ -82,7 +82,7 @@ test("a read that throws rejects, and harms nobody else", async () => {
   await cluster.propose("a", "one");
 });
 
-test("a read whose question is lost is asked again before its time is over", async () => {
+test("a lost ReadIndex request is retried before the read times out", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   assert.ok(follower);
@@ -91,7 +91,7 @@ test("a read whose question is lost is asked again before its time is over", asy
   assert.equal(await cluster.run(count(follower, "linearizable")), 0);
 });
 
-test("a read whose answer takes longer than an election timeout is answered, and is fresh", async () => {
+test("a read that takes longer than an election timeout still returns current data", async () => {
   for (const consistency of ["linearizable", "lease"] as const) {
     const cluster = new VirtualCluster({ settings: { leaseReads: true } });
     cluster.delayMs = () => 150;
@@ -105,7 +105,7 @@ test("a read whose answer takes longer than an election timeout is answered, and
   }
 });
 
-test("an answer from the lease does not serve an earlier read that insists on a round", async () => {
+test("a lease-based response does not serve an earlier read that requires a heartbeat round", async () => {
   const cluster = await VirtualCluster.started({ settings: { leaseReads: true } });
   const lead = await cluster.leader();
   await cluster.propose(lead.name, "one");
@@ -117,7 +117,7 @@ test("an answer from the lease does not serve an earlier read that insists on a 
   assert.equal(await relying, 1);
 });
 
-test("reads beyond the bound are refused definitely", async () => {
+test("reads over the limit get a definite error", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { readsMax: 4 } } });
   const reads = Array.from({ length: 6 }, () => count(cluster.host("b"), "linearizable"));
   const settled = await cluster.run(Promise.allSettled(reads));
@@ -212,7 +212,7 @@ test("a leader whose timers are late does not trust its lease for longer than re
   }
 });
 
-test("an answer to a question of a former life is not taken for a new one's", async () => {
+test("a ReadIndex response from before a restart is not matched to a new request", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   const lead = await cluster.leader();

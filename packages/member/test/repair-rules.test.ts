@@ -24,7 +24,7 @@ function branchingLogs(random: SeededRandom): readonly (readonly Entry[])[] {
   return logs;
 }
 
-test("pieces of conflicting logs are only ever joined into the log that has the last entry", () => {
+test("fragments of conflicting logs are only merged into the log that has the last entry", () => {
   let complete = 0;
   for (let seed = 1; seed <= 2000; seed++) {
     const random = new SeededRandom(seed, "logs");

@@ -81,7 +81,7 @@ test("entries that were not known to be committed are kept: one of them may have
   assert.deepEqual(machine.texts, ["before", "perhaps"]);
 });
 
-test("of two survivors the one with the higher last term is better, then the one with the longer log", () => {
+test("rescue prefers the survivor with the higher last term, then the longer log", () => {
   const base: Survey = { term: 5, lastTerm: 4, lastIndex: 10, commit: 9, uncommitted: 1, members: [] };
   const newer = { ...base, lastTerm: 5, lastIndex: 3 };
   const longer = { ...base, lastIndex: 11 };

@@ -1,4 +1,4 @@
-/** Members that were restored from a backup begin a cluster together, and with nobody who was restored from another one. */
+/** Members restored from a backup bootstrap a cluster only with members restored from the same backup. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -32,7 +32,7 @@ function restore(host: VirtualHost, ...texts: readonly string[]): void {
   host.settings = { ...host.settings, origin: { index, content: texts.join() } };
 }
 
-test("restored members begin together, and go on from the backup, also after a restart", async () => {
+test("restored members bootstrap together with the backup's data, and keep it across a restart", async () => {
   const cluster = restored(["a", "b", "c"]);
   cluster.startAll();
   await cluster.ready();
@@ -45,7 +45,7 @@ test("restored members begin together, and go on from the backup, also after a r
   assert.deepEqual(await cluster.converged(), ["one", "two", "three", "four"]);
 });
 
-test("whoever comes late without the backup gets everything from the others", async () => {
+test("a late member without the backup gets all data from its peers", async () => {
   const cluster = restored(["a", "b"]);
   cluster.host("a").start();
   cluster.host("b").start();
@@ -57,7 +57,7 @@ test("whoever comes late without the backup gets everything from the others", as
   assert.deepEqual(cluster.host("c").machine.texts, ["one", "two", "three"]);
 });
 
-test("a member with another backup waits, whenever it comes, and says with whom it cannot begin", async () => {
+test("a member restored from a different backup waits, and reports the mismatching peers", async () => {
   for (const isLate of [false, true]) {
     const cluster = restored(["a", "b"]);
     restore(cluster.host("c"), "something", "else");
@@ -73,7 +73,7 @@ test("a member with another backup waits, whenever it comes, and says with whom 
   }
 });
 
-test("two members that were not restored do not take in the one that was, nor it them", async () => {
+test("a restored member and two unrestored members do not form a cluster together", async () => {
   const cluster = restored(["a"]);
   cluster.startAll();
   await cluster.advance(10_000);
@@ -83,7 +83,7 @@ test("two members that were not restored do not take in the one that was, nor it
   assert.deepEqual(cluster.host("b").machine.texts, ["new"]);
 });
 
-test("a member that ran since the same backup was restored before is kept out of the second life", async () => {
+test("a member from an earlier restore of the same backup cannot join the new incarnation", async () => {
   const cluster = restored(["a", "b", "c"]);
   cluster.startAll();
   await cluster.ready();
@@ -105,7 +105,7 @@ test("a member that ran since the same backup was restored before is kept out of
   assert.deepEqual(await cluster.converged(), ["one", "two", "second life"]);
 });
 
-test("a restored member is refused while a cluster runs that knows it", async () => {
+test("a restored member is rejected while its original cluster is running", async () => {
   const cluster = await VirtualCluster.started({ hasStateDisks: true });
   await cluster.propose("a", "old");
   await cluster.advance(500);
@@ -118,7 +118,7 @@ test("a restored member is refused while a cluster runs that knows it", async ()
   assert.match(String(host.failure), /restored from a backup .*Stop its members/);
 });
 
-test("a restored state whose log was lost later is refused", async () => {
+test("a restored state whose log was lost later is rejected", async () => {
   const cluster = restored(["a", "b", "c"]);
   cluster.startAll();
   await cluster.ready();
@@ -134,7 +134,7 @@ test("a restored state whose log was lost later is refused", async () => {
   assert.match(String(host.failure), /the log was lost/);
 });
 
-test("whenever restored members come, and whoever dies meanwhile, they go on from the backup together", async () => {
+test("restored members bootstrap from the backup, for any start order and crashes", async () => {
   for (let seed = 1; seed <= 12; seed++) {
     const cluster = restored(["a", "b", "c"], { seed });
     const { random, clock } = cluster;

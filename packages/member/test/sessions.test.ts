@@ -1,4 +1,4 @@
-/** Sessions: every command takes effect once, whatever is lost on the way. */
+/** Sessions: every command takes effect once, whichever messages are lost. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { MemberError } from "../src/index.ts";
 
-test("a session's commands take effect once, in order, while answers are lost", async () => {
+test("a session's commands take effect once, in order, while responses are lost", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const cluster = await VirtualCluster.started({ seed });
     const { random } = cluster;
@@ -61,7 +61,7 @@ test("a session survives changes of leader", async () => {
   );
 });
 
-test("a command that may have been executed is not called definitely undone by a later, refused try", async () => {
+test("a rejected retry does not turn an indeterminate outcome into a definite failure", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [home, third] = cluster.followers();
@@ -79,7 +79,7 @@ test("a command that may have been executed is not called definitely undone by a
   assert.equal(error.definite, false, `${error.code}: ${error.message}`);
 });
 
-test("at the bound the session used least recently is evicted, on all members alike", async () => {
+test("at the session limit, every member evicts the same least recently used session", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { sessionsMax: 3 } } });
   const member = cluster.member("a");
   const first = await cluster.run(member.openSession());
@@ -105,7 +105,7 @@ test("a closed session executes nothing more", async () => {
   assert.deepEqual(await cluster.converged(), ["one"]);
 });
 
-test("the session table is part of the snapshot: a repeated command is recognized behind it", async () => {
+test("snapshots include sessions, so a retried command is deduplicated after a restore", async () => {
   const cluster = await VirtualCluster.started({
     settings: { limits: { snapshotEntries: 20, catchUpEntries: 2 } },
   });

@@ -17,7 +17,7 @@ async function write(cluster: VirtualCluster, name: string, count: number): Prom
   }
 }
 
-test("a snapshot is made when there are enough entries, and the log is dropped behind it", async () => {
+test("a snapshot is taken after enough entries, and the log is compacted", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits } });
   for (let round = 0; round < 2; round++) {
     await write(cluster, "a", 100);
@@ -57,7 +57,7 @@ test("a member that was away catches up by a snapshot, under load", async () => 
   assert.ok(cluster.events.of("snapshot-restored", away.name).length > 0);
 });
 
-test("a transfer that breaks goes on and comes to its end", async () => {
+test("an interrupted snapshot transfer resumes and completes", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits } });
   const [away] = cluster.followers();
   assert.ok(away);
@@ -74,7 +74,7 @@ test("a transfer that breaks goes on and comes to its end", async () => {
   assert.ok(cluster.events.of("snapshot-restored", away.name).length > 0);
 });
 
-test("a restarted member goes on from snapshot and log", async () => {
+test("a restarted member recovers from its snapshot and log", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits } });
   await write(cluster, "b", 220);
   await cluster.run(cluster.member("b").openSession());
@@ -91,7 +91,7 @@ test("a restarted member goes on from snapshot and log", async () => {
   assert.equal((await cluster.converged()).length, 221);
 });
 
-test("a snapshot that is asked for covers what was applied, however often it is asked for", async () => {
+test("every requested snapshot covers all applied entries", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.propose("a", "one");
   const member = cluster.member("a");

@@ -1,4 +1,4 @@
-/** Timing: profiles, refusals, and the window that follows what is measured. */
+/** Timing: profiles, validation and the adaptive election timeout. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { MemberError } from "../src/index.ts";
 import { completeLimits, memberLimitsDefault } from "../src/options.ts";
 import { adaptedWindow, resolveTiming, type Timing } from "../src/timing.ts";
 
-test("profiles in ticks", () => {
+test("timing profiles convert to the expected tick counts", () => {
   assert.deepEqual(resolveTiming("default"), {
     heartbeatTicks: 5,
     electionTicks: 15,
@@ -38,7 +38,7 @@ const impossible: readonly (readonly [Partial<Timing>, RegExp])[] = [
 ];
 
 for (const [overrides, pattern] of impossible) {
-  test(`refused: ${JSON.stringify(overrides)}`, () => {
+  test(`rejects the timing options: ${JSON.stringify(overrides)}`, () => {
     assert.throws(
       () => resolveTiming("default", overrides),
       (error) => error instanceof MemberError && error.code === "invalid" && pattern.test(error.message),
@@ -46,7 +46,7 @@ for (const [overrides, pattern] of impossible) {
   });
 }
 
-test("the window follows links and disk, within its bounds", () => {
+test("the election timeout adapts to link and disk latency, within its bounds", () => {
   const timing = resolveTiming("default");
   assert.deepEqual(adaptedWindow(timing, [], 0), { lowTicks: 15, spreadTicks: 15 });
   assert.deepEqual(adaptedWindow(timing, [{ srttMs: 1, rttvarMs: 0.5 }], 2), {
@@ -70,7 +70,7 @@ test("the window follows links and disk, within its bounds", () => {
   assert.deepEqual(adaptedWindow(off, [{ srttMs: 9000, rttvarMs: 0 }], 0), { lowTicks: 15, spreadTicks: 15 });
 });
 
-test("limits are completed by the defaults, and checked", () => {
+test("limits are merged with the defaults and validated", () => {
   assert.deepEqual(completeLimits({}), memberLimitsDefault);
   assert.equal(completeLimits({ readsMax: 7 }).readsMax, 7);
   assert.throws(() => completeLimits({ readsMax: -1 }), /readsMax must be a number of at least 0/);

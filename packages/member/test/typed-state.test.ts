@@ -159,7 +159,7 @@ function play(state: State, script: Script): unknown {
   return results;
 }
 
-test("random commands act as on plain objects, change nothing if they throw, and do not notice snapshots", () => {
+test("random commands act as on plain objects, change nothing if they throw, and survive snapshots", () => {
   const machine = defineMachine({ initial: initial(), commands: { play } });
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed, "commands");
@@ -183,7 +183,7 @@ test("random commands act as on plain objects, change nothing if they throw, and
   }
 });
 
-test("a command that leaves what a snapshot cannot hold fails, names it, and changes nothing", async () => {
+test("a command that stores an unserializable value fails, names it, and changes nothing", async () => {
   const cases: readonly (readonly [(state: State) => unknown, RegExp])[] = [
     [
       ({ record }) => void (record["user"] = { tags: [new URL("a:b")] }),
@@ -267,7 +267,7 @@ test("a migration that fails in the log stops the member before the entry, and c
   assert.deepEqual(checkStateMachine(() => new MachineRunner(fixed), entries).problems, []);
 });
 
-test("a switch that was tried on another state is skipped, whichever code a member has", () => {
+test("a version switch whose dry run saw another state is skipped by old and new code", () => {
   const broken = holder.upgrade({ migrate: () => assert.fail("it ran"), commands: {} });
   const fixed = holder.upgrade({ migrate: ({ value }) => ({ values: [value] }), commands: {} });
   const switchAfter = (changeCount: number) => [

@@ -1,6 +1,4 @@
-/**
- * What holds for every checker: it has its place in the book, changes nothing, and bears any order of observations.
- */
+/** Every checker is registered, mutates nothing, and tolerates observations in any order. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,7 +12,7 @@ import { bytes, change, entry, hard, Stage, snapshot, voters } from "./check-sta
 const book =
   "S1 S2 S3 S4 S5 S6 S7 S8 S9 S10 S11 S12 S13 S14 S15 S16 C1 C2 C3 C4 N1 N2 N3 T1 T2 R1 R2 R3 K1 K2 K3 M1 M2 M3 M4 W1 W2 W3 W4 W5 W6 W7 W8 L1 L2 L3 A1 A2 U1 V1 V2 V3 V4 V5 V6 G1 G2 G3 G4 G5 G6 G7 G8 G9 G10 G11 G12 G13 G14 G15 G16 G17 G18 G19 G20";
 
-test("the whole book is there, each id once, with a title", () => {
+test("every checker is registered once, with an ID and a title", () => {
   assert.equal(allCheckers.map((make) => make().id).join(" "), book);
   assert.equal(checkerTitles.size, allCheckers.length);
   assert.equal(Object.values(checkerGroups).flat().length, allCheckers.length);
@@ -194,7 +192,7 @@ const played = fc.array(fc.tuple(node, fc.oneof(raftSeen, messageSeen, logSeen, 
   maxLength: 60,
 });
 
-test("no checker throws, or changes anything, whatever it sees and in whichever order", () => {
+test("no checker throws or mutates its input, for any observations in any order", () => {
   fc.assert(
     fc.property(fc.nat(allCheckers.length - 1), played, (which, steps) => {
       const make = allCheckers[which] ?? makeNothing;

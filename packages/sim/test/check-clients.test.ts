@@ -1,7 +1,4 @@
-/**
- * R1 to R3, K1 to K3, M1 and M2, L1 and L2: each fires on what contradicts it, and is quiet about what only looks like it.
- * Commands are applied by the store itself.
- */
+/** Checkers R1-R3, K1-K3, M1, M2, L1 and L2 report violations and accept near misses. The real store applies commands. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -45,7 +42,7 @@ function written(stage: Stage, call: number, revision: number): string | null {
 }
 
 describe("R1 linearizable read", () => {
-  test("older than a write, or a read, that was answered before", () => {
+  test("reports a read that is older than a previously completed write or read", () => {
     const stage = new Stage(makeR1);
     written(stage, 1, 7);
     called(stage, 2);
@@ -58,7 +55,7 @@ describe("R1 linearizable read", () => {
     called(stage, 4);
     assert.match(answered(stage, 4, 8) ?? "", /read 3 had returned revision 9/);
   });
-  test("reads under way at the same time, serializable ones, and those of the past, are quiet", () => {
+  test("accepts concurrent, serializable and historical reads", () => {
     const stage = new Stage(makeR1);
     called(stage, 2);
     written(stage, 1, 7);
@@ -89,7 +86,7 @@ const reply = (stage: Stage, index: number): string | null =>
   stage.send(1, 2, MessageType.MsgReadIndexResp, { term: 2, index, context: 8 });
 
 describe("R2 ReadIndex", () => {
-  test("without a round that began after the question", () => {
+  test("reports a response without a heartbeat round that began after the request", () => {
     const stage = asked(makeR2, false);
     confirm(stage, 1);
     assert.equal(
@@ -97,7 +94,7 @@ describe("R2 ReadIndex", () => {
       "1, leader of term 2, served read 8 of 2 with index 2; heartbeats sent after the request were acknowledged by 1 of voters 1, 2, 3",
     );
   });
-  test("an index behind what was committed", () => {
+  test("reports a read index below the commit index", () => {
     const stage = asked(makeR2, false);
     confirm(stage, 2);
     assert.equal(
@@ -105,7 +102,7 @@ describe("R2 ReadIndex", () => {
       "1, leader of term 2, served read 8 of 2 with index 1; 2 was committed when the read was requested",
     );
   });
-  test("before anything of its own term is committed", () => {
+  test("reports a response before the leader has committed in its own term", () => {
     const stage = new Stage(makeR2);
     for (const node of [1, 2, 3]) stage.store(node, hard(2, 1), entry(1, 1), entry(2, 2));
     stage.role(1, 2, Role.leader);
@@ -117,7 +114,7 @@ describe("R2 ReadIndex", () => {
       "1, leader of term 2, served read 8 of 2 with index 1 before it had committed an entry of its term",
     );
   });
-  test("a round after the question, also by the other follower, and an answer from a lease, are quiet", () => {
+  test("accepts a lease read, and a later heartbeat round confirmed by either follower", () => {
     const stage = asked(makeR2, false);
     confirm(stage, 2, 3);
     assert.equal(reply(stage, 2), null);
@@ -126,7 +123,7 @@ describe("R2 ReadIndex", () => {
 });
 
 describe("R3 lease read", () => {
-  test("while a leader of a higher term has committed", () => {
+  test("reports a lease read after a leader of a higher term has committed", () => {
     const stage = asked(makeR3, true);
     stage.role(3, 3, Role.leader);
     stage.commit(3, 3, 2);
@@ -135,18 +132,18 @@ describe("R3 lease read", () => {
       "1, leader of term 2, served read 8 of 2 from its lease, but a leader of term 3 has already committed",
     );
   });
-  test("after it started a leadership transfer", () => {
+  test("reports a lease read after a leadership transfer has started", () => {
     const stage = asked(makeR3, true);
     stage.send(1, 3, MessageType.MsgTimeoutNow, { term: 2 });
     assert.match(reply(stage, 2) ?? "", /from its lease after it started a leadership transfer/);
   });
-  test("an old answer that a client gets", () => {
+  test("reports a stale response that reaches a client", () => {
     const stage = asked(makeR3, true);
     written(stage, 1, 7);
     called(stage, 2);
     assert.match(answered(stage, 2, 6) ?? "", /read 2 at 1 returned revision 6/);
   });
-  test("an answer by a round, and one within the lease, are quiet", () => {
+  test("accepts a read confirmed by heartbeats, and a read within the lease", () => {
     const stage = asked(makeR3, true);
     assert.equal(reply(stage, 2), null);
     const other = asked(makeR3, true);
@@ -169,7 +166,7 @@ describe("K3 sessions", () => {
     stage.commit(1, 1, 4 + entries.length);
     return stage;
   };
-  test("forgotten though it was used, executed though it is over, and executed twice", () => {
+  test("reports eviction of an active session, execution in an ended one, and double execution", () => {
     const busy = begin(command(5, 3, 1), openSession(6), command(7, 3, 2), entry(8, 1));
     assert.equal(busy.apply(1, 5, put("k", "a")), null);
     assert.equal(
@@ -183,7 +180,7 @@ describe("K3 sessions", () => {
     again.apply(1, 5, put("k", "a"));
     assert.match(again.apply(1, 6, put("k", "a")) ?? "", /^command 1 of session 3, entry 6, was executed/);
   });
-  test("a repeated command is a use, and what was not committed is none", () => {
+  test("counts a retried command as session use, but not an uncommitted one", () => {
     const repeated = begin(
       command(5, 3, 1),
       command(6, 4, 1),
@@ -202,7 +199,7 @@ describe("K1 exactly once", () => {
     stage.see(1, { kind: "command-called", call: 1, data: encodeCommand(put("k", "a")) });
     return stage;
   };
-  test("twice, in spite of a refusal, without an effect, and with another answer", () => {
+  test("reports a command applied twice, despite rejection, never, or with a different result", () => {
     const stage = begin();
     stage.apply(1, 3, put("k", "a"));
     assert.equal(
@@ -220,13 +217,13 @@ describe("K1 exactly once", () => {
     other.apply(1, 3, put("k", "a"));
     assert.equal(written(other, 1, 9), "call 1 returned revision 9; entry 3, which executed it, produced 2");
   });
-  test("twice, once as somebody", () => {
+  test("reports a command applied twice, once as an authenticated user", () => {
     const stage = begin();
     const principal = { kind: "user", name: "u", authRevision: 1 } as const;
     assert.equal(stage.apply(1, 3, put("k", "a"), { principal }), null);
     assert.match(stage.apply(1, 5, put("k", "a")) ?? "", /took effect at entry 3 and again at 5/);
   });
-  test("on all members, with an unknown end, and what the store refused, are quiet", () => {
+  test("accepts one execution per member, unknown outcomes and rejected commands", () => {
     const stage = begin();
     for (const node of [1, 2, 3]) assert.equal(stage.apply(node, 3, put("k", "a")), null);
     assert.equal(written(stage, 1, 2), null);
@@ -245,7 +242,7 @@ const gone = (stage: Stage, node: number, keys = 0, id = 7n): string | null =>
   stage.see(node, { kind: "store", event: { kind: "lease-removed", id, keys } });
 
 describe("K2 expiry at one index", () => {
-  test("at one member and not at the other", () => {
+  test("reports a lease that expires on one member but not on another", () => {
     const stage = new Stage(makeK2);
     gone(stage, 1, 2);
     stage.apply(1, 3, put("k", "a"));
@@ -259,7 +256,7 @@ describe("K2 expiry at one index", () => {
       "entry 3 at 3 removes 7 and its 1 keys; on other members it removes 7 and its 2 keys",
     );
   });
-  test("at the same entry, later in time, and after a crash in between, is quiet", () => {
+  test("accepts expiry at the same entry, even later in time or after a crash", () => {
     const stage = new Stage(makeK2);
     gone(stage, 1);
     stage.apply(1, 3, put("k", "a"));
@@ -274,7 +271,7 @@ describe("K2 expiry at one index", () => {
 
 describe("M1 revision steps", () => {
   const at = (revision: number): Outcome => ({ ok: true, response: { kind: "put", revision, prevKv: null } });
-  test("a step too far, none, and another one elsewhere", () => {
+  test("reports a revision that skips, fails to advance, or differs between members", () => {
     assert.equal(
       new Stage(makeM1).apply(1, 3, put("k", "a"), { outcome: at(3) }),
       "entry 3 (put) changed 1 keys at 1 and produced revision 3; expected: 2",
@@ -287,7 +284,7 @@ describe("M1 revision steps", () => {
       "2 is at revision 5 after entry 3; other members are at 2",
     );
   });
-  test("transactions, ranges, deletions of nothing, leases and refusals are quiet", () => {
+  test("accepts transactions, ranges, empty deletes, leases and rejected commands", () => {
     const stage = new Stage(makeM1);
     const all = deleteRangeRequest({ key: bytes("a"), rangeEnd: bytes("z") });
     const commands = [
@@ -327,7 +324,7 @@ describe("M2 versions of keys", () => {
     called(stage, 1);
     return answered(stage, 1, revision, [row(fields)]);
   };
-  test("numbers that contradict each other or what was committed", () => {
+  test("reports key versions and revisions that contradict each other or the committed log", () => {
     const found = "read 1 at 1 found k = b";
     assert.equal(
       read({ version: 1 }),
@@ -341,7 +338,7 @@ describe("M2 versions of keys", () => {
     assert.match(read({}, 2) ?? "", /the response has revision 2/);
     assert.match(read({ modRevision: 4 }, 4) ?? "", /the key was not written at that revision/);
   });
-  test("a read of what had been compacted", () => {
+  test("reports a successful read of a compacted revision", () => {
     const stage = stageOf();
     stage.see(1, { kind: "compaction-answered", revision: 3 });
     called(stage, 1, "linearizable", 2);
@@ -350,7 +347,7 @@ describe("M2 versions of keys", () => {
       "read 1 at 1 at revision 2 succeeded, although everything before 3 had been compacted",
     );
   });
-  test("what was there, and a compaction that came in between, are quiet", () => {
+  test("accepts correct reads, including those concurrent with a compaction", () => {
     assert.equal(read({}), null);
     const stage = stageOf();
     called(stage, 1, "linearizable", 2);
@@ -361,13 +358,13 @@ describe("M2 versions of keys", () => {
   });
 });
 
-describe("L1 lease lasts", () => {
+describe("L1 lease duration", () => {
   const kept = (
     stage: Stage,
     sentAtUs: number,
     kind: "lease-kept" | "lease-granted" = "lease-kept",
   ): string | null => stage.see(1, { kind, lease: 7n, ttlMs: 10, sentAtUs });
-  test("gone too early, or before an answer that says it lives", () => {
+  test("reports a lease that expires early, or before a response that calls it alive", () => {
     const stage = new Stage(makeL1);
     kept(stage, 1000);
     stage.nowUs = 9998;
@@ -380,7 +377,7 @@ describe("L1 lease lasts", () => {
       "lease 7 was removed at 9999 µs; according to its keep-alive sent at 9000 µs it lasts until 18000 µs",
     );
   });
-  test("within the drift, revoked on request, or told of again elsewhere, is quiet", () => {
+  test("accepts expiry within clock drift, explicit revocation, and the same expiry on another member", () => {
     const stage = new Stage(makeL1);
     kept(stage, 1000, "lease-granted");
     stage.nowUs = 9999;
@@ -403,7 +400,7 @@ describe("L2 lease after an election", () => {
     return stage;
   };
   const revoke = { kind: "lease-revoke", id: 7n } as const;
-  test("expired before the new leader could know", () => {
+  test("reports a lease that a new leader expires too early", () => {
     const stage = granted();
     stage.nowUs = 2_800_000;
     assert.equal(
@@ -411,7 +408,7 @@ describe("L2 lease after an election", () => {
       "entry 4 of term 5 expired lease 7 at 2800001 µs; that term's leader must allow it 1000 ms from 2000001 µs",
     );
   });
-  test("with other keys than it had", () => {
+  test("reports an expiry that deletes keys other than those attached", () => {
     const stage = granted();
     stage.nowUs = 4_000_000;
     gone(stage, 1, 2);
@@ -420,7 +417,7 @@ describe("L2 lease after an election", () => {
       "entry 4 revoked lease 7 at 1 with 2 keys; it had 1",
     );
   });
-  test("a full TTL, a checkpoint, and a revocation on request, are quiet", () => {
+  test("accepts expiry after a full TTL or a checkpoint, and explicit revocation", () => {
     const full = granted();
     full.nowUs = 3_000_000;
     gone(full, 1, 1);
@@ -438,7 +435,7 @@ describe("L2 lease after an election", () => {
     assert.equal(long.apply(1, 4, later, { term: 5 }), null);
     assert.equal(long.apply(1, 5, revoke, { term: 5 }), null);
   });
-  test("one that expires by a former leader's checkpoint of long ago", () => {
+  test("reports an expiry based on a former leader's outdated checkpoint", () => {
     const stage = new Stage(makeL2);
     stage.apply(1, 2, { kind: "lease-grant", id: 7n, ttlSeconds: 60 });
     for (const [index, remainingTtlSeconds] of [

@@ -1,6 +1,4 @@
-/**
- * The invariants of terms, votes and leaders: each fires on what contradicts it, and is quiet about what only looks like it.
- */
+/** The checkers of terms, votes and leaders report violations and accept near misses. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -10,18 +8,18 @@ import { makeS1, makeS4, makeS8, makeS14, makeS15 } from "../src/invariants/elec
 import { entry, hard, replicated, Stage, snapshot, voters } from "./check-stage.ts";
 
 describe("S1 election safety", () => {
-  test("two leaders in a term", () => {
+  test("reports two leaders in one term", () => {
     const stage = new Stage(makeS1);
     assert.equal(stage.role(1, 5, Role.leader), null);
     assert.equal(stage.role(2, 5, Role.leader), "2 is leader of term 5, and so was 1");
   });
-  test("one that leads a term again after a crash", () => {
+  test("reports a member that is leader of the same term again after a crash", () => {
     const stage = new Stage(makeS1);
     stage.role(1, 5, Role.leader);
     stage.restart(1, hard(4), []);
     assert.equal(stage.role(1, 5, Role.leader), "1 became leader of term 5 a second time");
   });
-  test("candidates of a term, and leaders of different terms, are quiet", () => {
+  test("accepts several candidates in one term, and leaders of different terms", () => {
     const stage = new Stage(makeS1);
     assert.equal(stage.role(1, 5, Role.candidate), null);
     assert.equal(stage.role(2, 5, Role.leader), null);
@@ -31,7 +29,7 @@ describe("S1 election safety", () => {
 });
 
 describe("S4 leader completeness", () => {
-  test("a leader without a committed entry", () => {
+  test("reports a leader that lacks a committed entry", () => {
     const stage = replicated(new Stage(makeS4), 2);
     stage.append(3, entry(1, 1));
     assert.equal(
@@ -39,7 +37,7 @@ describe("S4 leader completeness", () => {
       "3 is leader of term 2, but its log (ending at 1) lacks entries committed up to 2",
     );
   });
-  test("a leader whose log begins behind a snapshot of it is quiet", () => {
+  test("accepts a leader whose snapshot covers the committed entry", () => {
     const stage = replicated(new Stage(makeS4), 2);
     stage.see(3, { kind: "snapshot-installed", metadata: snapshot(2), hardState: hard(1) });
     assert.equal(stage.role(3, 2, Role.leader), null);
@@ -49,7 +47,7 @@ describe("S4 leader completeness", () => {
 
 describe("S7 monotonic positions", () => {
   const tick = (stage: Stage): string | null => stage.raft(1, 1, { kind: "leader-forgotten", lead: 0 });
-  test("positions that fall or pass each other", () => {
+  test("reports log positions that decrease or overtake each other", () => {
     const stage = new Stage(makeS7);
     stage.view(1, { term: 5, commit: 4, applied: 3, lastIndex: 6 });
     assert.equal(tick(stage), null);
@@ -64,12 +62,12 @@ describe("S7 monotonic positions", () => {
     stage.view(1, { applied: 3, commit: 7 });
     assert.equal(tick(stage), "1 has commit index 7, beyond its last log index 6");
   });
-  test("a restart that forgot a term that it answered in", () => {
+  test("reports a restart that loses a term in which the member responded", () => {
     const stage = new Stage(makeS7);
     stage.send(1, 2, MessageType.MsgAppResp, { term: 7, index: 1 });
     assert.equal(stage.restart(1, hard(6), []), "1 restarted with term 6, but had sent a message in term 7");
   });
-  test("a restart that forgot its snapshot, and a log that nothing stands before", () => {
+  test("reports a restart that loses its snapshot or leaves a gap before the log", () => {
     const stage = new Stage(makeS7);
     stage.see(1, { kind: "snapshot-installed", metadata: snapshot(8), hardState: hard(1) });
     assert.equal(
@@ -81,14 +79,14 @@ describe("S7 monotonic positions", () => {
       "2 restarted with a log that starts at 5, but its snapshot reaches only 0",
     );
   });
-  test("a cut beyond what is applied", () => {
+  test("reports log compaction beyond the applied index", () => {
     const stage = new Stage(makeS7).view(1, { applied: 3, commit: 5, lastIndex: 5 });
     assert.equal(
       stage.see(1, { kind: "log-compacted", upTo: 4 }),
       "1 compacted its log up to 4, but has applied only 3",
     );
   });
-  test("a campaign that is forgotten, and lower commit and applied after a restart, are quiet", () => {
+  test("accepts a lost campaign term and lower commit and applied indexes after a restart", () => {
     const stage = new Stage(makeS7);
     stage.view(1, { term: 6, commit: 4, applied: 4, lastIndex: 6 });
     tick(stage);
@@ -101,17 +99,17 @@ describe("S7 monotonic positions", () => {
 });
 
 describe("S8 one vote per term", () => {
-  test("two candidates in one life", () => {
+  test("reports votes for two candidates without a restart", () => {
     const stage = new Stage(makeS8);
     assert.equal(grant(stage, 1, 2, 5), null);
     assert.equal(grant(stage, 1, 3, 5), "1 voted for 3 in term 5, and before that for 2");
   });
-  test("itself and another one", () => {
+  test("reports a member that votes for itself and for another candidate", () => {
     const stage = new Stage(makeS8);
     stage.role(1, 5, Role.candidate);
     assert.equal(grant(stage, 1, 3, 5), "1 voted for 3 in term 5, and before that for 1");
   });
-  test("another one after a restart that forgot a vote that was sent", () => {
+  test("reports a second vote after a restart lost a vote that had been sent", () => {
     const stage = new Stage(makeS8);
     grant(stage, 1, 2, 5);
     stage.send(1, 2, MessageType.MsgVoteResp, { term: 5 });
@@ -121,7 +119,7 @@ describe("S8 one vote per term", () => {
     );
     assert.equal(grant(stage, 1, 3, 5), "1 voted for 3 in term 5, and before that for 2");
   });
-  test("a vote that is taken back, or changed, as it is written", () => {
+  test("reports a write that clears or changes the vote", () => {
     for (const [vote, words] of [
       [0, "none"],
       [3, "3"],
@@ -135,7 +133,7 @@ describe("S8 one vote per term", () => {
       assert.equal(stage.write(1, hard(6)), null, "a new term has none");
     }
   });
-  test("a vote that was lost before anybody heard of it does not bind; the same one may be repeated", () => {
+  test("accepts a repeated vote, and a new vote if the lost one was never sent", () => {
     const stage = new Stage(makeS8);
     grant(stage, 1, 2, 5);
     assert.equal(stage.restart(1, hard(4), []), null);
@@ -155,7 +153,7 @@ function grant(stage: Stage, node: number, candidate: number, candidateTerm: num
 }
 
 describe("S9 persist before send", () => {
-  test("a vote, a term and an entry that are not on disk", () => {
+  test("reports a message sent before its vote, term or entry is on disk", () => {
     const stage = new Stage(makeS9);
     stage.write(1, hard(4));
     assert.equal(
@@ -172,7 +170,7 @@ describe("S9 persist before send", () => {
       "1 acknowledged 1 while its log on disk ends at 0",
     );
   });
-  test("a leader whose own vote is not on disk", () => {
+  test("reports a leader whose own vote is not on disk", () => {
     const stage = new Stage(makeS9);
     stage.write(1, hard(4));
     assert.equal(
@@ -185,7 +183,7 @@ describe("S9 persist before send", () => {
       "1 sent a message of type 8 in term 5 as leader with a vote for none on disk",
     );
   });
-  test("an acknowledgement of what the leader has otherwise", () => {
+  test("reports an acknowledgement of entries that differ from the leader's", () => {
     const stage = new Stage(makeS9);
     stage.append(2, entry(1, 1), entry(2, 3));
     stage.role(2, 3, Role.leader);
@@ -196,7 +194,7 @@ describe("S9 persist before send", () => {
       "1 acknowledged 2 to 2, leader of term 3, whose log differs up to that index",
     );
   });
-  test("requests for votes, refusals of appends, and what a later term was written over are quiet", () => {
+  test("accepts vote requests, append rejections, and state overwritten by a later term", () => {
     const stage = new Stage(makeS9);
     stage.store(1, hard(5, 3), entry(1, 5));
     assert.equal(stage.send(1, 2, MessageType.MsgVote, { term: 6 }), null);
@@ -208,7 +206,7 @@ describe("S9 persist before send", () => {
 });
 
 describe("S14 message terms", () => {
-  test("a term that the sender is not in", () => {
+  test("reports a message with a term that its sender is not in", () => {
     const stage = new Stage(makeS14).view(1, { term: 3 });
     assert.equal(stage.send(1, 2, MessageType.MsgApp, { term: 4 }), "1 in term 3 sent a message of term 4");
     assert.equal(
@@ -216,7 +214,7 @@ describe("S14 message terms", () => {
       "1 in term 3 sent a message of term 5",
     );
   });
-  test("a pre-vote names the next term, its grant the asked one, late messages an older one", () => {
+  test("accepts the next term in pre-votes and their grants, and an older term in late messages", () => {
     const stage = new Stage(makeS14).view(1, { term: 3 });
     assert.equal(stage.send(1, 2, MessageType.MsgPreVote, { term: 4 }), null);
     assert.equal(stage.send(1, 2, MessageType.MsgPreVoteResp, { term: 9 }), null);
@@ -232,7 +230,7 @@ describe("S15 elected by a majority", () => {
     stage.write(1, hard(5, 1));
     return stage;
   };
-  test("a leader with too few votes, of another term, for another, or refused", () => {
+  test("reports a leader elected by too few, wrong-term, misdirected or refused votes", () => {
     const stage = candidate();
     stage.send(2, 1, MsgVoteResp, { term: 5 });
     stage.send(3, 1, MsgVoteResp, { term: 4 });
@@ -243,7 +241,7 @@ describe("S15 elected by a majority", () => {
       "1 is leader of term 5 with the votes of only 1, 2 of voters 1, 2, 3, 4, 5",
     );
   });
-  test("a leader whose own vote is not on its disk", () => {
+  test("reports a leader whose own vote is not on its disk", () => {
     const stage = new Stage(makeS15);
     stage.send(2, 1, MsgVoteResp, { term: 5 });
     assert.equal(
@@ -251,7 +249,7 @@ describe("S15 elected by a majority", () => {
       "1 is leader of term 5 with the votes of only 2 of voters 1, 2, 3",
     );
   });
-  test("a leader of a joint configuration without one of its halves", () => {
+  test("reports a leader elected by only one half of a joint configuration", () => {
     const stage = new Stage(makeS15);
     stage.view(1, { config: voters([1, 2, 3], { votersOutgoing: [1, 4, 5] }) });
     stage.write(1, hard(5, 1));
@@ -261,7 +259,7 @@ describe("S15 elected by a majority", () => {
       "1 is leader of term 5 with the votes of only 1 of voters 1, 4, 5",
     );
   });
-  test("a majority is quiet, and so is who only campaigns", () => {
+  test("accepts a leader with a majority, and a candidate without one", () => {
     const stage = candidate();
     assert.equal(stage.role(1, 5, Role.candidate), null);
     stage.send(2, 1, MsgVoteResp, { term: 5 });

@@ -1,6 +1,4 @@
-/**
- * V1 to V6: each fires on a healed core that does not come to rest, and is quiet about one that does.
- */
+/** Checkers V1-V6 report healed members that do not converge, and accept those that do. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -20,8 +18,8 @@ const later = (stage: Stage): Stage => {
   return stage;
 };
 
-describe("V1 a healthy core elects", () => {
-  test("nobody leads in time", () => {
+describe("V1 a healed majority elects a leader", () => {
+  test("reports that no leader is elected in time", () => {
     const stage = begun(makeV1);
     stage.role(1, 2, Role.candidate);
     assert.equal(
@@ -33,7 +31,7 @@ describe("V1 a healthy core elects", () => {
       "the healed members 1, 2 have no leader after 100 ms",
     );
   });
-  test("one of the others who leads them is quiet, one who only did before is not", () => {
+  test("accepts a leader outside the healed set, unless its term differs from theirs", () => {
     const stage = begun(makeV1).view(1, { lead: 3, term: 4 }).view(3, { role: Role.leader, term: 4 });
     assert.equal(later(stage).see(0, { kind: "liveness-ended" }), null);
     const other = begun(makeV1).view(1, { lead: 3, term: 4 }).view(3, { role: Role.leader, term: 5 });
@@ -42,7 +40,7 @@ describe("V1 a healthy core elects", () => {
       "the healed members 1, 2 have no leader after 100 ms",
     );
   });
-  test("one that leads in time, or did before, is quiet", () => {
+  test("accepts a leader that is elected in time or already exists", () => {
     const stage = begun(makeV1);
     stage.role(2, 2, Role.leader);
     assert.equal(later(stage).role(1, 3, Role.candidate), null);
@@ -53,8 +51,8 @@ describe("V1 a healthy core elects", () => {
   });
 });
 
-describe("V2 the term comes to rest", () => {
-  test("elections without an end", () => {
+describe("V2 the term stabilizes", () => {
+  test("reports endless elections", () => {
     const stage = later(begun(makeV2));
     for (let term = 2; term < 7; term++) assert.equal(stage.role(1 + (term % 2), term, Role.leader), null);
     assert.equal(
@@ -62,14 +60,14 @@ describe("V2 the term comes to rest", () => {
       "the healed members 1, 2 keep holding elections: there were leaders in terms 2, 3, 4, 5, 6, 7 after the term should have stabilized",
     );
   });
-  test("no agreement in the end", () => {
+  test("reports members that still disagree when the run ends", () => {
     const stage = begun(makeV2).view(1, { term: 4, lead: 1 }).view(2, { term: 3, lead: 0 });
     assert.equal(
       stage.see(0, { kind: "liveness-ended" }),
       "the healed members 1, 2 are in terms 4, 3 and follow 1, none",
     );
   });
-  test("agreement, and a machine that is no member, are quiet", () => {
+  test("accepts members that agree, and ignores non-members", () => {
     const stage = begun(makeV2).view(1, { term: 4, lead: 1 }).view(2, { term: 0, lead: 0 });
     stage.config(1, 5, voters([1]));
     assert.equal(stage.see(0, { kind: "liveness-ended" }), null);
@@ -77,14 +75,14 @@ describe("V2 the term comes to rest", () => {
 });
 
 describe("V3 nothing stays pending", () => {
-  test("a probe without an answer", () => {
+  test("reports a probe that gets no response", () => {
     const stage = begun(makeV3);
     stage.see(1, { kind: "probe-called", probe: 1 });
     stage.see(2, { kind: "probe-called", probe: 2 });
     stage.see(1, { kind: "probe-answered", probe: 1 });
     assert.equal(stage.see(0, { kind: "liveness-ended" }), "no response to probe 2 at 2");
   });
-  test("answers in any order are quiet", () => {
+  test("accepts responses in any order", () => {
     const stage = begun(makeV3);
     stage.see(1, { kind: "probe-called", probe: 1 });
     stage.see(2, { kind: "probe-called", probe: 2 });
@@ -96,7 +94,7 @@ describe("V3 nothing stays pending", () => {
 
 describe("V4 states converge", () => {
   const put = putRequest({ key: bytes("k") });
-  test("a log that is not applied to its end, and another state", () => {
+  test("reports a partly applied log, and diverging states", () => {
     const stage = begun(makeV4).view(1, { applied: 3, lastIndex: 3 }).view(2, { applied: 2, lastIndex: 3 });
     stage.apply(1, 2, put, { digest: "aa" });
     stage.apply(2, 2, put, { digest: "aa" });
@@ -111,13 +109,13 @@ describe("V4 states converge", () => {
   });
 });
 
-describe("V5 leases end", () => {
+describe("V5 leases expire", () => {
   const granted = (): Stage => {
     const stage = begun(makeV5);
     stage.apply(1, 2, { kind: "lease-grant", id: 5n, ttlSeconds: 2 });
     return stage;
   };
-  test("one that is there long after its time", () => {
+  test("reports a lease that exists long after its TTL", () => {
     const stage = granted();
     stage.nowUs += 20_000_000;
     assert.equal(
@@ -125,7 +123,7 @@ describe("V5 leases end", () => {
       "lease 5, granted for 2 s, still exists 20000 ms after its last possible renewal",
     );
   });
-  test("a revocation waits behind a backlog as every write does: the time counts from the first answer", () => {
+  test("counts from the first response, since a revocation may wait behind a backlog", () => {
     const stage = granted();
     stage.nowUs += 30_000_000;
     stage.see(1, { kind: "probe-answered", probe: 1 });
@@ -134,7 +132,7 @@ describe("V5 leases end", () => {
     stage.see(2, { kind: "probe-answered", probe: 2 });
     assert.match(stage.see(0, { kind: "liveness-ended" }) ?? "", /lease 5, granted for 2 s, still exists/);
   });
-  test("one that has ended, and a run that is over before, are quiet", () => {
+  test("accepts an expired lease, and a run that ends before the deadline", () => {
     assert.equal(later(granted()).see(0, { kind: "liveness-ended" }), null);
     const stage = granted();
     stage.apply(1, 3, { kind: "lease-revoke", id: 5n });
@@ -143,7 +141,7 @@ describe("V5 leases end", () => {
   });
 });
 
-test("V6 a learner that never votes and a joint configuration that stays; quiet when both have ended", () => {
+test("V6 reports a learner or a joint configuration only if it remains indefinitely", () => {
   const stage = begun(makeV6);
   assert.equal(
     stage.see(0, { kind: "liveness-ended", awaitingVote: [2] }),
@@ -155,7 +153,7 @@ test("V6 a learner that never votes and a joint configuration that stays; quiet 
   assert.equal(stage.see(0, { kind: "liveness-ended", awaitingVote: [] }), null);
 });
 
-test("V1 counts anew when one of the others, who led the healed, gives up", () => {
+test("V1 restarts its deadline when a leader outside the healed set steps down", () => {
   const stage = begun(makeV1).view(1, { lead: 3 });
   stage.nowUs += 90_000;
   stage.role(3, 1, Role.follower);

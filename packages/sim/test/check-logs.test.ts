@@ -1,6 +1,4 @@
-/**
- * The invariants of logs and commits: each fires on what contradicts it, and is quiet about what only looks like it.
- */
+/** The checkers of logs and commits report violations and accept near misses. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -13,7 +11,7 @@ import { bytes, durableSnapshot, entry, hard, replicated, Stage, snapshot, voter
 const command = (text: string) => putRequest({ key: bytes("k"), value: bytes(text) });
 
 describe("S2 log matching", () => {
-  test("the same place and term with other contents before it", () => {
+  test("reports logs that share an index and term but differ before it", () => {
     const stage = new Stage(makeS2);
     stage.append(1, entry(1, 1, "a"), entry(2, 2));
     assert.equal(
@@ -21,7 +19,7 @@ describe("S2 log matching", () => {
       "2 appended entry 1 of term 1, but another log differs at or before that index",
     );
   });
-  test("a conflict that is replaced is quiet", () => {
+  test("accepts a conflicting entry that is replaced", () => {
     const stage = new Stage(makeS2);
     stage.append(1, entry(1, 1), entry(2, 2));
     stage.append(2, entry(1, 1), entry(2, 3));
@@ -29,7 +27,7 @@ describe("S2 log matching", () => {
     assert.equal(stage.append(2, entry(3, 3)), null);
   });
   // Seed 19606: the member had died while it installed the snapshot, right where its own log had another entry.
-  test("a restart from a snapshot that was never told to be installed, over another entry, is quiet", () => {
+  test("accepts a restart from an unreported snapshot that replaces a conflicting entry", () => {
     const stage = new Stage(makeS2);
     stage.store(2, hard(1, 2), entry(1, 1));
     stage.store(1, hard(2, 1), entry(1, 2));
@@ -41,7 +39,7 @@ describe("S2 log matching", () => {
 });
 
 describe("S3 leader append-only", () => {
-  test("a leader that writes over its log", () => {
+  test("reports a leader that overwrites its log", () => {
     const stage = new Stage(makeS3);
     stage.append(1, entry(1, 1), entry(2, 1));
     stage.role(1, 2, Role.leader);
@@ -50,7 +48,7 @@ describe("S3 leader append-only", () => {
       "1, leader of term 2, wrote at 2 though its log reached 2",
     );
   });
-  test("a leader that cuts its log", () => {
+  test("reports a leader that truncates its log", () => {
     const stage = new Stage(makeS3);
     stage.role(1, 2, Role.leader);
     assert.equal(
@@ -58,7 +56,7 @@ describe("S3 leader append-only", () => {
       "1, leader of term 2, truncated its log at 4",
     );
   });
-  test("a follower may do both, and a leader append", () => {
+  test("accepts a follower that overwrites or truncates, and a leader that appends", () => {
     const stage = new Stage(makeS3);
     stage.append(1, entry(1, 1), entry(2, 1));
     stage.role(1, 2, Role.follower);
@@ -71,7 +69,7 @@ describe("S3 leader append-only", () => {
 
 describe("S5 state-machine safety", () => {
   const settled = (): Stage => replicated(new Stage(makeS5), 3);
-  test("different states after the same entry", () => {
+  test("reports different states after the same entry", () => {
     const stage = settled();
     stage.apply(1, 1, command("a"), { digest: "aa" });
     assert.equal(
@@ -79,7 +77,7 @@ describe("S5 state-machine safety", () => {
       "2 has digest bb after entry 1; other members have aa",
     );
   });
-  test("an entry twice, one that is not committed, and one of another term", () => {
+  test("reports an entry applied twice, uncommitted, or with the wrong term", () => {
     const stage = settled();
     assert.equal(
       stage.apply(3, 1, command("c"), { term: 4 }),
@@ -89,7 +87,7 @@ describe("S5 state-machine safety", () => {
     assert.equal(stage.apply(1, 2, command("a")), "1 applied entry 2 after 2");
     assert.equal(stage.apply(2, 9, command("b")), "2 applied entry 9, which is not committed");
   });
-  test("a restored state that is another one", () => {
+  test("reports a restored state that differs from the original", () => {
     const stage = settled();
     stage.apply(1, 2, command("a"), { digest: "aa" });
     assert.equal(
@@ -97,7 +95,7 @@ describe("S5 state-machine safety", () => {
       "2 restored the state at 2 with digest bb; other members had aa at that index",
     );
   });
-  test("a restart that begins again from an empty state, or from an older one, is quiet", () => {
+  test("accepts a restart that replays from an empty or older state", () => {
     const stage = settled();
     stage.apply(1, 1, command("a"));
     stage.apply(1, 2, command("b"));
@@ -108,7 +106,7 @@ describe("S5 state-machine safety", () => {
 });
 
 describe("S6 commit rule", () => {
-  test("only the leader has it on disk", () => {
+  test("reports a commit of an entry that only the leader has on disk", () => {
     const stage = new Stage(makeS6);
     stage.view(1, {}).role(1, 1, Role.leader);
     stage.store(1, hard(1, 1), entry(1, 1));
@@ -118,7 +116,7 @@ describe("S6 commit rule", () => {
       "1, leader of term 1, committed 1, which only 1 of voters 1, 2, 3 has on disk",
     );
   });
-  test("a majority that was told so, by a disk whose sync had failed", () => {
+  test("reports a commit whose majority includes a disk with a failed sync", () => {
     const stage = new Stage(makeS6);
     stage.view(1, {}).role(1, 1, Role.leader);
     stage.store(1, hard(1, 1), entry(1, 1));
@@ -128,13 +126,13 @@ describe("S6 commit rule", () => {
       "1, leader of term 1, committed 1, which only 1 of voters 1, 2, 3 has on disk",
     );
   });
-  test("an earlier term's entry by counting", () => {
+  test("reports a commit of an earlier term's entry by counting replicas", () => {
     const stage = new Stage(makeS6);
     for (const node of [1, 2, 3]) stage.store(node, hard(1), entry(1, 1));
     stage.role(1, 2, Role.leader);
     assert.equal(stage.commit(1, 2, 1), "1, leader of term 2, committed up to 1, an entry of term 1");
   });
-  test("the new majority alone while the configuration is joint; learners do not count", () => {
+  test("reports a commit by only the new half of a joint configuration, and ignores learners", () => {
     const stage = new Stage(makeS6);
     for (const node of [1, 4, 5]) stage.store(node, hard(1), entry(1, 1));
     stage.view(1, { config: voters([1, 4, 5], { votersOutgoing: [1, 2, 3], learners: [6] }) });
@@ -151,7 +149,7 @@ describe("S6 commit rule", () => {
     stage.role(1, 1, Role.leader);
     assert.match(stage.commit(1, 1, 1) ?? "", /only 1 of voters/);
   });
-  test("followers without the leader's own disk are enough, and earlier entries go along", () => {
+  test("accepts a majority of followers without the leader, which commits earlier entries too", () => {
     const stage = new Stage(makeS6);
     stage.append(1, entry(1, 1), entry(2, 2));
     for (const node of [2, 3]) stage.store(node, hard(2), entry(1, 1), entry(2, 2));
@@ -167,7 +165,7 @@ describe("S10 acknowledged entries are kept", () => {
     stage.send(1, 2, MessageType.MsgAppResp, { term: 2, index: 3 });
     return stage;
   };
-  test("a log that came back shorter, or with something else", () => {
+  test("reports a log that is shorter or different after a restart", () => {
     assert.equal(
       acknowledged().restart(1, hard(2), [entry(1, 1), entry(2, 2)]),
       "1 acknowledged entry 3, but restarted with a log that ends at 2",
@@ -177,7 +175,7 @@ describe("S10 acknowledged entries are kept", () => {
       "1 acknowledged entry 3, but restarted with a different entry at or before that index",
     );
   });
-  test("a leader owes what it counted of its own", () => {
+  test("reports a leader that loses entries that it counted toward a commit", () => {
     const stage = new Stage(makeS10);
     stage.role(1, 2, Role.leader);
     stage.store(1, hard(2, 1), entry(1, 2));
@@ -186,7 +184,7 @@ describe("S10 acknowledged entries are kept", () => {
       "1 acknowledged entry 1, but restarted with a log that ends at 0",
     );
   });
-  test("a committed entry that is written over", () => {
+  test("reports a committed entry that is overwritten", () => {
     const stage = acknowledged();
     stage.commit(1, 2, 3);
     assert.equal(
@@ -194,13 +192,13 @@ describe("S10 acknowledged entries are kept", () => {
       "1 overwrites the committed entry 3 of term 2 with an entry of term 3",
     );
   });
-  test("a later leader's entries, even if the write was cut short by the crash, are quiet", () => {
+  test("accepts an overwrite by a later leader, even if a crash interrupts it", () => {
     const stage = acknowledged();
     stage.append(1, entry(3, 3));
     stage.see(1, { kind: "log-writing", write: { hardState: hard(3), entries: [entry(3, 3)] } });
     assert.equal(stage.restart(1, hard(2), [entry(1, 1), entry(2, 2)]), null);
   });
-  test("but not what stands before them", () => {
+  test("reports the loss of entries that precede an interrupted overwrite", () => {
     const stage = acknowledged();
     stage.see(1, { kind: "log-writing", write: { hardState: hard(3), entries: [entry(3, 3)] } });
     assert.equal(
@@ -208,20 +206,20 @@ describe("S10 acknowledged entries are kept", () => {
       "1 acknowledged entry 2, but restarted with a log that ends at 1",
     );
   });
-  test("rot is no excuse: who comes back must have everything", () => {
+  test("reports missing entries after a restart even if the disk was corrupted", () => {
     assert.equal(
       acknowledged().restart(1, hard(2), [entry(1, 1), entry(2, 2)], { isCharged: true }),
       "1 acknowledged entry 3, but restarted with a log that ends at 2",
     );
   });
-  test("losses without a sign and snapshots are quiet", () => {
+  test("accepts undetectable disk losses, and entries covered by a snapshot", () => {
     assert.equal(acknowledged().restart(1, hard(2), [], { mayLack: true }), null);
     assert.equal(acknowledged().restart(1, hard(2), [entry(4, 2)], { snapshot: snapshot(3) }), null);
   });
 });
 
 describe("S11 no silent corruption", () => {
-  test("an entry that is read or found otherwise", () => {
+  test("reports an entry that is read or recovered with different contents", () => {
     const stage = new Stage(makeS11);
     stage.store(1, hard(1), entry(1, 1), entry(2, 1, "right"));
     assert.equal(
@@ -233,7 +231,7 @@ describe("S11 no silent corruption", () => {
       "1 restarted with an entry 2 of term 1 that differs from the one it wrote",
     );
   });
-  test("a lost tail and an older entry of another term are quiet", () => {
+  test("accepts a lost tail, and an older entry of another term", () => {
     const stage = new Stage(makeS11);
     stage.store(1, hard(1), entry(1, 1), entry(2, 1), entry(3, 1));
     assert.equal(stage.see(1, { kind: "log-read", entries: [entry(2, 1), entry(3, 1)] }), null);
@@ -244,20 +242,20 @@ describe("S11 no silent corruption", () => {
 });
 
 describe("S12 committed entries survive", () => {
-  test("a majority that forgot", () => {
+  test("reports a committed entry that a majority has lost", () => {
     const stage = replicated(new Stage(makeS12), 2);
     assert.equal(
       stage.restart(2, hard(1), [entry(1, 1)]),
       "entry 2 is committed, but after the restart of 2 it is missing on 2, 3 of voters 1, 2, 3",
     );
   });
-  test("one that forgot, of all, and a member that burned down, are quiet", () => {
+  test("accepts one member that loses a fully replicated entry, and a wiped member", () => {
     const stage = replicated(new Stage(makeS12), 3);
     assert.equal(stage.restart(2, hard(1), [], { isCharged: true }), null);
     stage.life(3, "wiped");
     assert.equal(stage.restart(1, hard(1), [entry(1, 1), entry(2, 1)]), null);
   });
-  test("in a joint configuration one half that keeps it is enough", () => {
+  test("accepts an entry kept by one half of a joint configuration", () => {
     const stage = replicated(new Stage(makeS12), 3);
     stage.config(1, 2, voters([4, 5, 6], { votersOutgoing: [1, 2, 3] }));
     assert.equal(stage.restart(2, hard(1), [entry(1, 1)], { isCharged: true }), null);
@@ -270,7 +268,7 @@ describe("S12 committed entries survive", () => {
 
 describe("S13 follower's commit index", () => {
   const follower = (): Stage => new Stage(makeS13).view(2, { role: Role.follower, term: 3, lastIndex: 9 });
-  test("beyond what the append verified, or its leader committed", () => {
+  test("reports a commit index beyond the verified entries or the leader's commit index", () => {
     const stage = follower();
     stage.receive(2, 1, MessageType.MsgApp, { term: 3, index: 4, entries: [entry(5, 3)], commit: 9 });
     assert.equal(
@@ -278,7 +276,7 @@ describe("S13 follower's commit index", () => {
       "2, which is not the leader, raised its commit index from 0 to 9; its leader's messages verify and commit only up to 5",
     );
   });
-  test("by a message of another term", () => {
+  test("reports a commit caused by a message of another term", () => {
     const stage = follower();
     stage.receive(2, 1, MessageType.MsgHeartbeat, { term: 2, commit: 4 });
     assert.equal(
@@ -286,7 +284,7 @@ describe("S13 follower's commit index", () => {
       "2, which is not the leader, raised its commit index from 0 to 4; its leader's messages verify and commit only up to 0",
     );
   });
-  test("a heartbeat that tells more than was acknowledged in this term", () => {
+  test("reports a heartbeat whose commit index exceeds what was acknowledged in this term", () => {
     const stage = new Stage(makeS13).view(1, { role: Role.leader, term: 3 });
     stage.receive(1, 2, MessageType.MsgAppResp, { term: 3, index: 4 });
     assert.equal(stage.send(1, 2, MessageType.MsgHeartbeat, { term: 3, commit: 4 }), null);
@@ -295,7 +293,7 @@ describe("S13 follower's commit index", () => {
       "1 sent 2 a heartbeat in term 3 with commit index 5; 2 has acknowledged only 4",
     );
   });
-  test("several messages in one turn, doubled and overtaken ones, are quiet", () => {
+  test("accepts batched, duplicated and reordered messages", () => {
     const stage = follower();
     stage.receive(2, 1, MessageType.MsgApp, { term: 3, index: 4, entries: [entry(5, 3)], commit: 7 });
     stage.receive(2, 1, MessageType.MsgApp, { term: 3, index: 5, entries: [entry(6, 3)], commit: 7 });
@@ -308,16 +306,16 @@ describe("S13 follower's commit index", () => {
     assert.equal(stage.commit(2, 3, 6), null);
     assert.equal(stage.commit(2, 3, 8), null);
   });
-  test("a leader's own commit is not its concern", () => {
+  test("ignores a leader's own commit index", () => {
     const stage = new Stage(makeS13).view(1, { role: Role.leader, term: 3 });
     assert.equal(stage.commit(1, 3, 4), null);
   });
 });
 
-describe("S16 acknowledgement of what was compared", () => {
+describe("S16 only verified entries are acknowledged", () => {
   const { MsgApp, MsgAppResp } = MessageType;
   const follower = (): Stage => new Stage(makeS16).view(2, { term: 3, commit: 4, lastIndex: 9 });
-  test("an acknowledgement of entries behind those of the append that it answers", () => {
+  test("reports an acknowledgement beyond the last entry of its append", () => {
     const stage = follower();
     stage.receive(2, 1, MsgApp, { term: 3, index: 4, entries: [entry(5, 3)], commit: 9 });
     assert.equal(
@@ -325,7 +323,7 @@ describe("S16 acknowledgement of what was compared", () => {
       "2 acknowledged 9 to 1 in term 3; no append verified exactly that index, and the commit index is 4",
     );
   });
-  test("a second acknowledgement for one append, and one for an append of a former life", () => {
+  test("reports a duplicate acknowledgement, and one for an append from before a restart", () => {
     const stage = follower();
     stage.receive(2, 1, MsgApp, { term: 3, index: 4, entries: [entry(5, 3)] });
     assert.equal(stage.send(2, 1, MsgAppResp, { term: 3, index: 5 }), null);
@@ -334,7 +332,7 @@ describe("S16 acknowledgement of what was compared", () => {
     stage.life(2, "started");
     assert.match(stage.send(2, 1, MsgAppResp, { term: 3, index: 6 }) ?? "", /^2 acknowledged 6 to 1/);
   });
-  test("what is committed, what overtook a refused append, and what is late for its term are quiet", () => {
+  test("accepts acknowledgements of committed entries, reordered appends and earlier terms", () => {
     const stage = follower();
     stage.receive(2, 1, MsgApp, { term: 3, index: 6, entries: [entry(7, 3)] });
     stage.receive(2, 1, MsgApp, { term: 3, index: 4, entries: [entry(5, 3), entry(6, 3)] });

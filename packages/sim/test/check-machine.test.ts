@@ -1,4 +1,4 @@
-/** K1 and D2 of machines that somebody brought, by observations: what a run with production code never shows. */
+/** Checkers K1 and D2 for custom state machines, fed with violations that production code never produces. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -35,7 +35,7 @@ function first(make: MakeChecker, seen: readonly Seen[]): string | null {
   return null;
 }
 
-test("K1: a command takes effect as often as it was asked for, at most", () => {
+test("K1: a command takes effect at most as often as it was proposed", () => {
   const k1 = (...seen: readonly Seen[]): string | null => first(makeK1OfCalls, seen);
   assert.equal(k1(called(1), applied(4), ...answered(1)), null);
   assert.equal(k1(called(1), unknown(1), applied(4)), null);
@@ -67,7 +67,7 @@ test("K1: a command takes effect as often as it was asked for, at most", () => {
   assert.equal(k1(applied(4)), "entry 4 carries a command that no client sent");
 });
 
-test("D2: who goes on from a snapshot has the state that it is of", () => {
+test("D2: a member restored from a snapshot must have the snapshot's state", () => {
   const entry = (index: number) => ({ index, term: 1, data, outcome: null });
   const states: readonly Seen[] = [
     { kind: "applied", entry: entry(3), digest: "aa" },

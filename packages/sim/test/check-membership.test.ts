@@ -1,6 +1,4 @@
-/**
- * C1 to C4 and N1 to N3: each fires on what contradicts it, and is quiet about what only looks like it.
- */
+/** Checkers C1-C4 and N1-N3 report violations and accept near misses. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -22,7 +20,7 @@ function changed(make: ConstructorParameters<typeof Stage>[0]): Stage {
 }
 
 describe("C1 effective configuration", () => {
-  test("another configuration after the same entry, and after a restart", () => {
+  test("reports configurations that differ after the same entry or after a restart", () => {
     const stage = changed(makeC1);
     assert.equal(stage.config(1, 2, voters([1, 2, 3, 4])), null);
     assert.equal(
@@ -34,7 +32,7 @@ describe("C1 effective configuration", () => {
       "2 has voters 1 2 3 after entry 3; expected: voters 1 2 3 4",
     );
   });
-  test("a change that is in force from its append on, or before it is committed", () => {
+  test("reports a change that takes effect on append or before it is committed", () => {
     const stage = changed(makeC1);
     assert.equal(
       stage.config(1, 3, voters([1, 2, 3, 4])),
@@ -46,7 +44,7 @@ describe("C1 effective configuration", () => {
       "1 applied a membership change at 4, but only 3 is committed",
     );
   });
-  test("the same in another order, and a snapshot that skips a change, are quiet", () => {
+  test("accepts the same members in another order, and a snapshot that skips a change", () => {
     const stage = changed(makeC1);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     stage.config(1, 2, voters([1, 2, 3, 4]));
@@ -54,7 +52,7 @@ describe("C1 effective configuration", () => {
     assert.equal(stage.config(3, 3, voters([1, 2, 3, 4]), "snapshot"), null);
     assert.equal(stage.config(4, 1, voters([1, 2, 3]), "start"), null);
   });
-  test("a newcomer that runs before the cluster has begun says nothing about it", () => {
+  test("ignores the empty configuration of a joiner that starts before bootstrap", () => {
     const stage = new Stage(makeC1);
     stage.config(4, 0, voters([]), "start");
     assert.equal(stage.config(1, 1, voters([1, 2, 3]), "start"), null);
@@ -64,7 +62,7 @@ describe("C1 effective configuration", () => {
 describe("C2 one pending change", () => {
   const propose = (stage: Stage, index: number): string | null =>
     stage.raft(1, 2, { kind: "conf-change-proposed", index, change: anyChange });
-  test("before what was inherited is applied", () => {
+  test("reports a change proposed before the leader has applied inherited entries", () => {
     const stage = new Stage(makeC2).view(1, { applied: 2, lastIndex: 3 });
     stage.role(1, 2, Role.leader);
     assert.equal(
@@ -72,7 +70,7 @@ describe("C2 one pending change", () => {
       "1 proposes a membership change in term 2, but began that term with a log ending at 3 and has applied only 2",
     );
   });
-  test("while another one waits", () => {
+  test("reports a change proposed while another is pending", () => {
     const stage = new Stage(makeC2).view(1, {});
     stage.role(1, 2, Role.leader);
     stage.append(1, entry(1, 2), change(2, 2));
@@ -83,7 +81,7 @@ describe("C2 one pending change", () => {
       "1 has membership changes at 2 and 3 in its log, but only 0 is committed",
     );
   });
-  test("one that takes the place of another, and one after another, are quiet", () => {
+  test("accepts a change that overwrites another, and consecutive changes", () => {
     const stage = new Stage(makeC2);
     stage.append(2, entry(1, 1), change(2, 1));
     assert.equal(stage.append(2, entry(2, 2), change(3, 2)), null);
@@ -94,7 +92,7 @@ describe("C2 one pending change", () => {
 });
 
 describe("C3 quorums overlap", () => {
-  test("two members at once", () => {
+  test("reports a simple change of two members at once", () => {
     const stage = new Stage(makeC3);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     assert.equal(
@@ -102,7 +100,7 @@ describe("C3 quorums overlap", () => {
       "1 went from voters 1 2 3 to voters 3 4 5: their majorities may not overlap",
     );
   });
-  test("one at a time, through a joint configuration, and a snapshot, are quiet", () => {
+  test("accepts single-member changes, joint configurations and snapshots", () => {
     const stage = new Stage(makeC3);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     assert.equal(stage.config(1, 2, voters([1, 2, 3, 4])), null);
@@ -117,7 +115,7 @@ describe("C4 roles of members", () => {
     for (const node of from) stage.send(node, 1, MessageType.MsgVoteResp, { term });
     return stage;
   };
-  test("a leader by votes of others, of another term, or refused ones", () => {
+  test("reports a leader elected by non-voters, wrong-term votes or refused votes", () => {
     const stage = new Stage(makeC4).view(1, { config: voters([1, 2, 3], { learners: [4] }) });
     votes(stage, 4, 2, 3);
     votes(stage, 5, 4);
@@ -128,7 +126,7 @@ describe("C4 roles of members", () => {
       "1 is leader of term 5 with the votes of only 1 of voters 1, 2, 3",
     );
   });
-  test("a leader by one half of a joint configuration", () => {
+  test("reports a leader elected by one half of a joint configuration", () => {
     const stage = new Stage(makeC4).view(1, { config: voters([1, 4, 5], { votersOutgoing: [1, 2, 3] }) });
     votes(stage, 5, 4, 5);
     assert.equal(
@@ -136,7 +134,7 @@ describe("C4 roles of members", () => {
       "1 is leader of term 5 with the votes of only 1 of voters 1, 2, 3",
     );
   });
-  test("a leader that is no voter, and one that was removed and goes on", () => {
+  test("reports a leader that is not a voter, or that stays leader after its removal", () => {
     const stage = votes(new Stage(makeC4).view(1, { config: voters([2, 3]) }), 5, 2, 3);
     assert.equal(stage.role(1, 5, Role.leader), "1 is leader of term 5, but is not among the voters 2, 3");
     const other = votes(new Stage(makeC4).view(1, {}), 5, 2);
@@ -145,7 +143,7 @@ describe("C4 roles of members", () => {
     assert.equal(other.raft(1, 5, { kind: "read-dropped", cause: "term-changed", reads: 1 }), null);
     assert.equal(other.commit(1, 5, 8), "1 remains leader of term 5, but is no longer a voter");
   });
-  test("a removed leader that steps down, and one that leads until the joint configuration is left, are quiet", () => {
+  test("accepts a removed leader that steps down, or stays until the joint configuration ends", () => {
     const stage = votes(new Stage(makeC4).view(1, {}), 5, 2);
     stage.role(1, 5, Role.leader);
     stage.config(1, 6, voters([2, 3, 4], { votersOutgoing: [1, 2, 3] }));
@@ -157,7 +155,7 @@ describe("C4 roles of members", () => {
 });
 
 describe("N1 snapshot content", () => {
-  test("a later configuration, and another term", () => {
+  test("reports a snapshot with a later configuration or the wrong term", () => {
     const stage = changed(makeN1);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     stage.config(1, 2, voters([1, 2, 3, 4]));
@@ -170,7 +168,7 @@ describe("N1 snapshot content", () => {
       "1 has a snapshot at 1 in term 7; the committed entry has term 1",
     );
   });
-  test("another state between two commands, and sessions that were left out", () => {
+  test("reports a snapshot with the wrong state or missing sessions", () => {
     const stage = changed(makeN1);
     stage.apply(1, 1, putRequest({ key: bytes("k") }), { digest: "aa" });
     assert.equal(
@@ -183,7 +181,7 @@ describe("N1 snapshot content", () => {
       "2 has the replicated state aa.s0 at 2 (restored); other members had aa.s1 at that index",
     );
   });
-  test("what fits is quiet", () => {
+  test("accepts a snapshot that matches the log", () => {
     const stage = changed(makeN1);
     stage.config(1, 1, voters([1, 2, 3]), "start");
     stage.config(1, 3, voters([1, 2, 3, 4]));
@@ -196,10 +194,10 @@ describe("N1 snapshot content", () => {
   });
 });
 
-describe("N2 truncation is covered", () => {
+describe("N2 a snapshot covers the compacted log", () => {
   const flushed = (stage: Stage, index: number): string | null =>
     stage.see(1, { kind: "member", event: { kind: "state-flushed", index, durationMs: 1 } });
-  test("without a snapshot, behind one that is only received, and behind a light one of what is not durable", () => {
+  test("reports compaction with no snapshot, an uninstalled one, or state that is not durable", () => {
     const stage = new Stage(makeN2).view(1, { applied: 5 });
     assert.equal(
       stage.see(1, { kind: "log-compacted", upTo: 4 }),
@@ -214,14 +212,14 @@ describe("N2 truncation is covered", () => {
       "1 compacted its log up to 4 behind a light snapshot at 5; its state machine has 3 on disk",
     );
   });
-  test("one that a power failure would not leave, whatever its member was told", () => {
+  test("reports compaction behind a snapshot that would not survive a power failure", () => {
     const stage = new Stage(makeN2).view(1, { applied: 5 });
     assert.equal(
       stage.see(1, durableSnapshot(snapshot(5), false)),
       "1 reports the snapshot at 5 as durable, but it would not survive a power loss",
     );
   });
-  test("a restart with a state that ends before the log begins", () => {
+  test("reports a restart with a gap between the state and the log", () => {
     const stage = new Stage(makeN2).view(1, { applied: 5 });
     stage.see(1, durableSnapshot(snapshot(5)));
     flushed(stage, 5);
@@ -231,7 +229,7 @@ describe("N2 truncation is covered", () => {
       "1 restarted with the state at 2, but its log is compacted up to 4",
     );
   });
-  test("a full snapshot, one that was installed, and a light one of what is durable, are quiet", () => {
+  test("accepts full snapshots, installed snapshots, and light snapshots of durable state", () => {
     const stage = new Stage(makeN2).view(1, { applied: 5 });
     stage.see(1, durableSnapshot(snapshot(5)));
     stage.see(1, { kind: "member", event: { kind: "snapshot-done", index: 5, bytes: 1 } });
@@ -246,8 +244,8 @@ describe("N2 truncation is covered", () => {
   });
 });
 
-describe("N3 no snapshot leads back", () => {
-  test("behind what is applied, or known to be committed", () => {
+describe("N3 snapshots never roll state back", () => {
+  test("reports an installed snapshot below the applied or commit index", () => {
     const stage = new Stage(makeN3).view(1, { applied: 8 });
     assert.equal(
       stage.see(1, { kind: "snapshot-installed", metadata: snapshot(7), hardState: hard(1) }),
@@ -271,7 +269,7 @@ describe("N3 no snapshot leads back", () => {
     );
     assert.equal(stage.raft(1, 1, { kind: "log-restoring", log, snapshot: snapshot(10) }), null);
   });
-  test("ahead, and an own older state at a start, are quiet", () => {
+  test("accepts a newer snapshot, and loading an older local state at startup", () => {
     const stage = new Stage(makeN3).view(1, { applied: 8 });
     assert.equal(
       stage.see(1, { kind: "snapshot-installed", metadata: snapshot(9), hardState: hard(1) }),

@@ -1,6 +1,6 @@
 /**
- * A stage for one checker: plays observations to it and to a ghost, as the referee does, and says what the checker found.
- * Views of cores are plain data that a test sets.
+ * A harness for one checker: feeds observations to it and to the ghost state, as the referee does, and returns the
+ * violation. Tests set the views of the Raft cores as plain data.
  */
 
 import {

@@ -1,4 +1,4 @@
-/** M3, M4, W8 and L3: each fires on an answer that the model does not give, and is quiet about every right one. */
+/** Checkers M3, M4, W8 and L3 report responses that differ from the model's, and accept correct ones. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -47,7 +47,7 @@ const done = (revision: number, prevKv: KeyValue | null = null): Outcome => ({
 });
 
 describe("M3 outcomes of commands", () => {
-  test("a member that answers otherwise than the model, also one that comes there later", () => {
+  test("reports a member whose result differs from the model's, even if it applies later", () => {
     const stage = new Stage(makeM3);
     assert.equal(stage.apply(1, 2, put("a", "1")), null);
     assert.equal(stage.apply(2, 2, put("a", "1")), null);
@@ -61,7 +61,7 @@ describe("M3 outcomes of commands", () => {
     );
   });
 
-  test("a transaction that would change a key twice, and one that was refused for nothing", () => {
+  test("reports a transaction that changes a key twice, or is rejected without cause", () => {
     const stage = new Stage(makeM3);
     const twice = txnRequest({ success: [deleteRangeRequest({ key: bytes("a") }), put("a", "1")] });
     const responses = [
@@ -79,7 +79,7 @@ describe("M3 outcomes of commands", () => {
     );
   });
 
-  test("a client that is told something else than its entry came to, or nothing that was done", () => {
+  test("reports a response that differs from its entry's result, or has no entry", () => {
     const stage = new Stage(makeM3);
     ask(stage, 1, put("a", "1"));
     ask(stage, 2, put("a", "2"));
@@ -88,7 +88,7 @@ describe("M3 outcomes of commands", () => {
     assert.equal(tell(stage, 2, done(3)), "call 2 (put): succeeded, but no entry executed it");
   });
 
-  test("equal commands of several clients, refusals on sight, and calls without an end, are quiet", () => {
+  test("accepts identical commands of several clients, early rejections and unfinished calls", () => {
     const stage = new Stage(makeM3);
     for (const call of [1, 2, 3]) ask(stage, call, put("a", "1"));
     stage.apply(1, 2, put("a", "1"));
@@ -101,7 +101,7 @@ describe("M3 outcomes of commands", () => {
   });
 });
 
-describe("M4 answers to reads", () => {
+describe("M4 read responses", () => {
   /** Revisions: 2 a=1; 3 b=1; 4 a=2. */
   const opened = (): Stage => {
     const stage = new Stage(makeM4);
@@ -128,7 +128,7 @@ describe("M4 answers to reads", () => {
   };
   const latest = [kv("a", "2", 4, { createRevision: 2, version: 2 }), kv("b", "1", 3)];
 
-  test("another row, count or end than there is", () => {
+  test("reports a wrong row, count or end of range", () => {
     const [a, second] = latest as [KeyValue, KeyValue];
     assert.equal(
       read(opened(), range(), { kvs: [a], count: 2 }),
@@ -142,7 +142,7 @@ describe("M4 answers to reads", () => {
     assert.match(read(opened(), range(), { kvs: [a, { ...second, lease: 3n }], count: 2 }) ?? "", /lease 3/);
   });
 
-  test("a revision that the member did not have, and a refusal without a reason", () => {
+  test("reports a revision that the member did not have, and an error without cause", () => {
     assert.equal(
       read(opened(), range(), { kvs: latest, count: 2 }, [2, 3]),
       "read 7 at 1 returned revision 4; the member went from 2 to 3",
@@ -154,7 +154,7 @@ describe("M4 answers to reads", () => {
     );
   });
 
-  test("right ones are quiet: of now, of the past, and while a compaction comes", () => {
+  test("accepts correct current and historical reads, also during a compaction", () => {
     const stage = opened();
     const old = [kv("a", "1", 2)];
     assert.equal(read(stage, range(), { kvs: latest, count: 2 }), null);
@@ -166,7 +166,7 @@ describe("M4 answers to reads", () => {
   });
 });
 
-describe("W8 whole events", () => {
+describe("W8 complete watch events", () => {
   const row = (value: string, modRevision: number, version: number): RowSeen => ({
     ...{ key: "a", value, createRevision: 2, modRevision, version, lease: 0n },
   });
@@ -186,7 +186,7 @@ describe("W8 whole events", () => {
     });
   };
 
-  test("another version before, or none, or one that nobody asked for", () => {
+  test("reports a previous version that is wrong, missing or not requested", () => {
     assert.equal(
       deliver(opened(true), { before: row("0", 2, 1) }),
       "watch 1 of a at 1 delivered a = 2 (version 2) at revision 3 with the previous value a = 0 of revision 2; expected: a = 1 of revision 2",
@@ -196,7 +196,7 @@ describe("W8 whole events", () => {
     assert.match(deliver(opened(false), { lease: 4n }) ?? "", /with lease 4; expected: 0/);
   });
 
-  test("the right one, and none where it is compacted, are quiet", () => {
+  test("accepts the correct previous version, and none if it is compacted", () => {
     assert.equal(deliver(opened(true), { before: row("1", 2, 1) }), null);
     assert.equal(deliver(opened(false), {}), null);
     const stage = opened(true);
@@ -205,7 +205,7 @@ describe("W8 whole events", () => {
   });
 });
 
-describe("L3 told of leases", () => {
+describe("L3 lease query responses", () => {
   /** Lease 5 for 9 s, with a and b, granted at entry 2; it goes at entry 5 if `ends`. */
   const opened = (ends: boolean): Stage => {
     const stage = new Stage(makeL3);
@@ -223,19 +223,19 @@ describe("L3 told of leases", () => {
   ): string | null =>
     stage.see(1, { kind: "lease-told", lease: 5n, calledAtUs, ttlSeconds, revision: 3, keys });
 
-  test("called gone while it is there, or there when it is gone", () => {
+  test("reports a live lease returned as expired, and the reverse", () => {
     assert.match(told(opened(false), 0) ?? "", /reported that it does not exist; it has existed since 1 µs/);
     const stage = opened(true);
     stage.nowUs = 100;
     assert.match(told(stage, 9) ?? "", /reported a TTL of 9 s; granted: it does not exist/);
   });
 
-  test("another TTL, or other keys", () => {
+  test("reports a wrong TTL or wrong keys", () => {
     assert.match(told(opened(false), 8) ?? "", /reported a TTL of 8 s; granted: 9 s/);
     assert.match(told(opened(false), 9, ["a"]) ?? "", /reported the keys a at revision 3; expected: a, b/);
   });
 
-  test("a list that lacks one, or has one too many", () => {
+  test("reports a list with a missing or extra lease", () => {
     const list = (stage: Stage, index: number, ...leases: readonly bigint[]): string | null =>
       stage.see(1, { kind: "leases-listed", leases, index });
     assert.equal(list(opened(true), 4), "1 lists the leases none after entry 4; expected: 5");
@@ -243,7 +243,7 @@ describe("L3 told of leases", () => {
     assert.equal(list(opened(true), 4, 5n), null);
   });
 
-  test("right answers, and those that a revocation may have overtaken, are quiet", () => {
+  test("accepts correct responses, and those concurrent with a revocation", () => {
     assert.equal(told(opened(false), 9, ["a", "b"]), null);
     assert.equal(told(opened(true), 0, null, 2), null);
     assert.equal(told(opened(true), 9, null, 2), null);

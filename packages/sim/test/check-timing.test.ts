@@ -1,6 +1,4 @@
-/**
- * T1, T2 and U1: each fires on what a member must not do by itself, and is quiet about what it may.
- */
+/** Checkers T1, T2 and U1 report unjustified campaigns, election timeouts and alarms, and accept justified ones. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -26,7 +24,7 @@ function campaignAfter(stage: Stage, ms: number): string | null {
   return stage.raft(2, 3, { kind: "campaign-started", transfer: false });
 }
 
-test("T1 a campaign within the promise; quiet after it, without leases, and after a transfer", () => {
+test("T1 reports a campaign during the leader's lease, unless leases are off or it is a transfer", () => {
   assert.match(campaignAfter(begun(makeT1), 100) ?? "", /2 campaigns 100 ms after a heartbeat of term 3/);
   assert.equal(campaignAfter(begun(makeT1), 140), null);
   assert.equal(campaignAfter(begun(makeT1, false), 100), null);
@@ -38,13 +36,13 @@ test("T1 a campaign within the promise; quiet after it, without leases, and afte
 const adapt = (stage: Stage, lowMs: number) =>
   stage.see(2, { kind: "member", event: { kind: "election-window", lowMs, highMs: 2 * lowMs } });
 
-test("T2 a window beyond its bounds", () => {
+test("T2 reports an election timeout outside its bounds", () => {
   assert.equal(adapt(begun(makeT2), 600), null);
   for (const lowMs of [140, 610])
     assert.match(adapt(begun(makeT2), lowMs) ?? "", /the configured range is 150 to 600 ms/);
 });
 
-test("T2 a wide window that neither links nor writes explain any more", () => {
+test("T2 reports a long election timeout that link and disk latency do not justify", () => {
   const stage = begun(makeT2);
   adapt(stage, 600);
   const later = (durationMs: number, slowestMs: number) => {
@@ -59,7 +57,7 @@ test("T2 a wide window that neither links nor writes explain any more", () => {
   assert.match(later(1, 1) ?? "", /still waits 600 ms/);
 });
 
-test("U1 an alarm of corruption, and not one of space", () => {
+test("U1 reports a CORRUPT alarm but not a NOSPACE alarm", () => {
   const raise = (alarm: 1 | 2) =>
     new Stage(makeU1).see(1, {
       kind: "store",

@@ -1,6 +1,6 @@
 /**
- * A1 and A2: each fires on what contradicts it, and is quiet about what only looks like it. And the model that A1 goes by, held
- * against the store, which is not made from it.
+ * Checkers A1 and A2 report violations and accept near misses. A1's permission model is also compared with the
+ * store, which is implemented independently.
  */
 
 import assert from "node:assert/strict";
@@ -80,8 +80,8 @@ function peopled(): Stage {
   return stage;
 }
 
-describe("A1 only what is permitted, of commands", () => {
-  test("carried out after the revocation, at the first member and at another", () => {
+describe("A1 authorization of commands", () => {
+  test("reports a command executed after its permission was revoked, on any member", () => {
     const stage = peopled();
     assert.equal(stage.apply(1, 8, put("a"), { principal: u }), null);
     assert.equal(stage.apply(1, 9, revoke, { principal: root }), null);
@@ -92,7 +92,7 @@ describe("A1 only what is permitted, of commands", () => {
     );
     assert.match(stage.apply(2, 10, put("a"), told) ?? "", /^2 executed entry 10/);
   });
-  test("denied for no reason, or for another one", () => {
+  test("reports a denial without cause or with the wrong reason", () => {
     const stage = peopled();
     assert.equal(
       stage.apply(1, 8, put("a"), { principal: u, outcome: refused("permission-denied") }),
@@ -103,7 +103,7 @@ describe("A1 only what is permitted, of commands", () => {
       /require auth-revision-old$/,
     );
   });
-  test("a change of users that comes to something else", () => {
+  test("reports a user change with the wrong result", () => {
     const stage = peopled();
     const outcome: Outcome = { ok: true, response: { kind: "auth", revision: 1, authRevision: 8 } };
     assert.match(
@@ -111,7 +111,7 @@ describe("A1 only what is permitted, of commands", () => {
       /returned success for auth entry \d+;.*user-exists/,
     );
   });
-  test("an answer that is not what the entry came to", () => {
+  test("reports a response that differs from its entry's result", () => {
     const stage = peopled();
     const told = (call: number, code: string): string | null =>
       stage.see(1, { kind: "command-told", call, data: encodeCommand(put("a")), code });
@@ -120,7 +120,7 @@ describe("A1 only what is permitted, of commands", () => {
     assert.equal(told(2, ""), null);
     assert.match(told(3, "permission-denied") ?? "", /its entry produced success$/);
   });
-  test("what the store does is quiet, whoever asks", () => {
+  test("accepts the real store's results for every caller", () => {
     const stage = peopled();
     const asked: readonly [Command, Principal | null][] = [
       [put("a"), null],
@@ -156,8 +156,8 @@ function told(stage: Stage, call: number, code: string, revision = 1): string | 
   return stage.see(1, { kind: "permission-told", call, code, revision });
 }
 
-describe("A1 only what is permitted, of reads", () => {
-  test("allowed although the revocation was committed before it was asked for", () => {
+describe("A1 authorization of reads", () => {
+  test("reports a read allowed although the revocation committed before the request", () => {
     const stage = peopled();
     stage.commit(1, 1, 8);
     ask(stage, 1);
@@ -167,14 +167,14 @@ describe("A1 only what is permitted, of reads", () => {
       "read 1 by u as of 7 at 1 was allowed and returned revision 1; the users, roles and permissions after entries 8 to 8 require auth-revision-old",
     );
   });
-  test("denied although nothing was revoked, and for a reason that came later", () => {
+  test("reports a read denied without a revocation, or before it", () => {
     const stage = peopled();
     ask(stage, 1);
     assert.match(told(stage, 1, "permission-denied") ?? "", /require success$/);
     ask(stage, 2, "serializable");
     assert.match(told(stage, 2, "auth-revision-old") ?? "", /require success$/);
   });
-  test("of a revision that was written when it was no longer permitted", () => {
+  test("reports a read of a revision written after the permission was revoked", () => {
     const stage = peopled();
     ask(stage, 1);
     stage.apply(1, 8, revoke, { principal: root });
@@ -182,7 +182,7 @@ describe("A1 only what is permitted, of reads", () => {
     stage.apply(1, 10, put("a"), { principal: user("root", 8) });
     assert.match(told(stage, 1, "", 2) ?? "", /after entries 10 to 10 .* auth-revision-old$/);
   });
-  test("decided anywhere between question and answer, stale where that was asked for, or lost, is quiet", () => {
+  test("accepts any decision valid during the call, requested stale reads and lost responses", () => {
     const stage = peopled();
     for (const call of [1, 2]) ask(stage, call);
     stage.apply(1, 8, revoke, { principal: root });
@@ -200,7 +200,7 @@ describe("A1 only what is permitted, of reads", () => {
   });
 });
 
-describe("A1 only what is permitted, of questions about users", () => {
+describe("A1 authorization of user and role queries", () => {
   const question = (stage: Stage, call: number, query: UsersQuery, name: string, who: string | null): void =>
     void stage.see(1, {
       kind: "users-asked",
@@ -213,7 +213,7 @@ describe("A1 only what is permitted, of questions about users", () => {
     });
   const answer = (stage: Stage, call: number, shown: string, code = ""): string | null =>
     stage.see(1, { kind: "users-told", call, code, shown });
-  test("a permission that was taken away, or that is not there yet", () => {
+  test("reports a listed permission that is revoked or not yet granted", () => {
     const stage = peopled();
     stage.commit(1, 1, 8);
     question(stage, 1, "role", "r", "root");
@@ -225,12 +225,12 @@ describe("A1 only what is permitted, of questions about users", () => {
     question(stage, 2, "status", "", null);
     assert.match(answer(stage, 2, "on 9") ?? "", /returned on 9; .* require on 8$/);
   });
-  test("shown to whom it is no business of", () => {
+  test("reports data shown to an unauthorized user", () => {
     const stage = peopled();
     question(stage, 1, "user", "root", "u");
     assert.match(answer(stage, 1, "root") ?? "", /returned root; .* require permission-denied$/);
   });
-  test("what is so, is one's own, or is not there, is quiet", () => {
+  test("accepts correct responses, queries about oneself, and not-found errors", () => {
     const stage = peopled();
     question(stage, 1, "role", "r", "u");
     question(stage, 2, "user", "u", "u");
@@ -261,7 +261,7 @@ describe("A2 users are the same everywhere", () => {
     stage.apply(1, 3, put("c"));
     return stage;
   };
-  test("another state behind the same entry, or none, or at the wrong entry", () => {
+  test("reports auth state that differs, is missing, or changes at the wrong entry", () => {
     const other = changed();
     other.apply(2, 1, put("a"));
     state(other, 2, 78);
@@ -276,7 +276,7 @@ describe("A2 users are the same everywhere", () => {
     state(early, 2, 77);
     assert.match(early.apply(2, 1, put("a")) ?? "", /digest 77; other members had 0/);
   });
-  test("a snapshot without users, or with others", () => {
+  test("reports a snapshot with missing or wrong users", () => {
     assert.equal(
       restored(changed(), 2, 3),
       "2 restored the state at 3 with auth digest 0; other members had 77 at that index",
@@ -285,7 +285,7 @@ describe("A2 users are the same everywhere", () => {
     state(other, 2, 78);
     assert.match(restored(other, 2, 2) ?? "", /digest 78; other members had 77/);
   });
-  test("the same everywhere, in every life, is quiet", () => {
+  test("accepts identical auth state on all members and across restarts", () => {
     const stage = changed();
     stage.apply(2, 1, put("a"));
     state(stage, 2, 77);
@@ -305,7 +305,7 @@ const text = fc.constantFrom("a", "b", "c", "a\0", "d");
 const rangeEnd = fc.constantFrom("", "", "b", "c", "d", "\0", "a\0");
 const given = fc.tuple(text, rangeEnd, fc.nat(2)).map(([key, end, type]) => permission(key, end, type));
 
-test("the model covers ranges as the store does, of which it knows nothing", () => {
+test("the permission model and the store agree on which ranges are covered", () => {
   fc.assert(
     fc.property(
       fc.array(given, { maxLength: 6 }),

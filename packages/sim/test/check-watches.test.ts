@@ -1,6 +1,4 @@
-/**
- * W1 to W7: each fires on deliveries that contradict it, and all are quiet about what a watch may do.
- */
+/** Checkers W1-W7 report invalid watch deliveries and accept valid ones. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -71,7 +69,7 @@ function deliver(
 const progress = (stage: Stage, revision: number): string | null =>
   stage.see(1, { kind: "watch-progress", watch: 1, revision });
 
-test("W1 filtered", () => {
+test("W1 reports an event that the watch did not request", () => {
   assert.equal(
     deliver(opened(makeW1), [at(2), at(3), at(4)]),
     "watch 1 of a–c at 1 delivered a put of c, which is outside its range, at revision 4",
@@ -86,7 +84,7 @@ test("W1 filtered", () => {
   );
 });
 
-test("W2 ordered", () => {
+test("W2 reports events out of order", () => {
   const stage = opened(makeW2);
   deliver(stage, [at(3)]);
   assert.equal(deliver(stage, [at(2)]), "watch 1 of a–c at 1 delivered revision 2 after 3");
@@ -96,7 +94,7 @@ test("W2 ordered", () => {
   );
 });
 
-test("W3 unique", () => {
+test("W3 reports a duplicate event", () => {
   const stage = opened(makeW3);
   deliver(stage, [at(2), at(3)]);
   assert.equal(deliver(stage, [at(3)]), "watch 1 of a–c at 1 delivered the change of b at revision 3 twice");
@@ -107,7 +105,7 @@ test("W3 unique", () => {
   );
 });
 
-test("W4 atomic", () => {
+test("W4 reports a revision that is delivered in part", () => {
   const stage = opened(makeW4);
   assert.equal(
     deliver(stage, [group(3, event("b", "1", 3))]),
@@ -120,7 +118,7 @@ test("W4 atomic", () => {
   assert.equal(deliver(opened(makeW4, { rangeEnd: "" }), [group(3, event("a", "2", 3, 2))]), null);
 });
 
-test("W5 reliable", () => {
+test("W5 reports a skipped event", () => {
   assert.equal(
     deliver(opened(makeW5), [at(2), at(5)]),
     "watch 1 of a–c at 1 delivered revision 5 after 2 and skipped 3",
@@ -132,7 +130,7 @@ test("W5 reliable", () => {
   assert.match(deliver(opened(makeW5), [group(9, event("a", "9", 9))]) ?? "", /expected: nothing/);
 });
 
-test("W6 resumable", () => {
+test("W6 reports a watch that resumes incorrectly", () => {
   assert.equal(
     deliver(opened(makeW6), [at(3)]),
     "watch 1 of a–c at 1 begins at 2, delivered 3 first, and skipped 2",
@@ -158,7 +156,7 @@ test("W6 resumable", () => {
   );
 });
 
-test("W7 bookmarkable", () => {
+test("W7 reports a progress notification that is ahead of the events", () => {
   const stage = opened(makeW7);
   deliver(stage, [at(2)]);
   assert.equal(progress(stage, 4), "watch 1 of a–c at 1 reported progress up to 4, but did not deliver 3");
@@ -173,12 +171,12 @@ test("W7 bookmarkable", () => {
   assert.match(deliver(opened(makeW7), [at(2)], 3) ?? "", /did not deliver 3/);
 });
 
-describe("all are quiet", () => {
+describe("all watch checkers", () => {
   const all: readonly MakeChecker[] = [makeW1, makeW2, makeW3, makeW4, makeW5, makeW6, makeW7];
   const each = (run: (make: MakeChecker) => void): void => {
     for (const make of all) run(make);
   };
-  test("about a whole history, in batches, with bookmarks between", () =>
+  test("accept a full history in batches, with progress notifications between them", () =>
     each((make) => {
       const stage = opened(make);
       assert.equal(deliver(stage, [at(2), at(3)], 4), null);
@@ -187,13 +185,13 @@ describe("all are quiet", () => {
       assert.equal(deliver(stage, [at(6)]), null);
       assert.equal(progress(stage, 6), null);
     }));
-  test("about one key without deletions, and all keys", () =>
+  test("accept a single-key watch that filters deletes, and a watch of all keys", () =>
     each((make) => {
       const one = opened(make, { rangeEnd: "", noDelete: true });
       assert.equal(deliver(one, [at(2), group(3, event("a", "2", 3, 2))], 6), null);
       assert.equal(deliver(opened(make, { rangeEnd: "\0" }), history), null);
     }));
-  test("about a watch that goes on at another member, and one that begins in the future", () =>
+  test("accept a watch that resumes on another member or starts at a future revision", () =>
     each((make) => {
       const stage = opened(make);
       deliver(stage, [at(2), at(3)], 4);
@@ -205,7 +203,7 @@ describe("all are quiet", () => {
     }));
 });
 
-test("the book is complete for a checker that sees nothing else", () => {
+test("W1, W5 and W7 each subscribe to the observations that their shared history needs", () => {
   for (const make of [makeW1, makeW5, makeW7]) {
     const { shares = [] } = make();
     const kinds = new Set(shares.flatMap((memory) => memory.kinds ?? []));

@@ -1,4 +1,4 @@
-/** What each contract owes, that what is not owed is really at stake, and that the rest holds. */
+/** Which invariants each fault contract requires. The waived ones can really fail, and the others hold. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -27,19 +27,19 @@ function planOf(name: string): Plan {
   return scenario?.plan ?? assert.fail(name);
 }
 
-test("within the model everything is owed", () => {
+test("fault contract: within the fault model, every invariant is required", () => {
   assert.deepEqual(excused({ contract: "safe" }), []);
   const { mayEnd, rest, answers } = owedBy(calm);
   assert.deepEqual({ mayEnd, rest, answers }, { mayEnd: false, rest: true, answers: true });
 });
 
-test("a cluster that may stop owes all but progress", () => {
+test("fault contract: a cluster that may stall must keep every invariant except liveness", () => {
   assert.deepEqual(excused({ contract: "failstop" }), ["V1", "V2", "V3", "V4", "V5", "V6"]);
   const { mayEnd, rest, answers } = owedBy({ ...calm, contract: "failstop" });
   assert.deepEqual({ mayEnd, rest, answers }, { mayEnd: true, rest: false, answers: true });
 });
 
-test("clocks beyond their bound cost lease reads and nothing else", () => {
+test("fault contract: excess clock drift waives only lease reads", () => {
   const beyond: Partial<Plan> = { contract: "outOfModel", beyond: ["clock"] };
   assert.deepEqual(excused(beyond), ["R3"]);
   const owes = (leaseReads: boolean): boolean =>
@@ -47,7 +47,7 @@ test("clocks beyond their bound cost lease reads and nothing else", () => {
   assert.deepEqual([owes(false), owes(true)], [true, false]);
 });
 
-test("more damaged disks than a minority leave what rests on votes and on one life of a process", () => {
+test("fault contract: a damaged majority must keep the vote and single-incarnation invariants", () => {
   const left = (beyond: Partial<Plan>): readonly string[] => {
     const gone = excused({ contract: "outOfModel", ...beyond });
     return ids.filter((id) => !gone.includes(id)).sort();
@@ -58,7 +58,7 @@ test("more damaged disks than a minority leave what rests on votes and on one li
   assert.deepEqual(left({ beyond: ["clock", "disk"] }), kept);
 });
 
-test("how far a plan goes beyond the model counts only if its contract says that it does", () => {
+test("faults beyond the model waive invariants only if the plan's contract declares them", () => {
   assert.deepEqual([...beyondKinds].sort(), ["clock", "disk"]);
   assert.equal(isBeyond({ ...calm, beyond: ["disk"] }, "disk"), false);
   assert.equal(isBeyond({ ...calm, contract: "outOfModel", beyond: ["clock"] }, "disk"), false);
@@ -79,7 +79,7 @@ async function firstFailure(
   return { kind: "pass" };
 }
 
-test("a clock beyond its bound does make a lease read stale: promised to be safe, the same plan is not", async () => {
+test("excess clock drift causes a stale lease read, which fails a plan declared safe", async () => {
   const plan = planOf("clock-beyond-bound");
   // Who writes at the leader that is cut off waits there, and reads nothing.
   const shares = { get: 90, put: 10, cas: 0, delete: 0, scan: 0 };
@@ -88,7 +88,7 @@ test("a clock beyond its bound does make a lease read stale: promised to be safe
   assert.ok(verdict.kind === "violation" && verdict.invariant === "R3", JSON.stringify(verdict));
 });
 
-test("disks beyond their bound do lose what was committed", async () => {
+test("disk damage beyond the fault model loses committed entries", async () => {
   // Looked at under the name of one that is owed.
   const renamed = allCheckers.map(
     (make): MakeChecker =>
@@ -112,7 +112,7 @@ function swarmBeyond(seed: number, faults: readonly Fault[], rest: Partial<Plan>
   return { ...plan, contract: "outOfModel", ...rest, faults: [...plan.faults, ...faults] };
 }
 
-test("what is owed with clocks beyond their bound holds, whatever else is wrong", async () => {
+test("with excess clock drift and other faults, the required invariants hold", async () => {
   const drifts = [-800_000, -500_000, 0, 300_000, 850_000];
   for (let seed = 1; seed <= seeds; seed++) {
     const faults = names.map(
@@ -132,7 +132,7 @@ test("what is owed with clocks beyond their bound holds, whatever else is wrong"
   }
 });
 
-test("what is owed with all disks damaged holds, whatever else is wrong", async () => {
+test("with all disks damaged and other faults, the required invariants hold", async () => {
   const damages = ["x-lost-write", "x-fsync-lie", "x-misdirected-write", "x-torn-write"] as const;
   for (let seed = 1; seed <= seeds; seed++) {
     const faults = names.flatMap((name, place): Fault[] => {

@@ -1,6 +1,4 @@
-/**
- * Every set of directed links among three members is cut, and the cluster does what is left to it: three rules, all 64 sets.
- */
+/** Fails each of the 64 subsets of directed links among three members, and checks the availability that remains. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,7 +12,7 @@ const unansweredMsMax = 1200;
 
 const everySet = [...everyLinkSet(3)];
 
-test("there are 64 sets of three members: 37 leave a pair connected both ways, 27 leave nothing", () => {
+test("three members have 64 link subsets: 37 leave a pair connected in both directions, 27 do not", () => {
   assert.equal(new Set(everySet.map(String)).size, 64);
   assert.deepEqual(allLinks(3), ["a>b", "a>c", "b>a", "b>c", "c>a", "c>b"]);
   const lefts = everySet.map((cut) => leftBy(3, cut));
@@ -24,7 +22,7 @@ test("there are 64 sets of three members: 37 leave a pair connected both ways, 2
   );
 });
 
-test("of five members a hub can be left, which is no majority that is connected with itself", () => {
+test("link failures among five members can leave a hub but no fully connected majority", () => {
   const toHub = new Set(["a>b", "b>a", "a>c", "c>a"]);
   const cut = allLinks(5).filter((link) => !toHub.has(link));
   assert.equal(leftBy(5, cut), "hub");
@@ -40,7 +38,7 @@ test("of five members a hub can be left, which is no majority that is connected 
   assert.equal(leftBy(1, []), "majority");
 });
 
-test("sets are drawn from a seed, of every size", () => {
+test("link subsets of every size are sampled from a seed", () => {
   const draw = (seed: number): string[] => {
     const drawn: string[] = [];
     for (const cut of sampleLinkSets(5, seed)) {
@@ -64,7 +62,7 @@ function whoMayLead(leader: string, cut: readonly string[]): readonly string[] |
 }
 
 for (const cut of everySet) {
-  test(`cut: ${cut.join(" ") || "nothing"}`, async () => {
+  test(`the cluster is as available as its links allow; failed: ${cut.join(" ") || "none"}`, async () => {
     const { leaders, elections, terms, committed, unansweredMs, verdict } = await studyLinkFailure({
       members: 3,
       cut,

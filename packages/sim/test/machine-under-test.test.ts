@@ -1,4 +1,4 @@
-/** Somebody's own state machine under the swarm's faults: what is right passes, and every usual mistake has its name. */
+/** Custom state machines under random faults: correct ones pass, and each common mistake violates a named invariant. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -144,7 +144,7 @@ async function failureOf(mistakes: Mistakes): Promise<{ readonly invariant: stri
   return verdict;
 }
 
-test("a machine that is right passes, model and search included, and the same plan is the same run", async () => {
+test("a correct state machine passes the model and linearizability checks, deterministically", async () => {
   const machine = unknown({ ...adder(), model });
   const experiment = makeExperiment({ machine });
   const run = { ...experiment.run, searches: true, makePlan: () => plan, repeatsEvery: 1 };
@@ -156,7 +156,7 @@ test("a machine that is right passes, model and search included, and the same pl
   assert.ok((report.coverage.get("life crashed") ?? 0) > 0);
 });
 
-test("seeds of the swarm pass, with machines that have a digest and that have none", async () => {
+test("random plans pass for state machines with and without a digest", async () => {
   for (const hasDigest of [true, false]) {
     const experiment = makeExperiment({ machine: unknown({ ...adder({ hasDigest }), model }) });
     for (const seed of [1, 2, 3]) {
@@ -166,7 +166,7 @@ test("seeds of the swarm pass, with machines that have a digest and that have no
   }
 });
 
-test("D1: one that asks for random numbers or the time is not deterministic, and the same run shows it", async () => {
+test("D1 reproducibly reports a state machine that uses random numbers or the time", async () => {
   const { invariant, text } = await failureOf({
     added: (amount) => amount + Math.floor(Math.random() * 10),
     answered: ({ count }) => ({ sum: 0, count }),
@@ -182,7 +182,7 @@ test("D1: one that asks for random numbers or the time is not deterministic, and
   assert.ok(first.kind === "violation" && first.text.includes("it called new Date()"), JSON.stringify(first));
 });
 
-test("D1: one that depends on how commands are grouped is not deterministic", async () => {
+test("D1 reports a state machine that depends on how commands are batched", async () => {
   const { invariant, text } = await failureOf({
     added: (amount, _sums, position) => amount + position,
     answered: ({ count }) => ({ sum: 0, count }),
@@ -191,7 +191,7 @@ test("D1: one that depends on how commands are grouped is not deterministic", as
   assert.match(text, /is not deterministic\. Does its state depend on how commands are grouped/);
 });
 
-test("D2: a snapshot that forgets something is found when it is taken", async () => {
+test("D2 reports an incomplete snapshot when it is taken", async () => {
   const { invariant, text } = await failureOf({ kept: ({ sum }) => ({ sum }) });
   assert.equal(invariant, "D2");
   assert.match(
@@ -200,13 +200,13 @@ test("D2: a snapshot that forgets something is found when it is taken", async ()
   );
 });
 
-test("D4: a restore that keeps memory which is not its own is found at the next snapshot", async () => {
+test("D4 reports a restore that retains a borrowed buffer, at the next snapshot", async () => {
   const { invariant, text } = await failureOf({ lent: true });
   assert.equal(invariant, "D4");
   assert.match(text, /^on member [abc] restore\(\) threw.*: copy each chunk, and join them in finish\(\)$/);
 });
 
-test("D3: results that differ are found, even where states do not", async () => {
+test("D3 reports differing results even when the states are equal", async () => {
   const { invariant, text } = await failureOf({
     answered: ({ sum, count }) => ({ sum: sum + (Math.random() < 0.5 ? 1 : 0), count }),
   });
@@ -217,7 +217,7 @@ test("D3: results that differ are found, even where states do not", async () => 
   );
 });
 
-test("D4: a machine that throws is named, though faults may end members too", async () => {
+test("D4 reports a state machine that throws, even when faults also stop members", async () => {
   const { invariant, text } = await failureOf({
     added(amount, { count }) {
       if (count === 30) throw new Error("thirty is too many");
@@ -228,7 +228,7 @@ test("D4: a machine that throws is named, though faults may end members too", as
   assert.match(text, /^on member [abc] apply\(\) threw at index \d+: thirty is too many$/);
 });
 
-test("D4: so is one whose results cannot be kept", async () => {
+test("D4 reports a state machine whose results cannot be stored", async () => {
   const answered = (sums: Sums): Sums => {
     const endless: { sum: number; count: number; self?: unknown } = { ...sums };
     endless.self = endless;
@@ -242,7 +242,7 @@ test("D4: so is one whose results cannot be kept", async () => {
   );
 });
 
-test("D5: one that does the same wrong thing everywhere is found by its model", async () => {
+test("D5 uses the model to report a state machine that is equally wrong on all members", async () => {
   const machine = { ...adder({ added: (amount) => Math.min(amount, 8) }), model };
   const verdict = await verdictOf(unknown(machine));
   assert.ok(verdict.kind === "violation" && verdict.invariant === "D5", JSON.stringify(verdict));

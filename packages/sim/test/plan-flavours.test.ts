@@ -1,6 +1,4 @@
-/**
- * Flavours: what each makes of plans of the swarm. Whether it finds what it is for is the business of the mutants.
- */
+/** How each flavour changes a random plan. Mutation tests check whether it finds the bugs that it targets. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -11,9 +9,9 @@ import { swarmPlan } from "../src/plan/swarm.ts";
 
 const seeds = Array.from({ length: 20 }, (_, position) => position + 1);
 
-describe("flavours", () => {
+describe("plan flavours", () => {
   for (const name of flavourNames) {
-    it(`${name}: every seed has a plan, always the same, which says so in its name`, () => {
+    it(`${name}: each seed gives a deterministic plan named after the flavour`, () => {
       for (const seed of seeds) {
         const plan = swarmPlan(seed, { flavour: name });
         assert.deepEqual(plan, swarmPlan(seed, { flavour: name }));
@@ -23,7 +21,7 @@ describe("flavours", () => {
       }
     });
 
-    it(`${name}: keeps to the members and the length that it is told`, () => {
+    it(`${name}: respects the requested member count and duration`, () => {
       for (const seed of seeds) {
         const plan = swarmPlan(seed, { flavour: name, members: 3, safetyMs: 4000 });
         assert.equal(plan.members, 3);
@@ -32,13 +30,13 @@ describe("flavours", () => {
     });
   }
 
-  it("have names of their own; another one is refused", () => {
+  it("have unique names, and an unknown name is rejected", () => {
     assert.equal(new Set(allFlavours.map(({ name }) => name)).size, allFlavours.length);
     assert.throws(() => flavourNamed("none"), /unknown flavour none; use one of late-answers/);
     assert.throws(() => swarmPlan(1, { flavour: "none" }), RangeError);
   });
 
-  it("are drawn for many seeds, each for some, and not for all", () => {
+  it("are each chosen for some seeds, while other seeds get none", () => {
     const drawn = new Map<string, number>();
     for (let seed = 1; seed <= 400; seed++) {
       const [, flavour = "plain"] = swarmPlan(seed).name.split(", ");
@@ -48,7 +46,7 @@ describe("flavours", () => {
       assert.ok((drawn.get(name) ?? 0) > 0, name);
   });
 
-  it("are left out where nothing is to go wrong, or none is wanted", () => {
+  it("are not applied when faults or flavours are disabled", () => {
     for (const seed of seeds) {
       assert.equal(swarmPlan(seed, { flavour: null }).name, `seed ${seed}`);
       const calm = swarmPlan(seed, { hasFaults: false });
@@ -67,7 +65,7 @@ describe("flavours", () => {
     assert.deepEqual(ids, ["x1 10", "x2 20", "x3 30"]);
   });
 
-  it("find their moments between the first and the end", () => {
+  it("pick ascending fault times between the given start and the end of the run", () => {
     const plan = swarmPlan(1, { flavour: null, safetyMs: 10_000 });
     const found = moments(plan, new RandomStreams(1).stream("moments"), 2000, 300);
     assert.ok(found.length > 10 && found.every((atMs) => atMs >= 2000 && atMs < 10_000));
@@ -78,7 +76,7 @@ describe("flavours", () => {
   });
 });
 
-it("one flavour more takes seeds for itself and leaves the others as they are", () => {
+it("adding a flavour changes only the seeds that it takes over", () => {
   const known = allFlavours.slice(0, -1);
   const added = allFlavours.at(-1);
   const seeds = Array.from({ length: 2000 }, (_, position) => position + 1);

@@ -1,4 +1,4 @@
-/** Pairs of a state and an event: what plans are directed at them, which settings are drawn, what campaigns remember. */
+/** State/event pairs: the plans that target them, random settings, and a campaign's coverage history. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -9,8 +9,8 @@ import { memberStates, type Pair, pairMark, pairName, pairNamed, possiblePairs }
 import { swarmPlan } from "../src/plan/swarm.ts";
 import { pairFlavourOf } from "../src/report/run-record.ts";
 
-describe("pairs", () => {
-  test("have names that lead back to them; what cannot be has none", () => {
+describe("state/event pairs", () => {
+  test("round-trip through their names, and impossible pairs have no name", () => {
     for (const pair of possiblePairs) assert.deepEqual(pairNamed(pairName(pair)), pair);
     assert.equal(new Set(possiblePairs.map(pairName)).size, possiblePairs.length);
     for (const name of ["paused/elected", "following/deposed", "leading/elected", "leading", "x/y"])
@@ -19,7 +19,7 @@ describe("pairs", () => {
     assert.ok(memberStates.length < 32);
   });
 
-  test("each can be asked for by name, and the plan has a fault that waits for the state, or all that brings the event", () => {
+  test("each can be requested by name and gives a plan that targets it", () => {
     for (const pair of possiblePairs) {
       const flavour = pairName(pair);
       const plan = swarmPlan(7, { flavour, safetyMs: 8000 });
@@ -33,12 +33,12 @@ describe("pairs", () => {
   });
 });
 
-describe("settings", () => {
+describe("random settings", () => {
   const plans = Array.from({ length: 1500 }, (_, position) =>
     swarmPlan(position + 1, { drawsRegistry: false }),
   );
 
-  test("all kinds are drawn, and many plans have none that is odd", () => {
+  test("cover every kind, while many plans have no unusual setting", () => {
     const names = new Set<string>();
     let plain = 0;
     for (const { settings } of plans) {
@@ -53,7 +53,7 @@ describe("settings", () => {
     assert.ok(plain > plans.length / 2, `${plain}`);
   });
 
-  test("fit together", () => {
+  test("are consistent with each other", () => {
     for (const { settings, name } of plans) {
       resolveTiming(
         (settings["profile"] as TimingProfile | undefined) ?? "default",
@@ -66,13 +66,13 @@ describe("settings", () => {
     }
   });
 
-  test("are left alone where nothing is to go wrong", () => {
+  test("keep their defaults when faults are disabled", () => {
     const [one, other] = [1, 2].map((seed) => swarmPlan(seed, { hasFaults: false }).settings);
     assert.deepEqual(Object.keys(one ?? {}), Object.keys(other ?? {}));
   });
 });
 
-describe("a campaign's memory", () => {
+describe("a campaign's coverage history", () => {
   const pairs: readonly Pair[] = [
     ["leading", "killed"],
     ["leading", "paused"],
@@ -83,7 +83,7 @@ describe("a campaign's memory", () => {
     report: { coverage: new Map(seen.map((pair) => [pairMark(pair), 1])) } as unknown as RunReport,
   });
 
-  test("directs some seeds at what was rare, and at nothing before it knows", () => {
+  test("aims some seeds at rare pairs, but only once it has results", () => {
     const memory = new PairMemory(pairs);
     for (let told = 0; told < unreportedRunsMax / 2; told++)
       memory.take(
@@ -100,7 +100,7 @@ describe("a campaign's memory", () => {
     );
   });
 
-  test("what was asked for in vain comes behind what was not", () => {
+  test("ranks a pair that was targeted without success below untried pairs", () => {
     const memory = new PairMemory(pairs);
     for (let told = 0; told < unreportedRunsMax / 2; told++) memory.take(run("seed 1, leading/paused"));
     assert.equal(memory.flavourAt(unreportedRunsMax + unreportedRunsMax / 2), "joint/killed");

@@ -1,4 +1,4 @@
-/** Plugins: faults, checks and users by name, in scenarios and in the swarm; and modules that are not what they should be. */
+/** Plugin faults, checks and clients in scenarios and random plans, and errors for invalid modules. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -61,7 +61,7 @@ function makePlugin(check: Partial<Checker> = {}): {
   return { plugin, log };
 }
 
-test("a scenario names faults and users of a plugin", async () => {
+test("a scenario can use a plugin's faults and clients by name", async () => {
   const { plugin, log } = makePlugin();
   const [scenario] = parseScenarios(scenarioText);
   assert.ok(scenario !== undefined);
@@ -76,7 +76,7 @@ test("a scenario names faults and users of a plugin", async () => {
   );
 });
 
-test("a check of a plugin is an invariant like any other", async () => {
+test("a plugin's check is enforced like a built-in invariant", async () => {
   const { plugin } = makePlugin({
     title: "nobody dies",
     kinds: ["life"],
@@ -91,7 +91,7 @@ test("a check of a plugin is an invariant like any other", async () => {
   assert.equal(experiment.titles.get("x-test"), "nobody dies");
 });
 
-test("the swarm draws faults of a plugin by their weight, and nothing else is drawn otherwise", () => {
+test("random plans include plugin faults by weight, without changing other random choices", () => {
   const { plugin } = makePlugin();
   const experiment = makeExperiment({ plugins: [plugin] });
   let drawn = 0;
@@ -112,7 +112,7 @@ test("the swarm draws faults of a plugin by their weight, and nothing else is dr
   assert.ok(drawn > planned / 3 && drawn < (planned * 2) / 3, `${drawn} of ${planned}`);
 });
 
-test("a module of a plugin that is not what it should be is told what to export", () => {
+test("an invalid plugin module gets an error that names the required exports", () => {
   const plugin = (exported: Readonly<Record<string, unknown>>, expected: RegExp): void =>
     assert.throws(
       () => readPluginModule(exported, "./mine.ts"),
@@ -144,7 +144,7 @@ test("a module of a plugin that is not what it should be is told what to export"
   plugin({ default: { name: "a", workloads: { user: 1 } } }, /workloads\.user is not a function/);
 });
 
-test("so is one of a machine or a workload", () => {
+test("an invalid state machine or workload module gets an error that names the required exports", () => {
   const machine = (exported: Readonly<Record<string, unknown>>, expected: RegExp): void =>
     assert.throws(
       () => readMachineModule(exported, "./mine.ts"),

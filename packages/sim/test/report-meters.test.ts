@@ -1,4 +1,4 @@
-/** Meters on small streams of observations, made by hand: what they count is what the words of a report say. */
+/** The report's metrics, computed from short scripted streams of observations. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -59,7 +59,7 @@ const heard = (from: NodeId): Seen => ({
 const configSeen: Seen = { kind: "config", index: 0, config, by: "start" };
 const leads = (atMs: number, id: NodeId, term: number): Line => [atMs, id, role(id, term, Role.leader)];
 
-test("recovery counts from the death of a leader to the first write acknowledged under another", () => {
+test("recovery time runs from a leader's crash to the first write that its successor acknowledges", () => {
   const { outages } = measure([
     leads(100, 1, 1),
     [1000, 1, life("killed")],
@@ -75,7 +75,7 @@ test("recovery counts from the death of a leader to the first write acknowledged
   assert.deepEqual(recoveriesMs({ outages }), [350]);
 });
 
-test("the death of a follower, and leaders from nowhere, are no outages", () => {
+test("a follower crash, or an election without a lost leader, is not an outage", () => {
   const { outages } = measure([
     leads(100, 1, 1),
     [500, 2, life("killed")],
@@ -85,7 +85,7 @@ test("the death of a follower, and leaders from nowhere, are no outages", () => 
   assert.deepEqual(outages, []);
 });
 
-test("a leader that was cut off is lost when it had last heard from a majority", () => {
+test("a partitioned leader's outage starts at its last contact with a majority", () => {
   const lines: readonly Line[] = [
     [0, 1, configSeen],
     leads(100, 1, 1),
@@ -103,7 +103,7 @@ test("a leader that was cut off is lost when it had last heard from a majority",
   ]);
 });
 
-test("two losses without a write between them are one outage", () => {
+test("two leader losses without a write between them are one outage", () => {
   const { outages } = measure([
     leads(100, 1, 1),
     [1000, 1, life("crashed")],
@@ -117,7 +117,7 @@ test("two losses without a write between them are one outage", () => {
   ]);
 });
 
-test("a leader that was only paused leads on", () => {
+test("a paused leader that resumes still counts as the leader", () => {
   const { outages } = measure([
     leads(100, 1, 1),
     [1000, 1, life("paused")],
@@ -129,7 +129,7 @@ test("a leader that was only paused leads on", () => {
   ]);
 });
 
-test("leadership that is handed over is said to be", () => {
+test("a leadership transfer is reported as a transfer", () => {
   const transfer: Seen = {
     kind: "raft",
     event: { kind: "transfer-started", id: 1, term: 1, transferee: 2 },
@@ -147,7 +147,7 @@ test("leadership that is handed over is said to be", () => {
   );
 });
 
-test("requests are counted by how they ended, however late, if they began in the safety phase", () => {
+test("requests that start in the safety phase are counted by outcome, however late they finish", () => {
   const { requests } = measure([
     [10, 1, wrote(1)],
     [13, 1, told(1)],
@@ -213,7 +213,7 @@ const commits = (id: NodeId, from: number, commit: number): Seen => ({
 });
 const restored = (index: number): Seen => ({ kind: "restored", index, digest: "", by: "start" });
 
-test("lag is what running members have not applied of what is committed anywhere", () => {
+test("lag counts the committed entries that running members have not applied", () => {
   const { lag, timeline } = measure([
     [0, 1, configSeen],
     [1, 1, life("running")],
@@ -234,7 +234,7 @@ test("lag is what running members have not applied of what is committed anywhere
   assert.equal(timeline?.committed, 50);
 });
 
-test("a new member lags only after it has caught up once", () => {
+test("a new member's lag is counted only after it has first caught up", () => {
   const { lag } = measure([
     [1, 1, life("running")],
     [100, 1, commits(1, 0, 40)],
@@ -246,7 +246,7 @@ test("a new member lags only after it has caught up once", () => {
   assert.equal(lag.maxMs, 0);
 });
 
-test("lanes tell roles, pauses and ends; faults have their bars", () => {
+test("the timeline shows roles, pauses, exits and faults", () => {
   const fault: Fault = {
     id: "f1",
     kind: "pod-kill",

@@ -1,4 +1,4 @@
-/** Reports: pages are well formed and need nothing else, whatever texts are in them; the other forms can be read. */
+/** HTML reports are well formed and self-contained for any text, and the other formats can be parsed. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -76,7 +76,7 @@ function input(records: readonly RunRecord[]): ReportInput {
   };
 }
 
-test("measuring does not change a run, and finds the kill", async () => {
+test("collecting metrics does not change a run, and records the kill", async () => {
   assert.equal(run.report.verdict.kind, "pass");
   const options = { checkers: allCheckers, makePlan: () => plan, repeatsEvery: 0 };
   const unmeasured = await runSeed(plan.seed, options);
@@ -87,14 +87,14 @@ test("measuring does not change a run, and finds the kill", async () => {
   assert.equal(run.measurement?.timeline?.lanes.length, 3);
 });
 
-test("markup escapes what is put in, once", () => {
+test("HTML templates escape interpolated values exactly once", () => {
   const inner = markup`<b>${'<&"'}</b>`;
   assert.equal(markup`${inner}${[1, inner]}${null}`.text, `${inner.text}1${inner.text}`);
   assert.equal(inner.text, "<b>&lt;&amp;&quot;</b>");
   assert.equal(markup`${"a\u0000b\ud800"}`.text, "a\ufffdb\ufffd");
 });
 
-test("pages are well formed, need nothing else, and run nothing that they were given", () => {
+test("HTML reports are well formed, self-contained and free of script injection", () => {
   for (const records of [[], [good], [bad], [good, bad, good]]) {
     const page = reportPage(input(records));
     assertWellFormed(page.replace("<!doctype html>\n", "").replaceAll(/<meta[^>]*>/g, ""));
@@ -102,7 +102,7 @@ test("pages are well formed, need nothing else, and run nothing that they were g
   }
 });
 
-test("a page tells the failure, its invariant, and how to see it again", () => {
+test("an HTML report shows the failure, its invariant and how to reproduce it", () => {
   const record = { ...bad, name: "seed 9", problem: "violation of S1", replay: "quorate sim --seed 9" };
   const page = reportPage(input([good, record]));
   assert.match(page, /1 of 2 failed/);
@@ -113,7 +113,7 @@ test("a page tells the failure, its invariant, and how to see it again", () => {
   assert.doesNotMatch(reportPage(input([good])), /<h2>Failures</);
 });
 
-test("JUnit has a testcase per run; what failed says how to run it again", () => {
+test("the JUnit report has one testcase per run, with a replay command for failures", () => {
   const unsure = { ...good, problem: "unknown: no time", verdict: { kind: "unknown", text: "" } } as const;
   const text = junitText(input([good, bad, unsure]));
   assertWellFormed(text.replace(/^<\?xml[^>]*\?>\n/, ""));
@@ -125,7 +125,7 @@ test("JUnit has a testcase per run; what failed says how to run it again", () =>
   );
 });
 
-test("the JSON form has a version, the summary, and a run per line", () => {
+test("the JSON report has a version, the summary, and a run per line", () => {
   const text = reportJson(input([good, bad]));
   const report = JSON.parse(text) as {
     readonly format: number;
@@ -138,7 +138,7 @@ test("the JSON form has a version, the summary, and a run per line", () => {
   assert.equal(text.split("\n").filter((line) => line.startsWith('{"name"')).length, 2);
 });
 
-test("a summary groups by verdict, contract and flavour, and tells what was never seen", () => {
+test("a summary groups by verdict, contract and flavour, and lists coverage gaps", () => {
   const summary = summarize(
     [good, { ...good, flavour: "late-answers", contract: "failstop" }, bad],
     new Map([["life killed", 2]]),
@@ -163,7 +163,7 @@ function recovering(ms: number | null): RunRecord {
 }
 const outage = { lostAtMs: 0, cause: "killed", leader: "a", ledAtMs: 1 } as const;
 
-test("time lines are kept of what failed, and of the slowest recovery", () => {
+test("timelines are kept for failed runs and for the slowest recovery", () => {
   const keeper = new RunRecordStore();
   for (const record of [recovering(50), bad, recovering(null), recovering(90), recovering(90)])
     keeper.add(record);
@@ -174,7 +174,7 @@ test("time lines are kept of what failed, and of the slowest recovery", () => {
   assert.notEqual(all.records[0]?.measurement?.timeline, null);
 });
 
-test("thresholds are read, written, compared, and told when they are broken", () => {
+test("thresholds are parsed, formatted, compared, and reported when exceeded", () => {
   const thresholds = { recoveryMaxMs: 100, failedPercent: 100, lagMaxEntries: 1_000_000 };
   const [scenario] = readScenarios({ name: "x", thresholds });
   assert.ok(scenario !== undefined);
@@ -197,7 +197,7 @@ test("thresholds are read, written, compared, and told when they are broken", ()
     assert.throws(() => readScenarios({ name: "x", thresholds: wrong }), ScenarioError);
 });
 
-test("the page of a history is well formed, and shows what is around the operation that cannot be explained", () => {
+test("a history's HTML report is well formed and shows the non-linearizable operation in context", () => {
   const put = (value: string, calledAt: number) => ({
     client: calledAt % 3,
     calledAt,

@@ -1,4 +1,4 @@
-/** The same seed gives the same run, event by event; and a run in which nothing is wrong says so. */
+/** The same seed gives the same run, event by event, and a run without violations passes. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +15,7 @@ function shortPlan(seed: number): Plan {
   return swarmPlan(seed, { safetyMs: 3000 });
 }
 
-test(`${seeds} seeds, each twice: equal hashes, and nothing is wrong`, async () => {
+test(`${seeds} seeds pass and give the same hash when run twice`, async () => {
   const hashes = new Set<number>();
   const names = new Set<string>();
   for (let seed = 1; seed <= seeds; seed++) {
@@ -32,7 +32,7 @@ test(`${seeds} seeds, each twice: equal hashes, and nothing is wrong`, async () 
     assert.ok(names.has(name), `${name} never happened`);
 });
 
-test("a fault that is taken out shifts no random number of what is left", async () => {
+test("removing a fault does not change the random numbers of the remaining ones", async () => {
   const plan = shortPlan(11);
   const calm: Plan = { ...plan, faults: [] };
   const late: Plan = {

@@ -1,4 +1,4 @@
-/** The end of a run: who is healed comes to rest whatever goes on around him, and one that cannot be healed is told of. */
+/** The liveness phase: healed members converge despite the others, and a cluster that cannot heal is reported. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -28,7 +28,7 @@ const all: Pick<Fault, "id" | "atMs" | "durationMs" | "selector"> = {
   selector: { mode: "fixed", value: 2 },
 };
 
-test("where a majority is gone for good nothing is asked for, and the report says so", async () => {
+test("liveness is not required after permanent loss of the majority, and the report notes it", async () => {
   const burn: CustomFault = ({ machines }) => {
     for (const machine of machines) machine.destroy();
     return () => undefined;
@@ -42,7 +42,7 @@ test("where a majority is gone for good nothing is asked for, and the report say
   assert.equal(sound.liveness, "asked");
 });
 
-test("nor where a removal that was under way at the healing leaves the healed without a majority", async () => {
+test("liveness is not required if a pending removal leaves the healed members without a majority", async () => {
   const removal: Fault = {
     // The leader polls for a successor for 20 ms, so its transfer starts just before the healing.
     ...{ id: "f1", atMs: 1479, durationMs: null, selector: { mode: "x-role", value: "leader" } },
@@ -61,7 +61,7 @@ test("nor where a removal that was under way at the healing leaves the healed wi
   assert.deepEqual([...ends].sort(), ["asked", "impossible"]);
 });
 
-test("links that are slow for good stay so among the healed, who come to rest all the same", async () => {
+test("healed members converge over permanently slow links", async () => {
   const near = await runPlan(calm(1), { checkers: allCheckers });
   const healedLatency = { minUs: 150_000, meanUs: 150_000 };
   const far = await runPlan({ ...calm(1), healedLatency }, { checkers: allCheckers });
@@ -93,7 +93,7 @@ async function endOf(seed: number): Promise<{
   return { isPass: verdict.kind === "pass", lastsUs: virtualUs - begunUs, startsUs: late, terms };
 }
 
-test("twins all start at one moment, and chance tells them apart; nobody who only talks disturbs the others", async () => {
+test("healed members converge after simultaneous starts, or beside a member that rarely receives", async () => {
   let twins = 0;
   let disturbed = 0;
   for (let seed = 1; seed <= 60; seed++) {
@@ -111,7 +111,7 @@ test("twins all start at one moment, and chance tells them apart; nobody who onl
   assert.ok(disturbed > 0, `${disturbed} ends with one that hears only now and then`);
 });
 
-test("a member that comes after the others began is healed with all of them, whom it has to ask", async () => {
+test("a member that starts after bootstrap is healed together with all peers that it must query", async () => {
   const late: Fault = {
     ...{ id: "f1", atMs: 0, durationMs: 6000, kind: "pod-failure" },
     selector: { mode: "x-names", value: ["a"] },
@@ -123,7 +123,7 @@ test("a member that comes after the others began is healed with all of them, who
   }
 });
 
-test("a member that dies as it begins with the others finds them in the same cluster", async () => {
+test("a member that crashes during bootstrap rejoins the same cluster", async () => {
   const death: Fault = {
     ...{ id: "f1", durationMs: 170, selector: { mode: "x-names", value: ["b"] } },
     ...{ kind: "pod-kill", losesPower: true, keepsUnsyncedPercent: 50, atMs: 0 },
@@ -141,7 +141,7 @@ test("a member that dies as it begins with the others finds them in the same clu
   }
 });
 
-test("a log that has rotted may hold a membership change; looking for one ends nothing", () => {
+test("searching a corrupt log for a membership change does not abort the run", () => {
   const view = {
     applied: 1,
     lastIndex: 3,

@@ -1,6 +1,4 @@
-/**
- * Faults of the network: on which ways each comes to be, and that nothing of it is left when it ends.
- */
+/** Network faults: which links each one affects, and that it is fully undone when it ends. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -44,7 +42,7 @@ function begun(more: { readonly direction?: "to" | "from" | "both"; readonly tar
   return late;
 }
 
-test("a delay is on both directions of all ways of the selected, unless it says otherwise", () => {
+test("a delay affects both directions of all links of the selected members by default", () => {
   assert.deepEqual(begun({}), ["a>b", "a>c", "b>a", "c>a"]);
   assert.deepEqual(begun({ direction: "from" }), ["a>b", "a>c"]);
   assert.deepEqual(begun({ direction: "to" }), ["b>a", "c>a"]);
@@ -53,7 +51,7 @@ test("a delay is on both directions of all ways of the selected, unless it says 
   assert.deepEqual(begun({ target, direction: "to" }), ["c>a"]);
 });
 
-test("snapshots are slow as long as it is said, once for each that says it", () => {
+test("overlapping snapshot delays add up, and are removed when their faults end", () => {
   const world = new World(swarmPlan(1, { members: 3, hasFaults: false }), storeSubject);
   const begin = (byMs: number) =>
     beginNetworkFault(fault({ kind: "x-slow-snapshots", byMs }), world, world.streams.stream("fault"));
@@ -63,7 +61,7 @@ test("snapshots are slow as long as it is said, once for each that says it", () 
   assert.equal(world.network.snapshotDelayUs, 0);
 });
 
-test("files may say direction and target of every fault of a way", () => {
+test("scenario files accept a direction and a target for every link fault", () => {
   const kinds: readonly Readonly<Record<string, unknown>>[] = [
     { kind: "network-delay", latencyMs: 1, jitterMs: 0 },
     { kind: "network-loss", percent: 1 },

@@ -1,4 +1,4 @@
-/** Faults that wait for a state, and what is counted when something happens to a member in it. */
+/** Faults that are triggered by a member's state, and coverage counts of events by state. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -49,7 +49,7 @@ function stage(sessionsMax = 10_000) {
   return { situations, see, life, role, pairs: () => [...situations.counts.keys()].sort() };
 }
 
-test("an event counts for all states that its member is in, as they were before it", () => {
+test("an event is counted for every state that its member was in just before it", () => {
   const { see, life, role, pairs } = stage();
   see(1, life("started"), life("running"), role(Role.candidate), role(Role.leader));
   assert.deepEqual(pairs(), ["pair campaigning/elected"]);
@@ -65,7 +65,7 @@ test("an event counts for all states that its member is in, as they were before 
   ]);
 });
 
-test("whoever waits for a state is called once, when somebody comes into it", () => {
+test("a state trigger fires once, when a member enters the state", () => {
   const { situations, see, life, role } = stage();
   const called: number[] = [];
   situations.await("leading", (node) => called.push(node));
@@ -78,7 +78,7 @@ test("whoever waits for a state is called once, when somebody comes into it", ()
   assert.deepEqual(situations.those("leading"), []);
 });
 
-test("who reaches no majority is cut off; the others are not", () => {
+test("only a member that reaches no majority counts as partitioned", () => {
   const { situations, see, life } = stage();
   for (const node of [1, 2, 3]) see(node, life("started"), life("running"));
   const ways = [2, 3].flatMap((other): [number, number][] => [
@@ -93,7 +93,7 @@ test("who reaches no majority is cut off; the others are not", () => {
   assert.deepEqual(situations.those("cut-off"), []);
 });
 
-test("a fault waits for its state and hits whoever is in it; one whose state never comes never begins", async () => {
+test("a state-triggered fault hits the member in that state, and never starts otherwise", async () => {
   const faults: readonly Fault[] = [
     { id: "f1", atMs: 0, when: "transferring", durationMs: 300, selector: met, ...kill },
     { id: "f2", atMs: 1500, durationMs: 1, selector: { mode: "one" }, kind: "x-transfer-leadership" },
@@ -108,7 +108,7 @@ test("a fault waits for its state and hits whoever is in it; one whose state nev
   assert.equal(again.hash, hash);
 });
 
-test("a plan with faults that wait is made smaller, and what has to wait goes on waiting", async () => {
+test("shrinking a plan keeps the state triggers that the failure needs", async () => {
   const noLeaderDies: MakeChecker = () => ({
     id: "X1",
     title: "no leader is killed",
@@ -150,7 +150,7 @@ test("members that compare their data before they serve raise no alarm", async (
   }
 });
 
-test("an event loop is held up again and again, and one follower gets a high rate of writes", async () => {
+test("a plan can stall an event loop repeatedly and send one follower a high write rate", async () => {
   const all = { mode: "all" } as const;
   const busy: Fault = {
     id: "f1",
@@ -182,7 +182,7 @@ test("an event loop is held up again and again, and one follower gets a high rat
   assert.ok(loaded.figures.committed > quiet.figures.committed + 250, `${loaded.figures.committed}`);
 });
 
-test("how soon the healed must elect follows from their timing", () => {
+test("the election deadline of the liveness phase depends on the members' timing settings", () => {
   assert.equal(electWithinMs({}), 2000 + 4 * 300 * 4);
   assert.equal(
     electWithinMs({ timing: { electionMinMs: 1000, electionMaxMs: 2000, adaptionMax: 1 } }),

@@ -1,6 +1,4 @@
-/**
- * A run that somebody leads: in steps it is what it is at one go, and what is done by hand makes it the run of a plan that says so.
- */
+/** A stepped run equals an uninterrupted one, and injecting a fault equals having it in the plan. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -12,7 +10,7 @@ import { swarmPlan } from "../src/plan/swarm.ts";
 const options = { checkers: allCheckers, searches: false };
 
 describe("a run in steps", () => {
-  test("is the same run, through both phases", async () => {
+  test("equals an uninterrupted run, through both phases", async () => {
     const plan = swarmPlan(3, { members: 3, safetyMs: 1500 });
     const whole = await new Simulation(plan, options).run();
     const stepped = new Simulation(plan, options);
@@ -22,7 +20,7 @@ describe("a run in steps", () => {
     assert.equal(whole.figures.liveness, "asked");
   });
 
-  test("with what was done by hand is the run of a plan that has it", async () => {
+  test("with injected faults equals the run of a plan that contains them", async () => {
     const plan: Plan = { ...swarmPlan(4, { members: 3, safetyMs: 2500, hasFaults: false }), livenessMs: 1 };
     const hand = new Simulation(plan, options);
     const selector = { mode: "x-names", value: ["a"] } as const;
@@ -56,7 +54,7 @@ describe("a run in steps", () => {
     assert.deepEqual(told, ["answered"]);
   });
 
-  test("takes no fault that no plugin defines", () => {
+  test("rejects a fault that no plugin defines", () => {
     const { faults } = new Simulation(swarmPlan(4, { members: 3 }), options);
     const nothing = { id: "n", atMs: 1, durationMs: 1, selector: { mode: "all" }, parameters: null } as const;
     assert.throws(() => faults.add({ ...nothing, kind: "x-custom", name: "nothing" }), /no plugin defines/);

@@ -1,4 +1,4 @@
-/** What a run comes to: violations, crashes and a lack of progress are told with where and when. */
+/** A run's verdict: violations, crashes and lack of progress are reported with member and time. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -35,7 +35,7 @@ test("a violation names invariant, member, time and what is wrong, and ends the 
   assert.equal(verdict.text, "objection");
 });
 
-test("a checker that throws is a finding, not the member's problem", async () => {
+test("an exception in a checker is reported as a finding, not as a member crash", async () => {
   const broken: MakeChecker = () => ({
     id: "X2",
     title: "broken",
@@ -47,7 +47,7 @@ test("a checker that throws is a finding, not the member's problem", async () =>
   assert.ok(verdict.kind === "violation" && verdict.text.includes("cannot count"));
 });
 
-test("a majority that does not come to rest in time is told by what is missing", async () => {
+test("a majority that does not converge in time is reported with the unmet condition", async () => {
   const plan: Plan = {
     ...calm,
     livenessMs: 1,
@@ -65,21 +65,21 @@ const alone: Pick<Fault, "id" | "atMs" | "durationMs" | "selector"> = {
   selector: { mode: "all" },
 };
 
-test("a member that ends for a reason that the world gave it is no crash", async () => {
+test("a member exit caused by an injected fault is not reported as a crash", async () => {
   const fault: Fault = { ...alone, durationMs: 500, kind: "io-fault", errno: "EIO", methods: ["datasync"] };
   const report = await runPlan({ ...calm, faults: [fault] }, { checkers: allCheckers });
   assert.equal(report.verdict.kind, "pass");
   assert.ok((report.coverage.get("life ended") ?? 0) > 0);
 });
 
-test("three members under a light load are elected, answer and agree", async () => {
+test("three members under light load elect a leader, respond and converge", async () => {
   const { verdict, figures } = await runPlan(calm, { checkers: allCheckers, searches: true });
   assert.equal(verdict.kind, "pass");
   assert.equal(figures.search, "ok");
   assert.ok(figures.answered > 5 && figures.unknown === 0, JSON.stringify(figures));
 });
 
-test("faults that somebody registered are called by name; others are refused before anything runs", async () => {
+test("registered faults are invoked by name, and unknown ones are rejected before the run", async () => {
   const fault: Fault = { ...alone, durationMs: 300, kind: "x-custom", name: "nap", parameters: 2 };
   const told: string[] = [];
   const nap: CustomFault = ({ machines, parameters }) => {
@@ -100,7 +100,7 @@ test("faults that somebody registered are called by name; others are refused bef
   await assert.rejects(unknown, /no plugin defines a fault named nap/);
 });
 
-test("beyond the model a member may end, and only silent corruption is judged", async () => {
+test("beyond the fault model a member may exit, and only silent corruption fails the run", async () => {
   const plan: Plan = { ...calm, contract: "outOfModel" };
   const objections = await runPlan(plan, { checkers: [objector("applied", 0)] });
   assert.equal(objections.verdict.kind, "pass");

@@ -1,4 +1,4 @@
-/** Scenario files: what is wrong is told with place, value and remedy; what was written replays. */
+/** Scenario files: errors name the location, the value and the remedy, and saved scenarios replay. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -21,7 +21,7 @@ function only(document: unknown): Scenario {
   return scenario;
 }
 
-test("a name is enough; the rest has defaults, and is a run", async () => {
+test("a scenario with only a name runs with defaults", async () => {
   const scenario = only({ name: "calm" });
   const { plan } = scenario;
   assert.deepEqual([plan.members, plan.safetyMs, plan.contract, plan.faults], [3, 5000, "safe", []]);
@@ -86,7 +86,7 @@ const faulty: readonly (readonly [what: unknown, path: string, remedy: RegExp])[
 ];
 
 for (const [document, path, remedy] of faulty) {
-  test(`refused: ${JSON.stringify(document)}`, () => {
+  test(`rejects the scenario: ${JSON.stringify(document)}`, () => {
     assert.throws(
       () => readScenarios(document),
       (error) => {
@@ -100,11 +100,11 @@ for (const [document, path, remedy] of faulty) {
   });
 }
 
-test("text that is not JSON is refused with the reason", () => {
+test("text that is not JSON is rejected with the reason", () => {
   assert.throws(() => parseScenarios('{ "name": }'), /it is not JSON: Unexpected token/);
 });
 
-test("parameters: a plan for every combination", () => {
+test("scenario parameters expand to one plan per combination", () => {
   const document = {
     name: "loss",
     parameters: { percent: [1, 30], seed: { from: 5, to: 9, step: 2 } },
@@ -125,7 +125,7 @@ test("parameters: a plan for every combination", () => {
   ]);
 });
 
-test("parameters: sets of links, by what they leave, and drawn", () => {
+test("a link subset parameter can be filtered by remaining connectivity, or sampled", () => {
   const document = (links: unknown): unknown => ({
     name: "cut",
     parameters: { links },
@@ -145,7 +145,7 @@ test("parameters: sets of links, by what they leave, and drawn", () => {
   assert.deepEqual(names.slice(0, 2), ["cut (links=none)", "cut (links=a>b)"]);
 });
 
-test("a threshold of what nobody answered is part of what is expected", async () => {
+test("a scenario can set bounds on the longest time without a response", async () => {
   const unansweredMs = { atLeast: 900, atMost: 1000 };
   const scenario = only({ name: "calm", safetyMs: 1000, expect: { unansweredMs } });
   const report = await runPlan(scenario.plan, { checkers: allCheckers });
@@ -156,7 +156,7 @@ test("a threshold of what nobody answered is part of what is expected", async ()
   assert.deepEqual(parseScenarios(writeScenario(scenario)), [scenario]);
 });
 
-test("whatever the swarm draws is the same plan after it was written and read", () => {
+test("every random plan round-trips through a scenario file", () => {
   for (let seed = 1; seed <= 300; seed++) {
     const plan = swarmPlan(seed);
     const scenario = scenarioOfFailure(plan, {
@@ -171,7 +171,7 @@ test("whatever the swarm draws is the same plan after it was written and read", 
   }
 });
 
-test("what was written replays: the same hash", async () => {
+test("a saved scenario replays with the same hash", async () => {
   const plan = swarmPlan(5, { safetyMs: 2000 });
   const [again] = parseScenarios(writeScenario(scenarioOfFailure(plan, { kind: "pass" })));
   assert.ok(again !== undefined);
@@ -180,7 +180,7 @@ test("what was written replays: the same hash", async () => {
   assert.equal(second.hash, first.hash);
 });
 
-test("what was expected and did not come is told", async () => {
+test("a scenario's unmet expectation is reported", async () => {
   const expect = { verdict: "liveness" as const, invariant: "V1", happened: [] };
   const scenario = only({ name: "calm", safetyMs: 1000, workload: { clients: 1 }, expect });
   const report = await runPlan(scenario.plan, { checkers: allCheckers });

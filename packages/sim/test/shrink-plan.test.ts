@@ -64,7 +64,7 @@ async function findBusy(): Promise<Plan> {
 
 const busy = await findBusy();
 
-test("what does not matter is taken out, and the same invariant breaks", async () => {
+test("shrinking removes irrelevant parts of a plan and keeps the same violation", async () => {
   const before = await run(busy);
   assert.ok(before.kind === "violation", before.kind);
   const seen: number[] = [];
@@ -88,7 +88,7 @@ test("what does not matter is taken out, and the same invariant breaks", async (
   assert.deepEqual(again, shrunk);
 });
 
-test("the runs are bounded; what has been gained by then is kept", async () => {
+test("shrinking stops at its run limit and keeps the smallest plan so far", async () => {
   const before = await run(busy);
   const { runs, isMinimal, verdict } = await shrinkPlan(busy, before, { run, runsMax: 3 });
   assert.equal(runs, 3);
@@ -96,13 +96,13 @@ test("the runs are bounded; what has been gained by then is kept", async () => {
   assert.ok(verdict.kind === "violation" && verdict.invariant === "X1");
 });
 
-test("a plan that passes is left alone", async () => {
+test("shrinking leaves a passing plan unchanged", async () => {
   const verdict: Verdict = { kind: "pass" };
   const shrunk = await shrinkPlan(busy, verdict, { run: () => assert.fail("it was run") });
   assert.deepEqual(shrunk, { plan: busy, verdict, runs: 0, isMinimal: false });
 });
 
-test("a list is reduced to exactly what is needed, in its order", async () => {
+test("shrinking reduces a list to exactly the needed items, in order", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.integer({ min: 0, max: 40 }),

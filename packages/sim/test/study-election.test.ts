@@ -1,4 +1,4 @@
-/** The election study counts what it says, and the numbers are told in order. */
+/** The election study's measurements and statistics. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -23,7 +23,7 @@ test("every kill is followed by an election and a commit; the same seed gives th
   assert.match(header ?? "", /p50 +p90 +p98 +max +within 300 ms/);
 });
 
-test("percentiles by nearest rank, shares, and bars", () => {
+test("election statistics: computes nearest-rank percentiles, fractions and histogram bars", () => {
   const values = [5, 1, 4, 2, 3];
   assert.deepEqual(
     [0, 20, 21, 50, 100].map((percent) => percentile(values, percent)),

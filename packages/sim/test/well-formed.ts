@@ -1,4 +1,4 @@
-/** Whether a text is well-formed markup: every element is closed in its turn, and nothing is left unescaped. */
+/** Checks that markup is well formed: elements are closed in order, and all text is escaped. */
 
 import assert from "node:assert/strict";
 

@@ -1,4 +1,4 @@
-/** What clients were told is judged: right answers pass, and every kind of wrong one is found. */
+/** The check of client histories accepts correct responses and reports each kind of wrong one. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -80,7 +80,7 @@ function search(history: readonly KvCall[]): string {
   return checkHistory(kvModel, keyHistory(history)).verdict;
 }
 
-test("right answers are right", () => {
+test("history check: accepts correct responses", () => {
   const order = orderOf(3, true);
   const history = [
     call(get, found(1, 0), [0, 9]),
@@ -96,7 +96,7 @@ test("right answers are right", () => {
   assert.equal(search(history), "ok");
 });
 
-test("a read of what had been overwritten before it began", () => {
+test("history check: reports a read of a value overwritten before the read began", () => {
   const order = orderOf(2, false);
   const history = [
     call(put(1), done(2), [0, 10]),
@@ -107,7 +107,7 @@ test("a read of what had been overwritten before it began", () => {
   assert.equal(search(history), "bad");
 });
 
-test("a stale read that said so is fine, one that invents is not", () => {
+test("history check: accepts an old value from a stale read, but not one never written", () => {
   const order = orderOf(2, false);
   const stale: KvInput = { kind: "get", key: "k/0", isSerializable: true };
   const before = [call(put(1), done(2), [0, 10]), call(put(2), done(3), [11, 20])];
@@ -115,7 +115,7 @@ test("a stale read that said so is fine, one that invents is not", () => {
   assert.equal(judge([...before, call(stale, found(2, 2), [21, 30])], order), "linearizability");
 });
 
-test("a write that was answered and is not there, twice there, or there against its word", () => {
+test("history check: reports a write that is lost, duplicated, or applied despite rejection", () => {
   const order = orderOf(1, false);
   assert.equal(judge([call(put(7), done(2), [0, 10])], order), "K1");
   assert.equal(judge([call(put(1), done(9), [0, 10])], order), "K1");
@@ -129,13 +129,13 @@ test("a write that was answered and is not there, twice there, or there against 
   assert.equal(judge([call(put(1), done(2), [0, 10])], twice), "K1");
 });
 
-test("a write that stands before one that had been answered when it began", () => {
+test("history check: reports a write ordered before one that completed before it began", () => {
   const order = orderOf(2, false);
   const history = [call(put(2), done(3), [0, 10]), call(put(1), done(2), [11, 20])];
   assert.equal(judge(history, order), "linearizability");
 });
 
-test("a deletion that counts wrongly, and a compare that succeeded against what was there", () => {
+test("history check: reports a wrong delete count, and a comparison that wrongly succeeded", () => {
   const order = orderOf(2, true);
   const wrong = call(
     { kind: "delete", key: "k/0", nonce: "1" },

@@ -1,4 +1,4 @@
-/** Watchers and holders of leases in a cluster that has its troubles: they see everything, and are not cheated. */
+/** Watchers and lease holders under faults: no event is missed and no lease expires early. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -37,7 +37,7 @@ const plan: Plan = {
   faults: [1, 2, 3, 4].map((number) => kill(number, 1500 * number)),
 };
 
-test("leaders die, revisions are forgotten, and nobody misses or loses anything", async () => {
+test("watchers and lease holders lose nothing across leader crashes and compactions", async () => {
   const { verdict, coverage, figures } = await runPlan(plan, { checkers: allCheckers, searches: true });
   assert.deepEqual(verdict, { kind: "pass" });
   assert.ok((coverage.get("store compacted") ?? 0) > 0);
@@ -45,7 +45,7 @@ test("leaders die, revisions are forgotten, and nobody misses or loses anything"
   assert.ok(figures.answered > 50, JSON.stringify(figures));
 });
 
-test("clients that are not heard, or do not hear, give up, and what they asked for may have happened", async () => {
+test("clients whose requests or responses are dropped give up with an unknown outcome", async () => {
   const cut = (direction: "to" | "from"): Fault => ({
     id: "f1",
     atMs: 1500,
@@ -68,7 +68,7 @@ test("clients that are not heard, or do not hear, give up, and what they asked f
   }
 });
 
-test("a lease that goes before its time is found", async () => {
+test("a lease that expires early is reported", async () => {
   const world = new World(plan, storeSubject);
   const removals = new LeaseRemovals();
   world.witness.subscribe(removals.take);

@@ -1,4 +1,4 @@
-/** The grammar: what it is there for is drawn often, and a cluster in trouble answers all of it rightly. */
+/** The request grammar generates its edge cases often, and a cluster under faults handles them correctly. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -31,11 +31,11 @@ const isTxn = (operation: { readonly kind: string }): operation is TxnRequest =>
 const inside = (operation: Operation): readonly Operation[] =>
   isTxn(operation) ? [...operation.success, ...operation.failure].flatMap(inside) : [operation];
 
-describe("what is drawn", () => {
+describe("the request grammar", () => {
   const writes = drawn(4000, (grammar) => grammar.write());
   const reads = drawn(4000, (grammar) => grammar.read());
 
-  test("transactions: nested, refused for a key that changes twice, and carried out, in both orders", () => {
+  test("generates nested, successful and duplicate-key transactions, in both orders", () => {
     const txns = writes.filter(isTxn);
     assert.ok(permille(writes, isTxn) > 300);
     assert.ok(permille(txns, ({ success, failure }) => [...success, ...failure].some(isTxn)) > 80);
@@ -49,7 +49,7 @@ describe("what is drawn", () => {
     assert.ok(permille(txns, ({ compare }) => compare.some(({ rangeEnd }) => rangeEnd.length > 0)) > 50);
   });
 
-  test("puts that keep something, have a lease, or contradict themselves", () => {
+  test("generates puts that keep the value or lease, have a lease, or are contradictory", () => {
     const puts = writes.flatMap(inside).filter((operation) => operation.kind === "put");
     assert.ok(permille(puts, ({ ignoreValue }) => ignoreValue) > 50);
     assert.ok(permille(puts, ({ ignoreLease }) => ignoreLease) > 50);
@@ -57,7 +57,7 @@ describe("what is drawn", () => {
     assert.ok(permille(puts, (put) => faultOf(put) !== "") > 5);
   });
 
-  test("ranges of every form, order, limit and revision", () => {
+  test("generates ranges of every form, order, limit and revision", () => {
     const is: Readonly<Record<string, (read: RangeRequest) => boolean>> = {
       "one key": ({ rangeEnd }) => rangeEnd.length === 0,
       "from a key on": ({ rangeEnd }) => textOf(rangeEnd) === "\0",
@@ -76,7 +76,7 @@ describe("what is drawn", () => {
     for (const [name, isSo] of Object.entries(is)) assert.ok(permille(reads, isSo) >= 10, name);
   });
 
-  test("watches from now on, of the past, of what is compacted, and of the future", () => {
+  test("generates watches from current, past, compacted and future revisions", () => {
     const starts = drawn(2000, (grammar) => grammar.watch().startRevision);
     assert.ok(permille(starts, (start) => start === 0) > 300);
     assert.ok(permille(starts, (start) => start > 60 && start <= 100) > 200);
@@ -104,14 +104,14 @@ const plan: Plan = {
   faults: [1, 2, 3].map(kill),
 };
 
-test("leaders die, sessions are evicted, revisions forgotten, and every answer is as the model says", async () => {
+test("responses match the model across leader crashes, session evictions and compactions", async () => {
   const { verdict, coverage } = await runPlan(plan, { checkers: allCheckers, searches: true });
   assert.deepEqual(verdict, { kind: "pass" });
   for (const kind of ["outcome-told", "read-told", "lease-told", "watch-progress", "compaction-answered"])
     assert.ok((coverage.get(kind) ?? 0) > 0, kind);
 });
 
-test("a whole grammar is a thing of the plan: without it nobody speaks it", async () => {
+test("clients use the full request grammar only if the plan enables it", async () => {
   const workload = { ...plan.workload, parameters: {} };
   const { coverage } = await runPlan({ ...plan, workload, safetyMs: 1500 }, { checkers: allCheckers });
   assert.equal(coverage.get("outcome-told"), undefined);

@@ -1,4 +1,4 @@
-/** Administrators and users in a cluster that has its troubles: some are allowed, some denied, all of it rightly. */
+/** Administrators and users under faults: every request is correctly allowed or denied. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -79,7 +79,7 @@ function tally(counts: Map<string, number>): Checker {
   };
 }
 
-test("what users are told is right, whatever the administrators change and whoever dies", async () => {
+test("users get correct responses across permission changes and crashes", async () => {
   const counts = new Map<string, number>();
   const checkers = [...allCheckers, () => tally(counts)];
   const { verdict, coverage, hash } = await runPlan(plan, { checkers, searches: true });
@@ -92,7 +92,7 @@ test("what users are told is right, whatever the administrators change and whoev
   assert.equal((await runPlan(plan, { checkers: allCheckers, searches: true })).hash, hash);
 });
 
-test("without administrators there are no users", async () => {
+test("a workload without administrators creates no users", async () => {
   const { auth: _, ...parameters } = plan.workload.parameters;
   const { verdict, coverage } = await runPlan(
     { ...plan, workload: { ...plan.workload, parameters } },
@@ -103,7 +103,7 @@ test("without administrators there are no users", async () => {
     assert.equal(coverage.get(mark) ?? 0, 0, mark);
 });
 
-test("a flavour of the swarm has administrators, and directs nothing else at them", () => {
+test("one plan flavour adds administrators, without faults that target them", () => {
   for (let seed = 1; seed <= 20; seed++) {
     const { workload, members, faults } = swarmPlan(seed, { flavour: "changing-permissions" });
     assert.ok(Number(workload.parameters["auth"]) > 0 && Number(workload.parameters["readers"]) > 0);
@@ -114,7 +114,7 @@ test("a flavour of the swarm has administrators, and directs nothing else at the
   }
 });
 
-test("a token is of the revision at which it was handed out; who has an old one signs in again", async () => {
+test("a token carries the auth revision of its issue, and a user with an old one signs in again", async () => {
   const world = new World({ ...plan, members: 1, faults: [] }, storeSubject);
   world.start();
   await world.time.run(2_000_000, () => false);

@@ -1,6 +1,4 @@
-/**
- * The fault atlas keeps damage within what a cluster can bear.
- */
+/** The fault atlas keeps damage within what a cluster can tolerate. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +13,7 @@ function atlasOf(halves: readonly (readonly number[])[], waiting: readonly numbe
   );
 }
 
-test("a minority may be damaged, and no one more", () => {
+test("disk damage is limited to a minority of members", () => {
   const atlas = atlasOf([[1, 2, 3, 4, 5]]);
   assert.deepEqual(
     [1, 2, 3].map((id) => atlas.charge(id)),
@@ -24,7 +22,7 @@ test("a minority may be damaged, and no one more", () => {
   assert.equal(atlas.charge(1), true, "whoever is damaged already may be damaged again");
 });
 
-test("each half of a joint configuration keeps a majority", () => {
+test("disk damage spares a majority in each half of a joint configuration", () => {
   const atlas = atlasOf([
     [1, 2, 3, 4, 5],
     [1, 2, 6],
@@ -36,7 +34,7 @@ test("each half of a joint configuration keeps a majority", () => {
 });
 
 // Seed 6996: two of five were lost, then a learner whose promotion was under way; three of six were left.
-test("a learner's damage counts as a voter's, for its promotion may be under way", () => {
+test("a damaged learner counts as a voter, since its promotion may be in progress", () => {
   const atlas = atlasOf([[1, 2, 3, 4, 5]], [6, 7]);
   assert.deepEqual(
     [1, 2, 6].map((id) => atlas.charge(id)),

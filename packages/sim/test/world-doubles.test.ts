@@ -1,4 +1,4 @@
-/** A network that doubles everything delivers everything twice, and not without end. */
+/** A network that duplicates every message delivers each exactly twice. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -8,7 +8,7 @@ import { describeVerdict } from "../src/invariants/verdict.ts";
 import type { Fault, Plan } from "../src/plan/plan.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
 
-test("a double is not doubled again", async () => {
+test("simulated network: a duplicated message is not duplicated again", async () => {
   const calm: Plan = { ...swarmPlan(1, { members: 3, safetyMs: 2000, hasFaults: false }), seed: 1 };
   const fault: Fault = {
     id: "f1",

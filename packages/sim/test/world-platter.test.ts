@@ -1,4 +1,4 @@
-/** What a power failure would leave of names. */
+/** Which directory entries survive a power failure. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -12,7 +12,7 @@ function watched(): Platter {
 
 const isThere = (platter: Platter): boolean => platter.isWhole(100, (path) => path === "snapshot");
 
-test("a name is there when a sync has ended that began after it was given", () => {
+test("a file name is durable once a sync that began after its creation completes", () => {
   const platter = watched();
   const early = platter.sync();
   platter.renamed("draft", "snapshot", 1);
@@ -22,7 +22,7 @@ test("a name is there when a sync has ended that began after it was given", () =
   assert.equal(isThere(platter), true);
 });
 
-test("of two files that get one name while it is synced, one is left under it", () => {
+test("if two files take the same name during a sync, one survives under that name", () => {
   const platter = watched();
   platter.renamed("incoming", "snapshot", 1);
   const began = platter.sync();

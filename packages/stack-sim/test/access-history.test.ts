@@ -4,7 +4,7 @@ import { AccessHistory, Fact } from "../src/operators/auth/access-history.ts";
 
 const at = (fromMs: number, toMs = fromMs): { fromMs: number; toMs: number } => ({ fromMs, toMs });
 
-test("a fact has either value during a change, and only the new one afterwards", () => {
+test("access history: allows either value during a change, and only the new one afterwards", () => {
   const fact = new Fact("old");
   fact.change("new", 10)("ok", 20);
   fact.change("refused", 30)("refused", 40);

@@ -52,7 +52,7 @@ for (const [down, when] of [
   ["a", "one original is down"],
   ["abc", "all originals are down"],
 ] as const) {
-  scenario(`copies with their own --join stay out if they start while ${when}`, async (cluster) => {
+  scenario(`cloned members with their own --join stay out if they start while ${when}`, async (cluster) => {
     await cluster.form("abc");
     await clone(cluster, "abc", "def");
     setFlag(cluster, "def", "join", addressesOf("def"));
@@ -71,7 +71,7 @@ for (const [down, when] of [
   });
 }
 
-scenario("two copies that have a leader do not take over the third original", async (cluster) => {
+scenario("two cloned members that have a leader do not take over the third original", async (cluster) => {
   await cluster.form("abc");
   await clone(cluster, "ab", "de");
   await cluster.stop("abc");
@@ -87,7 +87,7 @@ scenario("two copies that have a leader do not take over the third original", as
   await cluster.stop("def");
 });
 
-scenario("a copy that has seen its original stays out when the original stops", async (cluster) => {
+scenario("a cloned member that has seen its original stays out when the original stops", async (cluster) => {
   await cluster.form("abc");
   await clone(cluster, "c", "d");
   cluster.publish("abcd");
@@ -107,7 +107,7 @@ for (const [named, downMs] of [
   ["abcd", 6000],
 ] as const) {
   scenario(
-    `a copy leaves its ID to a member that restarts within ${downMs} ms, with ${named} to join`,
+    `a clone yields its ID to a member that restarts within ${downMs} ms, with ${named} to join`,
     async (cluster) => {
       await cluster.form("abc");
       await cluster.stop("c", "gracefully");
@@ -125,7 +125,7 @@ for (const [named, downMs] of [
   );
 }
 
-scenario("an outdated copy leaves its ID to a restarting member that the names omit", async (cluster) => {
+scenario("an outdated clone yields its ID to a restarting member that --join omits", async (cluster) => {
   await cluster.form("abc");
   const follower = cluster.leader?.name === "c" ? "b" : "c";
   await clone(cluster, follower, "d");
@@ -259,7 +259,7 @@ scenario(
   },
 );
 
-scenario("a member that loses power again and again is not reported as a copy", async (cluster) => {
+scenario("a member with repeated power failures is not reported as a clone", async (cluster) => {
   await cluster.form("abc");
   for (let round = 0; round < 80; round++) {
     await cluster.stop("c");
@@ -315,7 +315,7 @@ scenario(
 );
 
 scenario(
-  "copies that have run on their own stay apart when the names lead to both sides",
+  "clones that have run on their own stay separate when --join resolves to both groups",
   async (cluster) => {
     await cluster.form("abc");
     await cluster.stop("abc");
@@ -341,7 +341,7 @@ scenario(
   },
 );
 
-scenario("two clusters under one name both report it", async (cluster) => {
+scenario("two clusters behind one join name both report the conflict", async (cluster) => {
   await cluster.form("abc");
   await cluster.stop("abc");
   hide(cluster, "def");

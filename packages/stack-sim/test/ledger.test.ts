@@ -34,7 +34,7 @@ test("a change that was not accepted must not be visible", () => {
   assert.equal(violated({ register: "done", update: "none" }, ["update"]), "XG2");
 });
 
-test("a change with an unknown outcome allows both lists", () => {
+test("a change with an unknown outcome may be visible or not", () => {
   for (const shown of [null, []]) {
     assert.equal(violated({ register: "maybe" }, shown), undefined);
     assert.equal(violated({ register: "done", deregister: "maybe" }, shown), undefined);

@@ -30,7 +30,7 @@ scenario("two empty nodes and a new one do not bootstrap beside a survivor", asy
   await cluster.until(() => cluster.running.length === 5);
 });
 
-scenario("two groups of empty nodes do not found two clusters", async (cluster) => {
+scenario("two groups of empty nodes do not bootstrap two clusters", async (cluster) => {
   cluster.publish("abcdef");
   const heal = cluster.partition("abc");
   cluster.start("abcdef");
@@ -54,7 +54,7 @@ scenario("all members come back at new addresses", async (cluster) => {
   assert.ok(cluster.logged(/autopilot: d has moved to 10\.0\.0\.4:2381/));
 });
 
-scenario("a member without its disk gets in again, as a new ID", async (cluster) => {
+scenario("a member that lost its disk rejoins with a new ID", async (cluster) => {
   await cluster.form("abc");
   for (const name of "abc") {
     const former = cluster.running.find((member) => member.name === name)?.id ?? 0;
@@ -83,7 +83,7 @@ scenario("dead voters without standbys stay voters", async (cluster) => {
   assert.deepEqual([cluster.roles, toleranceOf(cluster)], ["abcde+", 0]);
 });
 
-scenario("a standby that dies just after it took a vote costs no quorum", async (cluster) => {
+scenario("the quorum survives a standby that crashes just after its promotion", async (cluster) => {
   await cluster.form("abcd");
   const dead = followerOf(cluster);
   await cluster.stop(dead);
@@ -137,7 +137,7 @@ scenario(
   },
 );
 
-scenario("members that stop in order hand their votes over, and can come back", async (cluster) => {
+scenario("members that stop gracefully hand their votes over, and can come back", async (cluster) => {
   await cluster.form("abcde");
   await cluster.sleep(2000);
   const leaving = `${cluster.leader?.name}${followerOf(cluster)}`;
@@ -172,7 +172,7 @@ scenario("joins, wipes and moves among partitions and kills lose no write", asyn
   await cluster.until(() => cluster.running.length === 5 && /^[a-e]{3}\+[a-e]{2}$/.test(cluster.roles));
 });
 
-scenario("founders that crash and are cut off while they agree still found one cluster", async (cluster) => {
+scenario("nodes that crash and are partitioned during bootstrap still form one cluster", async (cluster) => {
   const random = cluster.testbed.world.streams.stream("scenario");
   cluster.publish("abcd");
   cluster.start("abcd");
@@ -187,22 +187,25 @@ scenario("founders that crash and are cut off while they agree still found one c
   await cluster.until(() => cluster.running.length === 4 && /^...\+.$/.test(cluster.roles));
 });
 
-scenario("voters spread over zones, the highest priority leads, and a pause stops both", async (cluster) => {
-  for (const [at, { flags }] of cluster.machines("abcde").entries())
-    flags.set("zone", ["x", "x", "x", "y", "z"][at] ?? "").set("leader-priority", at === 4 ? "5" : "0");
-  await cluster.form("abc");
-  await cluster.leader?.setAutopilot({ isPaused: true }, { by: "the test" });
-  cluster.start("de");
-  await cluster.sleep(5000);
-  assert.equal(cluster.roles, "abc+de");
-  await cluster.running[0]?.setAutopilot({ isPaused: false });
-  await cluster.until(() => /^[abc]de\+/.test(cluster.roles) && cluster.leader?.name === "e");
-  const reasons = cluster.leader?.history().map(({ by }) => by) ?? [];
-  assert.ok(reasons.includes("autopilot: paused by the test"));
-  assert.ok(reasons.some((by) => by.startsWith("autopilot: zone x has 3 voters, so e takes the vote of")));
-});
+scenario(
+  "autopilot spreads voters over zones and picks the leader by priority, unless paused",
+  async (cluster) => {
+    for (const [at, { flags }] of cluster.machines("abcde").entries())
+      flags.set("zone", ["x", "x", "x", "y", "z"][at] ?? "").set("leader-priority", at === 4 ? "5" : "0");
+    await cluster.form("abc");
+    await cluster.leader?.setAutopilot({ isPaused: true }, { by: "the test" });
+    cluster.start("de");
+    await cluster.sleep(5000);
+    assert.equal(cluster.roles, "abc+de");
+    await cluster.running[0]?.setAutopilot({ isPaused: false });
+    await cluster.until(() => /^[abc]de\+/.test(cluster.roles) && cluster.leader?.name === "e");
+    const reasons = cluster.leader?.history().map(({ by }) => by) ?? [];
+    assert.ok(reasons.includes("autopilot: paused by the test"));
+    assert.ok(reasons.some((by) => by.startsWith("autopilot: zone x has 3 voters, so e takes the vote of")));
+  },
+);
 
-scenario("a second node with a running member's name waits, and says why", async (cluster) => {
+scenario("a second node with a running member's name waits, and reports why", async (cluster) => {
   await cluster.form("abc");
   cluster.machines("d")[0]?.flags.set("name", "b");
   cluster.start("d");
@@ -235,20 +238,24 @@ scenario("a static cluster admits nobody, until its members are restarted with -
   await cluster.until(() => cluster.standbys.includes("a"));
 });
 
-scenario("the only address to join loses its disk, and joins the members that dial it", async (cluster) => {
-  for (const { flags } of cluster.machines("abc")) flags.set("join", "10.0.0.1").set("bootstrap-expect", "1");
-  cluster.start("abc");
-  await cluster.until(() => cluster.running.length === 3);
-  await cluster.leader?.setAutopilot({ voters: 3 });
-  await cluster.until(() => cluster.roles === "abc+");
-  await cluster.wipe("a");
-  await cluster.sleep(2 * deadVoterMs);
-  cluster.start("a");
-  await cluster.until(
-    () => cluster.running.length === 3 && cluster.running.every((one) => one.members().length === 3),
-  );
-  assert.ok(cluster.logged(/a came back without its data/));
-});
+scenario(
+  "the only node named in --join loses its disk, and rejoins the members that dial it",
+  async (cluster) => {
+    for (const { flags } of cluster.machines("abc"))
+      flags.set("join", "10.0.0.1").set("bootstrap-expect", "1");
+    cluster.start("abc");
+    await cluster.until(() => cluster.running.length === 3);
+    await cluster.leader?.setAutopilot({ voters: 3 });
+    await cluster.until(() => cluster.roles === "abc+");
+    await cluster.wipe("a");
+    await cluster.sleep(2 * deadVoterMs);
+    cluster.start("a");
+    await cluster.until(
+      () => cluster.running.length === 3 && cluster.running.every((one) => one.members().length === 3),
+    );
+    assert.ok(cluster.logged(/a came back without its data/));
+  },
+);
 
 scenario("the only voter hands its vote over when it stops", async (cluster) => {
   for (const { flags } of cluster.machines("ab")) flags.set("bootstrap-expect", "1");
@@ -285,7 +292,7 @@ scenario("a standby notices that the quorum is lost, like a voter", async (clust
 });
 
 for (const upMs of [300, 2500]) {
-  scenario(`a voter that crashes ${upMs} ms after every start loses its vote for good`, async (cluster) => {
+  scenario(`a voter that crashes ${upMs} ms after every start is demoted permanently`, async (cluster) => {
     cluster.machines("c")[0]?.flags.set("leader-priority", "1");
     await cluster.form("abcd");
     const roles: string[] = [];

@@ -19,7 +19,7 @@ test("a whole-stack run with faults passes, and repeats exactly", options, async
 });
 
 test(
-  "a self-forming cluster follows its machines and repairs damage, and the run repeats exactly",
+  "a self-forming cluster adapts to host changes and repairs damage, and the run repeats exactly",
   options,
   async () => {
     const plan = stackPlan(1, { members: 3, workloads: ["self-forming", "damage"] });

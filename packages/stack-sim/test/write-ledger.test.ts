@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WriteLedger } from "../src/operators/recovery/write-ledger.ts";
 
-test("a ledger accepts the keys of a revision, and names any other", () => {
+test("write ledger: accepts the keys expected at a revision, and reports any other", () => {
   const ledger = new WriteLedger("k/");
   ledger.notePut("k/a", "a", 2);
   ledger.notePut("k/b", "b", 3);

@@ -1,4 +1,4 @@
-/** Users and permissions through store members: who asks, what reads may see, what the cluster does for itself. */
+/** Users and permissions on store members: callers, reads and the cluster's internal commands. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -57,7 +57,7 @@ const keyRange = (key: string, rangeEnd = "") =>
   rangeRequest({ key: bytesOf(key), rangeEnd: bytesOf(rangeEnd) });
 const refusedAs = (code: string) => ({ ok: false, code });
 
-test("who asks decides at every member, at once and alike", async () => {
+test("every member enforces the caller's permissions immediately and identically", async () => {
   const all = await secured();
   for (const host of all.cluster.hosts.values()) {
     const at = all.on(host);
@@ -74,7 +74,7 @@ test("who asks decides at every member, at once and alike", async () => {
   assert.deepEqual(states, [states[0], states[0], states[0]]);
 });
 
-test("the word of a user is as old as the revision that it was taken at", async () => {
+test("a user's credentials are tied to the auth revision at which they were verified", async () => {
   const all = await secured();
   const at = all.follower();
   await all.run(at.confirm());
@@ -108,7 +108,7 @@ test("reads are checked with the permissions of the state that they see", async 
   assert.deepEqual((await codes(plainUser)).slice(0, 1), ["permission-denied"]);
 });
 
-test("a range in many turns is not handed out when the permission goes on the way", async () => {
+test("a long range read is denied if its permission is revoked while it runs", async () => {
   const all = await secured({ names: ["a"], store: { rangePageRows: 4 } });
   const at = all.on(all.cluster.host("a"));
   for (let name = 0; name < 20; name++) responseOf(await run(all, at, put(`a${name}`), plainUser));
@@ -136,7 +136,7 @@ test("a range in many turns is not handed out when the permission goes on the wa
   assert.equal(at.auth.view.permits("u", bytesOf("a"), bytesOf("b"), "read"), false);
 });
 
-test("leases expire while permissions are checked: the cluster asks for that itself", async () => {
+test("leases expire while authentication is enabled", async () => {
   const all = await secured();
   const at = all.follower();
   const grantLease = at.grantLease(7n, 5, { principal: plainUser });
@@ -150,7 +150,7 @@ test("leases expire while permissions are checked: the cluster asks for that its
   assert.ok(read.ok && read.response.count === 0);
 });
 
-test("a full member raises its alarm while permissions are checked, but for nobody who may not write", async () => {
+test("with authentication enabled, only an authorized write raises the NOSPACE alarm", async () => {
   const all = await secured({ store: { quotaBytes: 16_384 } });
   const at = all.follower();
   await all.cluster.advance(100);
@@ -165,7 +165,7 @@ test("a full member raises its alarm while permissions are checked, but for nobo
   assert.deepEqual(at.status().alarms, [{ memberId: BigInt(at.member.id), alarm: AlarmType.noSpace }]);
 });
 
-test("automatic compaction goes on while permissions are checked; by hand it is root's", async () => {
+test("with authentication enabled, automatic compaction runs and manual compaction needs root", async () => {
   const all = await secured({ names: ["a"], store: { autoCompaction: { mode: "revision", retention: 10 } } });
   const at = await all.leader();
   for (let count = 0; count < 30; count++) responseOf(await run(all, at, put("a"), plainUser));
@@ -179,7 +179,7 @@ test("automatic compaction goes on while permissions are checked; by hand it is 
   assert.equal(at.status().compactRevision, at.store.revision - 10);
 });
 
-test("queries: root sees all, a user itself and its roles; what was acknowledged is seen everywhere", async () => {
+test("auth queries are current on every member; root sees all, a user only itself and its roles", async () => {
   const all = await secured();
   const at = all.follower();
   await change(all, await all.leader(), [{ kind: "auth-role-add", name: "new" }]);
@@ -215,7 +215,7 @@ test("queries: root sees all, a user itself and its roles; what was acknowledged
   assert.deepEqual(status, { revision, enabled: true, authRevision: at.auth.view.revision });
 });
 
-test("every member tells of changes and of tokens, in order, until nobody listens", async () => {
+test("every member emits auth changes and tokens in order, until the listener unsubscribes", async () => {
   const all = await secured();
   await all.cluster.advance(100);
   const told = new Map<string, Parameters<AuthListener>[0][]>();
@@ -250,7 +250,7 @@ test("every member tells of changes and of tokens, in order, until nobody listen
   }
 });
 
-test("a member that gets a snapshot has its users, and says so", async () => {
+test("a member that installs a snapshot gets its users and emits an event", async () => {
   const shortLog = { snapshotEntries: 20, catchUpEntries: 5, catchUpBytes: 200, laggardBytesMax: 400 };
   const all = await secured({ settings: { limits: shortLog } });
   await all.cluster.advance(100);
@@ -275,7 +275,7 @@ test("a member that gets a snapshot has its users, and says so", async () => {
   assert.equal(at.store.auth.digest(), leader.store.auth.digest());
 });
 
-test("while there never was a user, the log is one that members without authentication can read", async () => {
+test("until a user is added, the log stays readable by versions without authentication", async () => {
   const all = await StoreCluster.started();
   const at = await all.leader();
   const formats = (): (number | undefined)[] =>

@@ -1,6 +1,6 @@
 /**
- * Encrypted values while members die and come back, and keys change: no write that was acknowledged is lost or wrong, all members end
- * with the same bytes, none of them in clear, and with one key.
+ * Encryption under crashes and key rotation: no acknowledged write is lost or wrong, and all members end with the
+ * same bytes, encrypted with one key.
  */
 
 import assert from "node:assert/strict";
@@ -132,7 +132,7 @@ class Chaos {
 }
 
 for (let seed = 1; seed <= 8; seed++) {
-  test(`writes, deaths and new keys, seed ${seed}`, async () => {
+  test(`encrypted writes survive crashes and key rotations, seed ${seed}`, async () => {
     const chaos = new Chaos(seed);
     await chaos.run(150);
     assert.ok(chaos.acknowledged > 50, `${chaos.acknowledged} writes`);

@@ -1,7 +1,4 @@
-/**
- * A store whose values are encrypted, beside a plain one: whatever is written, compared, sorted and read comes to the same, while the
- * keys change, and none of the plain values is in the state.
- */
+/** An encrypted store and a plain one give the same results during key rotation, and no plaintext is stored. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -92,7 +89,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant("rotate" as const) },
 );
 
-test("whatever is done with encrypted values comes to the same as with plain ones", () => {
+test("random operations give the same results on encrypted and plain values", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 40 }), (steps) => {
       const pair = new Pair();

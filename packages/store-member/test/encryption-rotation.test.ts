@@ -125,7 +125,7 @@ class Rotation {
 }
 
 test(
-  "a rotation ends under puts that keep the value, and no version needs the old key",
+  "a key rotation completes during ignore_value puts, and no version needs the old key",
   options,
   async () => {
     const rotation = await Rotation.started();
@@ -143,7 +143,7 @@ test(
   },
 );
 
-test("the first encryption leaves no plaintext under puts that keep the value", options, async () => {
+test("the first encryption leaves no plaintext during ignore_value puts", options, async () => {
   const rotation = await Rotation.started(["a"], []);
   const [host] = rotation.hosts as [VirtualHost];
   assert.deepEqual(rotation.storedKeys(host), ["plain"]);
@@ -156,7 +156,7 @@ test("the first encryption leaves no plaintext under puts that keep the value", 
   assert.deepEqual(rotation.storedKeys(host), ["k1"]);
 });
 
-test("a key is needed while an older member goes on copying its values", options, async () => {
+test("an encryption key stays required while an older member keeps copying its values", options, async () => {
   const rotation = await Rotation.started();
   const { all, hosts } = rotation;
   const leader = await all.leader();
@@ -284,7 +284,7 @@ test("plaintext that was wrongly recorded as encrypted is found and encrypted", 
 });
 
 test(
-  "a damaged version holds up no other, and its key is needed until it is compacted",
+  "a damaged version does not block key rotation, and needs its key until it is compacted",
   options,
   async () => {
     const rotation = await Rotation.started(["a"]);
@@ -323,7 +323,7 @@ test("a member that joins without the key does not become a voter", options, asy
   await rotation.assertReadable();
 });
 
-test("the response about keys is understood with and without the list of spare keys", () => {
+test("the encryption key response decodes with and without the list of spare keys", () => {
   const agreed = { prefixes, keys: [{ ...toyName("k1"), isNeeded: false }], isSwept: true };
   const answer = { hasKey: true, agreed, spare: ["k1"] };
   assert.deepEqual(decodeEncryptionAnswer(encodeEncryptionAnswer(answer)), answer);

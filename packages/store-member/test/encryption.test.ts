@@ -1,4 +1,4 @@
-/** Encrypted values in a cluster: who sees what, what is stored, and how keys come and go. */
+/** Encrypted values in a cluster: what clients see, what is stored, and key rotation. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -68,7 +68,7 @@ function valuesOf(outcome: Outcome): readonly string[] {
   );
 }
 
-test("clients see values as they wrote them, and nothing else does", async () => {
+test("encrypted values are plaintext to clients only", async () => {
   const all = await started(told("k1"));
   const [one, other, third] = members(all) as [StoreMember, StoreMember, StoreMember];
   const news: string[] = [];
@@ -107,7 +107,7 @@ test("clients see values as they wrote them, and nothing else does", async () =>
   }
 });
 
-test("of many who compare a secret and replace it, one wins each time", async () => {
+test("one of many concurrent compare-and-swaps of an encrypted value wins each time", async () => {
   const all = await started(told("k1"));
   await all.put(all.on(all.cluster.host("a")), "secrets/count", "0");
   const key = bytesOf("secrets/count");
@@ -130,7 +130,7 @@ test("of many who compare a secret and replace it, one wins each time", async ()
   assert.equal(await all.get(all.follower(), "secrets/count"), "30");
 });
 
-test("values from before are encrypted, old versions too, and nobody sees it happen", async () => {
+test("enabling encryption transparently encrypts existing values and their old versions", async () => {
   const encryption: Record<string, EncryptionSettings> = {};
   const all = await started(encryption);
   const [one] = members(all) as [StoreMember];
@@ -156,7 +156,7 @@ test("values from before are encrypted, old versions too, and nobody sees it hap
   }
 });
 
-test("a new key is used when all have it, and the old one is not needed when all is sealed anew", async () => {
+test("a new key is used once all members have it, and the old one is released after re-encryption", async () => {
   const encryption = told("k1");
   const all = await started(encryption);
   await all.put(all.on(all.cluster.host("a")), "secrets/x", secret);
@@ -186,7 +186,7 @@ test("a new key is used when all have it, and the old one is not needed when all
   assert.deepEqual(current(), ["k1 false", "k2 true"]);
 });
 
-test("a member without a key that is needed does not start, and says which", async () => {
+test("a member that lacks a required encryption key fails to start and names the key", async () => {
   const encryption: Record<string, EncryptionSettings> = { ...told("k1") };
   const all = await started(encryption);
   await all.put(all.on(all.cluster.host("a")), "secrets/x", secret);

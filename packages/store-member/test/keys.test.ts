@@ -1,4 +1,4 @@
-/** Keys through a store member: what is refused before the log, and what reads return. */
+/** Keys through a store member: validation before proposal, and what reads return. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import type { StoreMember } from "../src/index.ts";
 import { LongReads } from "../src/long-reads.ts";
 import { RangePages } from "../src/range-pages.ts";
 
-test("what is written at any member is read at all of them", async () => {
+test("a write at any member is readable at every member", async () => {
   const all = await StoreCluster.started();
   for (const writer of all.cluster.hosts.values()) {
     await all.put(all.on(writer), writer.name, `by ${writer.name}`);
@@ -32,7 +32,7 @@ test("a serializable read works without a quorum, a linearizable one does not", 
   assert.match(error.message, /quorum|leader|time/);
 });
 
-test("what is wrong by itself is refused without a quorum", async () => {
+test("an invalid request is rejected even without a quorum", async () => {
   const all = await StoreCluster.started();
   const follower = all.follower();
   const [host] = all.cluster.followers();
@@ -47,7 +47,7 @@ test("what is wrong by itself is refused without a quorum", async () => {
   assert.deepEqual(lease, { ok: false, code: "lease-ttl-too-large" });
 });
 
-test("a range over very many keys is what it was at one revision, and leaves room for other work", async () => {
+test("a very large range reads one consistent revision and yields to other work", async () => {
   const all = await StoreCluster.started({ names: ["a"], store: { rangePageRows: 100 } });
   const storeMember = all.on(all.cluster.host("a"));
   await fillRange(all, storeMember, 256);
@@ -63,7 +63,7 @@ test("a range over very many keys is what it was at one revision, and leaves roo
   }
 });
 
-test("long values are read some at a time", async () => {
+test("large values are read in batches", async () => {
   const all = await StoreCluster.started({ names: ["a"] });
   const storeMember = all.on(all.cluster.host("a"));
   const value = new Uint8Array(1_000_000).fill(1);
@@ -79,7 +79,7 @@ test("long values are read some at a time", async () => {
   assert.deepEqual(whole, storeMember.store.range(request));
 });
 
-test("a range whose revision is compacted on the way is read again, unless it asked for that revision", async () => {
+test("a range read restarts if its revision is compacted meanwhile, unless it named that revision", async () => {
   const all = await StoreCluster.started({ names: ["a"] });
   const storeMember = all.on(all.cluster.host("a"));
   const { store } = storeMember;
@@ -128,7 +128,7 @@ async function fillRange(all: StoreCluster, storeMember: StoreMember, keys: numb
   }
 }
 
-test("a transaction that only reads leaves the log alone", async () => {
+test("a read-only transaction appends nothing to the log", async () => {
   const all = await StoreCluster.started();
   const leader = await all.leader();
   await all.put(leader, "key", "value");
@@ -139,7 +139,7 @@ test("a transaction that only reads leaves the log alone", async () => {
   assert.equal(leader.member.commitIndex, before);
 });
 
-test("a put over the quota is refused and raises the alarm of this member, once", async () => {
+test("a put over the quota is rejected and raises the alarm of this member, once", async () => {
   const all = await StoreCluster.started({ store: { quotaBytes: 4096 } });
   const follower = all.follower();
   const big = putRequest({ key: bytesOf("key"), value: new Uint8Array(8192) });
@@ -154,7 +154,7 @@ test("a put over the quota is refused and raises the alarm of this member, once"
   assert.equal(follower.member.commitIndex, before);
 });
 
-test("a command that is too large is refused definitely", async () => {
+test("an oversized command gets a definite error", async () => {
   const all = await StoreCluster.started({ store: { limits: { commandBytesMax: 1000 } } });
   const put = all.follower().execute(putRequest({ key: bytesOf("key"), value: new Uint8Array(1000) }));
   const error = await all.cluster.rejection(put);

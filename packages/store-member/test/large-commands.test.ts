@@ -1,4 +1,4 @@
-/** Commands that change very many keys, in a cluster whose turns take time. */
+/** Commands that change very many keys, in a cluster whose event-loop iterations take time. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -73,7 +73,7 @@ for (const [at, [name, makeCommand]] of large.entries()) {
   });
 }
 
-test("a long command, and what waits behind it, is answered however long it takes; who sets a time is told in time", async () => {
+test("a slow command and those queued behind it complete, unless the caller's own timeout expires", async () => {
   const all = await StoreCluster.started({ settings: { limits: { requestTimeoutMs: 1000 } } });
   const leader = await all.leader();
   const follower = all.follower();

@@ -7,7 +7,7 @@ import { LeaseChaos } from "./lease-chaos.ts";
 const runs = Number(process.env["LEASE_RUNS"] ?? 4);
 const firstSeed = Number(process.env["LEASE_SEED"] ?? 1);
 
-test("a lease is never revoked before its holder can expect it, and always in the end", async () => {
+test("under faults, a lease never expires early and always expires eventually", async () => {
   let renewals = 0;
   let lost = 0;
   for (let seed = firstSeed; seed < firstSeed + runs; seed++) {

@@ -1,6 +1,6 @@
 /**
- * Lease chaos: holders keep their leases alive, or try to, while members die, pause, are cut off and lead in turns. What is
- * promised to a holder is checked against when its lease was first revoked anywhere.
+ * Lease chaos: holders keep their leases alive, or try to, while members crash, pause, are partitioned and change
+ * leaders. What is promised to a holder is checked against when its lease was first revoked anywhere.
  */
 
 import assert from "node:assert/strict";

@@ -29,7 +29,7 @@ test("a lease that nobody renews is revoked soon after its TTL, with its keys", 
   assert.ok((all.removedAtMs(id) ?? 0) >= beganAtMs + 2000);
 });
 
-test("a lease that is kept alive lives, at whichever member the keep-alives come in", async () => {
+test("keep-alives sent to any member keep a lease alive", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 2);
   for (let round = 0; round < 12; round++) {
@@ -41,7 +41,7 @@ test("a lease that is kept alive lives, at whichever member the keep-alives come
   assert.equal(all.removedAtMs(id), null);
 });
 
-test("a keep-alive of an unknown lease answers 0", async () => {
+test("a keep-alive of an unknown lease returns TTL 0", async () => {
   const all = await StoreCluster.started();
   for (const host of all.cluster.hosts.values()) {
     const kept = await all.run(all.on(host).keepLeaseAlive(12_345n));
@@ -49,14 +49,14 @@ test("a keep-alive of an unknown lease answers 0", async () => {
   }
 });
 
-test("a negative id goes through the log and between members unharmed", async () => {
+test("a negative lease ID is preserved in the log and between members", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 5, -0x7fff_ffff_ffff_fff1n);
   assert.equal((await all.run(all.follower().keepLeaseAlive(id))).ttlSeconds, 5);
   assert.equal(await remaining(all, all.follower(), id), 4);
 });
 
-test("an id of 0 is chosen: positive, and another one each time", async () => {
+test("a grant with ID 0 gets a unique positive lease ID", async () => {
   const all = await StoreCluster.started();
   const ids = new Set<bigint>();
   for (let count = 0; count < 20; count++) ids.add(await all.grant(all.follower(), 10));
@@ -64,7 +64,7 @@ test("an id of 0 is chosen: positive, and another one each time", async () => {
   for (const id of ids) assert.ok(id > 0n && id < 2n ** 63n);
 });
 
-test("a TTL that no election leaves room for is raised", async () => {
+test("a TTL too short to outlast an election is raised", async () => {
   const all = await StoreCluster.started({
     settings: { timing: { electionMinMs: 1000, electionMaxMs: 2000, heartbeatMs: 100 } },
   });
@@ -74,7 +74,7 @@ test("a TTL that no election leaves room for is raised", async () => {
   assert.deepEqual(again, { ok: false, code: "lease-exists" });
 });
 
-test("lease time is asked of the leader; keys come on demand, and −1 for what does not exist", async () => {
+test("time-to-live comes from the leader, lists keys on request, and is −1 for an unknown lease", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 10);
   await all.put(all.follower(), "key", "value", id);
@@ -92,7 +92,7 @@ test("lease time is asked of the leader; keys come on demand, and −1 for what 
   });
 });
 
-test("many keep-alives at a follower share a round", async () => {
+test("many keep-alives at a follower share one round trip", async () => {
   const all = await StoreCluster.started();
   const ids: bigint[] = [];
   for (let count = 0; count < 50; count++) ids.push(await all.grant(all.follower(), 60));
@@ -132,7 +132,7 @@ test("with prompt expiry, a new leader revokes a lease as soon as its full TTL h
   assert.notEqual(all.removedAtMs(id), null);
 });
 
-test("a leader that is cut off revokes nothing, not even after it comes back", async () => {
+test("a partitioned leader revokes no lease, even after it reconnects", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 2);
   const old = await all.cluster.leader();
@@ -151,7 +151,7 @@ test("a leader that is cut off revokes nothing, not even after it comes back", a
   assert.equal(all.removedAtMs(id), null);
 });
 
-test("a keep-alive at a leader that is cut off is not answered by it", async () => {
+test("a partitioned leader does not acknowledge a keep-alive", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 30);
   const old = await all.cluster.leader();
@@ -165,7 +165,7 @@ test("a keep-alive at a leader that is cut off is not answered by it", async () 
   assert.equal((await all.run(call)).ttlSeconds, 30);
 });
 
-test("a leader that was deposed while it slept, and hears of nobody, renews nothing", async () => {
+test("a leader that was replaced while paused and hears from no peer renews no lease", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 2);
   const old = await all.cluster.leader();
@@ -217,7 +217,7 @@ test("keep-alives that waited while the process was paused come before any expir
   assert.notEqual(all.removedAtMs(id), null);
 });
 
-test("a keep-alive of a lease that is being revoked waits for that, and answers 0", async () => {
+test("a keep-alive of a lease that is being revoked waits for the revocation, and returns TTL 0", async () => {
   const all = await StoreCluster.started();
   const id = await all.grant(all.follower(), 2);
   const [one, other] = all.cluster.followers();
@@ -261,14 +261,14 @@ async function endingDuringTransfer(): Promise<{
   return { all, id, transfer };
 }
 
-test("a lease whose revocation was refused once, during a transfer that failed, ends soon after", async () => {
+test("a revocation that was rejected during a failed leadership transfer is retried soon", async () => {
   const { all, id, transfer } = await endingDuringTransfer();
   assert.ok((await all.run(transfer)) instanceof MemberError);
   await all.cluster.advance(1000 + slackMs);
   assert.notEqual(all.removedAtMs(id), null);
 });
 
-test("a lease that ended while leadership was handed over has its full time under the next leader", async () => {
+test("a lease that expires during a leadership transfer gets its full TTL from the next leader", async () => {
   const { all, id, transfer } = await endingDuringTransfer();
   all.cluster.loses = () => false;
   assert.equal(typeof (await all.run(transfer)), "number");
@@ -278,7 +278,7 @@ test("a lease that ended while leadership was handed over has its full time unde
   assert.notEqual(all.removedAtMs(id), null);
 });
 
-test("a lease that ended while its leader could not prove that it leads is not forgotten", async () => {
+test("a lease that expires while leadership is unconfirmed is still revoked", async () => {
   const all = await StoreCluster.started({ settings: { limits: { readsMax: 1 } } });
   const leader = await all.leader();
   const id = await all.grant(leader, 2);
@@ -306,7 +306,7 @@ test("not more than 1000 leases a second are revoked", async () => {
   assert.equal(leader.store.leases.size, 0);
 });
 
-test("with checkpoints an election does not renew in full, and a renewal does", async () => {
+test("with checkpoints, a keep-alive restores the full TTL but an election does not", async () => {
   const all = await StoreCluster.started({ store: { leaseCheckpointMs: 2000 } });
   const idle = await all.grant(all.follower(), 20);
   const kept = await all.grant(all.follower(), 20);
@@ -320,7 +320,7 @@ test("with checkpoints an election does not renew in full, and a renewal does", 
   assert.ok((await remaining(all, next, kept)) >= 19);
 });
 
-test("a cluster that is marked corrupt keeps its leases, and does not fill its log with attempts", async () => {
+test("a cluster that is marked corrupt keeps its leases, and does not fill its log with revocations", async () => {
   const all = await StoreCluster.started();
   const leader = await all.leader();
   const id = await all.grant(leader, 2);
@@ -336,7 +336,7 @@ test("a cluster that is marked corrupt keeps its leases, and does not fill its l
   assert.notEqual(all.removedAtMs(id), null);
 });
 
-test("a lease ends although checkpoints take all the room for entries whenever it is looked at", async () => {
+test("a lease expires even if checkpoints fill the proposal queue at every expiry check", async () => {
   const all = await StoreCluster.started({
     store: { leaseCheckpointMs: 100 },
     settings: { limits: { uncommittedBytesMax: 30 } },
@@ -349,7 +349,7 @@ test("a lease ends although checkpoints take all the room for entries whenever i
   assert.notEqual(all.removedAtMs(id), null);
 });
 
-test("checkpoints of one leader after the other do not add up to more than a lease's TTL", async () => {
+test("checkpoints of successive leaders do not add up to more than a lease's TTL", async () => {
   const all = await StoreCluster.started({ store: { leaseCheckpointMs: 100 } });
   const id = await all.grant(await all.leader(), 2);
   for (let round = 0; round < 15; round++) {

@@ -116,7 +116,7 @@ test("a read that is aborted, at any moment, leaves no view open", options, asyn
 });
 
 test(
-  "stalled downloads hold up only other downloads, and lose their views after a minute",
+  "stalled downloads block only other downloads, and lose their views after a minute",
   options,
   async () => {
     const { all, storeMember } = await filled();

@@ -38,7 +38,7 @@ test("a transaction that repeats a range too often is applied, without its respo
   assert.equal(await all.get(storeMember, "mark"), "written");
 });
 
-test("many encrypted values are decrypted in several turns", options, async () => {
+test("many encrypted values are decrypted over several event-loop iterations", options, async () => {
   const keys = new ToyKeys("k1");
   const encryptionOf = { a: { keys, prefixes: [bytesOf("k")] } };
   const all = await StoreCluster.started({ names: ["a"], keepsEvents: false, encryptionOf });

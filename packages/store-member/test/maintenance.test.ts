@@ -1,4 +1,4 @@
-/** What a store member does besides requests: compaction, digests, snapshots, checks, and its end. */
+/** What a store member does besides requests: compaction, digests, snapshots, checks, and shutdown. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -39,7 +39,7 @@ test("a physical compaction resolves when the old versions are gone from the bac
   assert.deepEqual(again, { ok: false, code: "compacted" });
 });
 
-test("a physical compaction never leaves much to be committed at once", async () => {
+test("a physical compaction commits in small batches", async () => {
   const all = await StoreCluster.started({ names: ["a"] });
   const leader = await all.leader();
   for (let round = 0; round < 120; round++) {
@@ -127,7 +127,7 @@ test("a snapshot ends early when its reader gives up", async () => {
   assert.equal(chunks, 2);
 });
 
-test("periodic compaction keeps a period, and is proposed by the leader only", async () => {
+test("periodic compaction retains the configured period, and is proposed by the leader only", async () => {
   const all = await StoreCluster.started({
     store: { autoCompaction: { mode: "periodic", retentionMs: minuteMs } },
   });
@@ -146,7 +146,7 @@ test("periodic compaction keeps a period, and is proposed by the leader only", a
   );
 });
 
-test("compaction by revisions keeps as many", async () => {
+test("revision-based compaction retains the configured number of revisions", async () => {
   const all = await StoreCluster.started({
     names: ["a"],
     store: { autoCompaction: { mode: "revision", retention: 100 } },
@@ -164,7 +164,7 @@ function corrupt(backend: MemoryBackend, value: string): void {
   assert.ok(replaceText(backend, value, value.toUpperCase()), "no such value");
 }
 
-test("the periodic check alarms the member that differs, and nobody while all agree", async () => {
+test("the periodic hash check raises an alarm only for a member that differs", async () => {
   const all = await StoreCluster.started({ store: { corruptCheckMs: minuteMs }, storageTuning });
   await fill(all, await all.leader(), 20);
   await all.put(await all.leader(), "victim", "the value");
@@ -210,7 +210,7 @@ test("the server's own calls fail with typed errors, also under the CORRUPT alar
   await assert.rejects(read(0), { name: "StoreError", code: "corrupt" });
 });
 
-test("the check after a compaction finds what differs at the compacted revision", async () => {
+test("the hash check after a compaction detects a difference at the compacted revision", async () => {
   const all = await StoreCluster.started({ store: { compactHashCheck: true }, storageTuning });
   await all.put(await all.leader(), "victim", "the value");
   await fill(all, await all.leader(), 20);
@@ -269,7 +269,7 @@ test("a member that differs is compared again if the request to repair itself is
   assert.deepEqual(leader.status().alarms, [{ memberId: BigInt(victim.id), alarm: AlarmType.corrupt }]);
 });
 
-test("a member that differs does not serve when it compares itself at its start", async () => {
+test("a member that fails the hash check at startup does not serve", async () => {
   const all = await StoreCluster.started({ storageTuning });
   await all.put(await all.leader(), "victim", "the value");
   await all.cluster.advance(1500);
@@ -281,7 +281,7 @@ test("a member that differs does not serve when it compares itself at its start"
   assert.match(error.message, /corrupt/);
 });
 
-test("blame falls on a minority, and on nobody in particular without a majority", () => {
+test("a hash mismatch is attributed to the minority, or to no member if there is no majority", () => {
   const hash = (value: number, compactRevision = 1): KvHash => ({
     hash: value,
     compactRevision,
@@ -315,7 +315,7 @@ test("stop hands leadership over, and leaves everything applied in the backend",
   assert.equal(storeMember.stop(), storeMember.stop());
 });
 
-test("defragment works where there is nothing to give back", async () => {
+test("defragment succeeds when there is no space to reclaim", async () => {
   const all = await StoreCluster.started();
   await fill(all, await all.leader(), 20);
   await all.run((await all.leader()).defragment());

@@ -12,7 +12,7 @@ import { bytesOf, responseOf, textOf } from "@quorate/testkit/fixtures/member/vi
 import type { StoreMember } from "../src/index.ts";
 import { startStoreMember } from "../src/node.ts";
 
-test("a store member comes back with its keys, leases and revision", async () => {
+test("a store member restarts with its keys, leases and revision", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-store-member-"));
   const start = async (): Promise<StoreMember> =>
     startStoreMember({ name: "a", dataDir, peers: { a: `127.0.0.1:${await freePort()}` } });
@@ -49,7 +49,9 @@ test("a store member comes back with its keys, leases and revision", async () =>
 
 const canTrace = spawnSync("strace", ["-e", "trace=none", "true"]).status === 0;
 
-test("a start syncs the name of the state's file", { skip: !canTrace && "it takes strace" }, async (t) => {
+test("startup syncs the directory entry of the state file", {
+  skip: !canTrace && "it takes strace",
+}, async (t) => {
   const dataDir = realpathSync(mkdtempSync(join(tmpdir(), "quorate-store-member-")));
   t.after(() => rmSync(dataDir, { recursive: true, force: true }));
   const settings = { name: "a", dataDir, peers: { a: `127.0.0.1:${await freePort()}` } };

@@ -92,7 +92,7 @@ test("a lost database is fetched from a peer that has no quorum, and a failing d
   await assert.rejects(cluster.start("a"), /repaired its data 4 times within a day.*Replace the disk/);
 });
 
-test("a member that has lost the end of its log waits for a leader, and says so", async (context) => {
+test("a member that has lost the end of its log waits for a leader, and reports it", async (context) => {
   const cluster = await DamagedCluster.started(context);
   const marks = ["state-a", "state-b"].map((name) => cluster.path("a", "log", name));
   const beforeStop = marks.map((path) => [path, readFileSync(path)] as const);
@@ -140,7 +140,7 @@ test("a member whose data differs from the majority's repairs itself, and no ala
   assert.deepEqual(leader.store.alarms, []);
 });
 
-test("without autoRepair, a damaged log ends the start and nothing is changed", async (context) => {
+test("without autoRepair, a damaged log fails startup and nothing is changed", async (context) => {
   const cluster = await DamagedCluster.started(context, { autoRepair: false });
   await cluster.stop("a");
   await cluster.damage("a", "log", 43);
@@ -178,7 +178,7 @@ test("one of two voters that has lost its log is repaired from the other", async
   await cluster.verify();
 });
 
-test("an older log beside a newer state elects nobody who lacks its lost entries", async (context) => {
+test("a member whose log is older than its state votes for no candidate that lacks the lost entries", async (context) => {
   const cluster = await DamagedCluster.started(context, {}, false);
   await cluster.stop("ac");
   cpSync(cluster.path("a", "log"), cluster.path("copy"), { recursive: true });

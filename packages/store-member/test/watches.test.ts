@@ -1,4 +1,4 @@
-/** Watches through store members: what is told, in which turn, and what a restored snapshot does to them. */
+/** Watches on store members: which events are delivered and when, also across snapshot restores. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -44,7 +44,7 @@ function follow(storeMember: StoreMember, request: Partial<WatchRequest> = {}): 
   return follower;
 }
 
-test("every member tells its watchers every revision, in order", async () => {
+test("every member delivers every revision to its watchers, in order", async () => {
   const all = await StoreCluster.started();
   const followers = [...all.cluster.hosts.values()].map((host) => follow(all.on(host)));
   const expected: string[] = [];
@@ -59,7 +59,7 @@ test("every member tells its watchers every revision, in order", async () => {
   }
 });
 
-test("a watch from the past catches up, one from a compacted revision is told so", async () => {
+test("a watch from a past revision catches up, and one from a compacted revision gets an error", async () => {
   const all = await StoreCluster.started();
   const leader = await all.leader();
   for (let count = 0; count < 10; count++) await all.put(leader, `key ${count}`, "value");
@@ -74,7 +74,7 @@ test("a watch from the past catches up, one from a compacted revision is told so
   assert.deepEqual(tooLate.seen, []);
 });
 
-test("an empty range is no watch, and a cancelled one is not called any more", async () => {
+test("a watch of an empty range is rejected, and a cancelled watch gets no more events", async () => {
   const all = await StoreCluster.started();
   const leader = await all.leader();
   assert.equal(
@@ -92,7 +92,7 @@ test("an empty range is no watch, and a cancelled one is not called any more", a
   assert.equal(leader.status().watches, 0);
 });
 
-test("many watchers are told in several turns", async () => {
+test("delivery to many watchers is split over several event-loop iterations", async () => {
   const all = await StoreCluster.started({ names: ["a"] });
   const host = all.cluster.host("a");
   const followers = Array.from({ length: 1000 }, () => follow(all.on(host)));
@@ -110,7 +110,7 @@ test("many watchers are told in several turns", async () => {
   assert.ok(steps.has(256) && steps.has(512) && steps.has(768), [...steps].join(" "));
 });
 
-test("a watch at a follower that gets a snapshot misses nothing and doubles nothing", async () => {
+test("a watch at a follower that gets a snapshot misses and duplicates no event", async () => {
   const all = await StoreCluster.started({
     settings: { limits: shortLog },
   });
@@ -136,7 +136,7 @@ test("a watch at a follower that gets a snapshot misses nothing and doubles noth
   );
 });
 
-test("a watch at a follower that gets a snapshot of a compacted state is told so", async () => {
+test("a watch at a follower that gets a snapshot of a compacted state reports the compaction", async () => {
   const all = await StoreCluster.started({
     settings: { limits: shortLog },
   });

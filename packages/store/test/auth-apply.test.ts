@@ -44,7 +44,7 @@ function answerOf(driver: AuthDriver, command: Command, principal = user("u")): 
   return answer["code"] ?? answer["kind"];
 }
 
-test("a permission that is taken away between proposal and apply is gone", () => {
+test("a command is denied if its permission is revoked between proposal and apply", () => {
   const driver = example();
   const who = user("u", driver.store.auth.revision);
   assert.equal(driver.store.auth.authorize(who, put("a")), null);
@@ -65,7 +65,7 @@ test("a permission that is granted holds from the next entry on, and not before"
   assert.equal(answerOf(driver, put("x")), "put");
 });
 
-test("the word of a user counts as of its revision; who is unknown by now is denied", () => {
+test("credentials are checked against their auth revision, and a deleted user is denied", () => {
   const driver = example();
   const { revision } = driver.store.auth;
   assert.equal(answerOf(driver, put("a"), user("u", revision - 1)), "auth-revision-old");
@@ -78,7 +78,7 @@ test("the word of a user counts as of its revision; who is unknown by now is den
   assert.equal(answerOf(driver, put("a")), "permission-denied");
 });
 
-test("puts and deletions: WRITE, and READ for what was there", () => {
+test("puts and deletes need WRITE, and also READ to return previous values", () => {
   const driver = example();
   const expected: [Command, string][] = [
     [put("a"), "put"],
@@ -95,7 +95,7 @@ test("puts and deletions: WRITE, and READ for what was there", () => {
   for (const [command, answer] of expected) assert.equal(answerOf(driver, command), answer);
 });
 
-test("reads: READ for every key of the range, through all the permissions that make it up", () => {
+test("a read needs READ on the whole range, which several permissions may cover together", () => {
   const driver = example();
   const allowed = (key: string, rangeEnd: string): boolean =>
     driver.store.auth.authorize(user("u"), rangeRequest({ key: b(key), rangeEnd: b(rangeEnd) })) === null;
@@ -107,7 +107,7 @@ test("reads: READ for every key of the range, through all the permissions that m
   assert.equal(allowed("m", "\0"), false);
 });
 
-test("transactions: every condition and every operation, of both branches and nested, prev_kv and leases too", () => {
+test("a transaction needs permission for all conditions, branches, nested operations, prev_kv and leases", () => {
   const driver = example();
   driver.apply({ kind: "lease-grant", id: 7n, ttlSeconds: 9 }, root);
   driver.apply(put("x", { lease: 7n }), root);
@@ -135,7 +135,7 @@ test("transactions: every condition and every operation, of both branches and ne
   assert.equal(answerOf(driver, txnRequest({})), "txn");
 });
 
-test("leases: WRITE on all attached keys to attach one more or to revoke", () => {
+test("attaching to or revoking a lease needs WRITE on all its keys", () => {
   const driver = example();
   assert.equal(answerOf(driver, { kind: "lease-grant", id: 7n, ttlSeconds: 9 }), "lease-grant");
   for (const key of ["a", "b", "m"]) assert.equal(answerOf(driver, put(key, { lease: 7n })), "put");
@@ -157,7 +157,7 @@ test("leases: WRITE on all attached keys to attach one more or to revoke", () =>
   assert.equal(answerOf(driver, { kind: "lease-revoke", id: 7n }), "lease-not-found");
 });
 
-test("anonymous clients, users, root and the cluster itself: who may do what else", () => {
+test("other commands are authorized by caller: anonymous, user, root or the cluster itself", () => {
   const alarm = { kind: "alarm", memberId: 1n, alarm: AlarmType.none } as const;
   const table: [Command, string | null, string | null, string | null][] = [
     [put("a"), "user-empty", null, null],
@@ -193,7 +193,7 @@ test("anonymous clients, users, root and the cluster itself: who may do what els
   assert.equal(auth.authorize(null, checkpoint), null);
 });
 
-test("while it is off everything is allowed, whoever says what", () => {
+test("with authentication disabled, every caller may do everything", () => {
   const driver = example();
   driver.change({ kind: "auth-disable" }, root);
   for (const principal of [null, user("nobody", 1), user("u", 1), systemPrincipal]) {
@@ -203,7 +203,7 @@ test("while it is off everything is allowed, whoever says what", () => {
   assert.equal(driver.store.auth.permits("nobody", b("x"), b(""), "read"), true);
 });
 
-test("what is open is asked again without a revision: permits", () => {
+test("permits() rechecks current permissions without an auth revision", () => {
   const driver = example();
   const { auth } = driver.store;
   const mayRead = (): boolean => auth.permits("u", b("c"), b("e"), "read");
@@ -220,7 +220,7 @@ test("what is open is asked again without a revision: permits", () => {
   assert.equal(auth.permits("", b("c"), b(""), "read"), false);
 });
 
-test("an alarm that is on comes first, and does not hinder changes of users", () => {
+test("an active alarm takes precedence over permission errors, and does not block user changes", () => {
   const driver = example();
   const raise = { kind: "alarm", action: AlarmAction.activate, memberId: 1n } as const;
   driver.apply({ ...raise, alarm: AlarmType.corrupt }, systemPrincipal);

@@ -1,4 +1,4 @@
-/** Random changes of users, roles and permissions, and who asks for them. */
+/** Random changes of users, roles and permissions, and their callers. */
 
 import { command as keyCommand, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";

@@ -21,7 +21,7 @@ import { openLmdb } from "./temp-folder.ts";
 
 const root = user("root");
 
-test("commands and who asked for them come back as they were, and decoders survive whatever they meet", () => {
+test("commands round-trip with their callers, and decoders tolerate arbitrary input", () => {
   fc.assert(
     fc.property(
       anyCommand,
@@ -46,7 +46,7 @@ test("commands and who asked for them come back as they were, and decoders survi
   );
 });
 
-test("commands of logs that were written before there were users are read as an anonymous client's", () => {
+test("commands from logs that predate authentication decode as anonymous", () => {
   const put = Uint8Array.of(1, 1, 0, 1, 0x6b, 1, 0x76);
   const command = putRequest({ key: b("k"), value: b("v") });
   assert.deepEqual(decodeAttributed(put), { command, principal: null });
@@ -59,14 +59,14 @@ test("commands of logs that were written before there were users are read as an 
   );
 });
 
-test("names that are no UTF-8 are no command, by every member alike", () => {
+test("a command with a name that is not UTF-8 is rejected deterministically", () => {
   const bytes = encodeCommand({ kind: "auth-role-add", name: "abc" });
   bytes[bytes.length - 1] = 0xff;
   const machine = new StoreMachine(new Store({ backend: new MemoryBackend() }));
   assert.deepEqual(machine.apply([{ index: 1, term: 1, data: bytes }]), [{ ok: false, code: "bad-command" }]);
 });
 
-test("the machine applies a command with the rights of who asked for it", () => {
+test("the state machine applies a command with its caller's permissions", () => {
   const machine = new StoreMachine(AuthDriver.enabled().store);
   const put = putRequest({ key: b("k") });
   const codes = [null, user("u", 9), root, systemPrincipal].map((principal: Principal | null, at) => {
@@ -76,7 +76,7 @@ test("the machine applies a command with the rights of who asked for it", () => 
   assert.deepEqual(codes, ["user-empty", "permission-denied", "put", "put"]);
 });
 
-test("a crash goes back to the last commit with users and keys alike", () => {
+test("a crash rolls both users and keys back to the last commit", () => {
   const backend = new MemoryBackend({ settling: "manual" });
   const driver = new AuthDriver({ backend });
   driver.addUser("root");
@@ -97,7 +97,7 @@ test("a crash goes back to the last commit with users and keys alike", () => {
   assert.deepEqual(again.apply(putRequest({ key: b("k") })), { code: "user-empty" });
 });
 
-test("the portable snapshot of a state that never had users has the format from before there were any", () => {
+test("a state that never had users keeps the pre-authentication portable snapshot format", () => {
   const formatOf = (driver: AuthDriver): number | undefined =>
     earlierFormat(driver.store).get(metaKey(1))?.[0];
   const driver = new AuthDriver();
@@ -109,7 +109,7 @@ test("the portable snapshot of a state that never had users has the format from 
   assert.equal(formatOf(driver), 2);
 });
 
-test("a snapshot brings users and roles, in place of those that were there, and says so", () => {
+test("restoring a snapshot replaces users and roles, and emits an event", () => {
   const source = AuthDriver.enabled();
   source.addUserWith("u", [[2, "a", "b"]]);
   const events: StoreEvent[] = [];
@@ -131,7 +131,7 @@ test("a snapshot brings users and roles, in place of those that were there, and 
   assert.deepEqual([auth.users(), auth.roles()], [[], []]);
 });
 
-test("names and permissions beyond LMDB's longest key", async () => {
+test("names and permissions longer than LMDB's key limit are stored", async () => {
   const { backend, close } = openLmdb();
   try {
     const driver = AuthDriver.enabled({ backend });
@@ -154,7 +154,7 @@ test("names and permissions beyond LMDB's longest key", async () => {
   }
 });
 
-test("a password's hash is not kept in the memory that the log lends", () => {
+test("a password hash is copied out of the log's buffer", () => {
   const driver = new AuthDriver();
   const bytes = encodeCommand({
     kind: "auth-user-add",

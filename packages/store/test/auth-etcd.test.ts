@@ -1,4 +1,4 @@
-/** Random users, roles, permissions and requests: the store answers as etcd 3.4 does. */
+/** Random users, roles, permissions and requests: the store responds as etcd 3.4 does. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -90,7 +90,10 @@ function comparable(command: AuthCommand, from: Uint8Array): Request {
 
 const asker = fc.constantFrom("root", "root", "root", "u", "u", "u", "v", null);
 
-test("the store answers as etcd does", { skip: etcdIsAbsent, timeout: 120_000 }, async () => {
+test("the store responds to random auth requests as etcd does", {
+  skip: etcdIsAbsent,
+  timeout: 120_000,
+}, async () => {
   const etcd = await EtcdGateway.start();
   try {
     const pair = new Pair(etcd);

@@ -24,7 +24,7 @@ function prepare(harness: AuthHarness): void {
 
 const steps = fc.array(authStep, { minLength: 10, maxLength: 70 });
 
-test("permissions are the naive model's, through flushes, crashes and snapshots (memory)", () => {
+test("permissions match the reference model through flushes, crashes and snapshots (memory)", () => {
   const tally = { refused: 0, allowed: 0 };
   fc.assert(
     fc.property(steps, fc.boolean(), (actions, isPrepared) => {
@@ -49,7 +49,7 @@ test("permissions are the naive model's, through flushes, crashes and snapshots 
   assert.ok(tally.refused > 1000 && tally.allowed > 200, JSON.stringify(tally));
 });
 
-test("permissions are the naive model's on LMDB", async () => {
+test("permissions match the reference model on LMDB", async () => {
   const run = async (actions: readonly AuthStep[]): Promise<void> => {
     const { backend, close } = openLmdb();
     try {

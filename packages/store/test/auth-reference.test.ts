@@ -1,4 +1,4 @@
-/** Users and roles as etcd's documentation says, and as an etcd 3.4 answers. */
+/** Users and roles follow etcd's documentation and the responses of etcd 3.4. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import { AuthDriver, user } from "./auth-driver.ts";
 
 const root = user("root");
 
-test("a new store has no users, and revision 1; what changes raises it, what does not leaves it", () => {
+test("the auth revision starts at 1 with no users, and rises only on a change", () => {
   const driver = new AuthDriver();
   const { auth } = driver.store;
   assert.deepEqual(auth.status(), { enabled: false, authRevision: 1 });
@@ -33,7 +33,7 @@ test("a new store has no users, and revision 1; what changes raises it, what doe
   assert.deepEqual(auth.status(), { enabled: false, authRevision: 7 });
 });
 
-test("what etcd refuses, with its reasons, in its order", () => {
+test("invalid auth commands get etcd's errors, in etcd's order of precedence", () => {
   const driver = new AuthDriver();
   const refusals: [AuthCommand, string][] = [
     [{ kind: "auth-enable" }, "root-user-missing"],
@@ -75,7 +75,7 @@ test("what etcd refuses, with its reasons, in its order", () => {
   assert.deepEqual(driver.apply({ kind: "auth-enable" }), { code: "root-role-missing" });
 });
 
-test("while it is on nobody takes root its powers; while it is off everybody may", () => {
+test("root's privileges can be removed only while authentication is disabled", () => {
   const attempts: AuthCommand[] = [
     { kind: "auth-user-delete", name: "root" },
     { kind: "auth-user-revoke-role", name: "root", role: "root" },
@@ -93,7 +93,7 @@ test("while it is on nobody takes root its powers; while it is off everybody may
   }
 });
 
-test("lists are in the order of bytes, names are any UTF-8, and a deleted role is taken from everybody", () => {
+test("auth lists are in byte order, names are any UTF-8, and a deleted role is revoked from all users", () => {
   const driver = new AuthDriver();
   // The last two sort the other way round as JavaScript's strings; a mark at the beginning belongs to the name.
   const names = ["\ufeffb", "a", "\u{10000}", "\uffff", "Z", "ab"];
@@ -116,7 +116,7 @@ test("lists are in the order of bytes, names are any UTF-8, and a deleted role i
   assert.equal(again.store.auth.digest(), auth.digest());
 });
 
-test("a role has one permission per key and range end, by key and range end; granting again replaces", () => {
+test("a role has one permission per range, sorted by range, and a second grant replaces it", () => {
   const driver = new AuthDriver();
   driver.change({ kind: "auth-role-add", name: "r" });
   for (const command of [
@@ -142,7 +142,7 @@ test("a role has one permission per key and range end, by key and range end; gra
   ]);
 });
 
-test("a user without a password keeps none, and cannot log in", () => {
+test("a passwordless user stores no password and cannot log in", () => {
   const [driver, other] = ["new", "another"].map((password) => {
     const each = AuthDriver.enabled();
     each.change({ kind: "auth-user-add", name: "cn", passwordHash: b(""), noPassword: true }, root);
@@ -159,7 +159,7 @@ test("a user without a password keeps none, and cannot log in", () => {
   assert.equal(text(auth.passwordHash("root") as Uint8Array), "new");
 });
 
-test("a login holds if users and roles are what they were when the password was compared", () => {
+test("a login succeeds only if users and roles are unchanged since the password check", () => {
   const events: StoreEvent[] = [];
   const driver = AuthDriver.enabled({ sink: (event) => events.push(event) });
   const { authRevision } = driver.store.auth.status();
@@ -184,7 +184,7 @@ test("a login holds if users and roles are what they were when the password was 
   assert.deepEqual(driver.apply(command), { code: "auth-revision-old" });
 });
 
-test("changes are told, with whose tokens end", () => {
+test("auth change events name the users whose tokens become invalid", () => {
   const events: StoreEvent[] = [];
   const driver = AuthDriver.enabled({ sink: (event) => events.push(event) });
   driver.addUser("u", root);
@@ -210,7 +210,7 @@ test("changes are told, with whose tokens end", () => {
   ]);
 });
 
-test("who may look at users and roles", () => {
+test("reading users and roles requires authorization", () => {
   const driver = AuthDriver.enabled();
   driver.addUser("u", root);
   driver.change({ kind: "auth-role-add", name: "r" }, root);

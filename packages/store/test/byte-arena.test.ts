@@ -15,7 +15,7 @@ const string = fc
   .tuple(length, fc.nat(3))
   .map(([bytes, from]) => new Uint8Array(from + bytes).map((_, at) => at).subarray(from));
 
-test("an arena gives back what it was given, and orders it as bytes are ordered", () => {
+test("byte arena: returns the stored bytes and compares them in byte order", () => {
   const holds = (strings: Uint8Array[], other: Uint8Array): void => {
     const arena = new ByteArena();
     const places = strings.map((given) => ({ given, kept: arena.keep(given), lent: arena.borrow(given) }));

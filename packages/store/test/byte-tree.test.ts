@@ -48,7 +48,7 @@ const step = fc.oneof(
 
 const numbered = (at: number): Uint8Array => Uint8Array.of(at >> 8, at & 255);
 
-test("a tree behaves like a sorted array, and its clones keep their past", () => {
+test("byte tree: behaves like a sorted array, and clones are unaffected by later changes", () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 60 }),

@@ -6,14 +6,14 @@ import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import fc from "fast-check";
 import { sha256 } from "../src/state/sha256.ts";
 
-test("CRC-32C of the check string and of RFC 3720's examples", () => {
+test("CRC-32C matches the standard check value and RFC 3720's examples", () => {
   assert.equal(crc32c(b("123456789")), 0xe3069283);
   assert.equal(crc32c(new Uint8Array(32)), 0x8a9136aa);
   assert.equal(crc32c(new Uint8Array(32).fill(0xff)), 0x62a8ab43);
   assert.equal(crc32c(Uint8Array.from({ length: 32 }, (_, at) => at)), 0x46dd794e);
 });
 
-test("CRC-32C goes on where it was left", () => {
+test("CRC-32C can be computed incrementally", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(100), (bytes, cut) => {
       assert.equal(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut))), crc32c(bytes));
@@ -21,7 +21,7 @@ test("CRC-32C goes on where it was left", () => {
   );
 });
 
-test("SHA-256 is the platform's, however the input is cut", () => {
+test("SHA-256 matches Node's, however the input is chunked", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 8 }), (parts) => {
       const own = sha256();

@@ -12,14 +12,14 @@ import { StoreError } from "../src/store-error.ts";
 import { StoreMachine } from "../src/store-machine.ts";
 import { Driver } from "./driver.ts";
 
-test("a command comes back as it was", () => {
+test("a command round-trips through the codec", () => {
   fc.assert(
     fc.property(command, (original) => assert.deepEqual(decodeCommand(encodeCommand(original)), original)),
     property(500),
   );
 });
 
-test("a command with long values is encoded in steps, and has room for the head of what it is wrapped in", () => {
+test("a command with large values is encoded in steps, with room for the envelope header", () => {
   const put = putRequest({ key: b("key"), value: new Uint8Array(5_000_000).fill(5) });
   const txn: TxnRequest = {
     kind: "txn",
@@ -45,7 +45,7 @@ test("a command with long values is encoded in steps, and has room for the head 
   }
 });
 
-test("numbers keep their value to the last bit", () => {
+test("numbers round-trip without loss of precision", () => {
   for (const lease of [1n, -1n, (1n << 63n) - 1n, -(1n << 63n)]) {
     const original = putRequest({ key: b("k"), lease });
     assert.deepEqual(decodeCommand(encodeCommand(original)), original);
@@ -74,7 +74,7 @@ function survives(decode: () => unknown): void {
   }
 }
 
-test("damaged commands are decoded or refused, never worse: cuts, random flips, random bytes", () => {
+test("truncated, bit-flipped and random commands are decoded or rejected cleanly", () => {
   fc.assert(
     fc.property(
       command,
@@ -100,7 +100,7 @@ test("damaged commands are decoded or refused, never worse: cuts, random flips, 
   );
 });
 
-test("a list of a billion in ten bytes, and ten thousand nested transactions, are refused at once", () => {
+test("a list of a billion items in ten bytes, and ten thousand nested transactions, are rejected at once", () => {
   assert.throws(() => decodeCommand(Uint8Array.of(1, 3, 0x80, 0x94, 0xeb, 0xdc, 0x03, 0, 0)), {
     code: "corrupt",
   });
@@ -115,7 +115,7 @@ test("a list of a billion in ten bytes, and ten thousand nested transactions, ar
   });
 });
 
-test("the machine refuses what is no command, alike everywhere, and stops at what a newer version wrote", () => {
+test("apply rejects a malformed command deterministically, and stops at one from a newer version", () => {
   const { store } = new Driver();
   const machine = new StoreMachine(store);
   const outcomes = machine.apply([

@@ -1,4 +1,4 @@
-/** A member of its own process for durability.test.ts: applies as fast as it can, and says what is durable. */
+/** A member in its own process for durability.test.ts: applies as fast as it can, and reports what is durable. */
 
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { Store } from "../src/store.ts";

@@ -1,4 +1,4 @@
-/** A store that is driven by hand in tests: indexes count themselves, answers are plain. */
+/** Drives a store directly in tests, with automatic indexes and plain results. */
 
 import assert from "node:assert/strict";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";

@@ -42,7 +42,7 @@ test("an entry without a command moves the durable index too", () => {
   assert.throws(() => store.apply([{ index: 9, term: 4, command: null }]), { code: "invariant" });
 });
 
-test("a commit that fails ends the store: nothing is applied or answered any more", () => {
+test("after a failed commit the store applies and serves nothing", () => {
   const backend = new MemoryBackend({ settling: "manual" });
   const driver = new Driver({ backend });
   driver.put("k");
@@ -53,13 +53,13 @@ test("a commit that fails ends the store: nothing is applied or answered any mor
   assert.equal(driver.store.durableIndex(), 0);
 });
 
-test("the buffer commits by itself when it holds enough", () => {
+test("the write buffer commits automatically at its size threshold", () => {
   const driver = new Driver({ flushEntriesMax: 5 });
   for (let at = 0; at < 5; at++) driver.put(`k${at}`);
   assert.equal(driver.store.durableIndex(), 5);
 });
 
-test("mutant 38: leases, alarms, sidecars and counters are part of what is stored, and of snapshots", () => {
+test("leases, alarms, sidecars and counters are persisted and included in snapshots", () => {
   const backend = new MemoryBackend();
   const driver = new Driver({ backend });
   driver.grant(-3n, 77);
@@ -90,7 +90,7 @@ test("mutant 38: leases, alarms, sidecars and counters are part of what is store
   }
 });
 
-test("compaction leaves exactly what can be asked for, however it was cut into steps", () => {
+test("compaction keeps exactly the readable versions, for any step size", () => {
   const backend = new MemoryBackend();
   const driver = new Driver({ backend });
   for (let at = 0; at < 60; at++) {
@@ -166,7 +166,7 @@ function runAndKill(path: string): Promise<{ durable: number; applied: number }>
   });
 }
 
-test("mutant 39: a store replayed elsewhere, in other batches, has the same digest at every index", () => {
+test("replaying a log in different batches gives the same digest at every index", () => {
   const one = new Store({ backend: new MemoryBackend(), flushEntriesMax: 3 });
   const other = new Store({ backend: new MemoryBackend() });
   for (let index = 1; index <= 300; index += 3) {

@@ -1,4 +1,4 @@
-/** The store under a flusher: who decides when commits begin, what they contain, sidecars, places; and kept outcomes. */
+/** The store with a flusher: when commits start, what they contain, sidecars, applied positions and stored outcomes. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -12,7 +12,7 @@ import { Store } from "../src/store.ts";
 import { StoreMachine } from "../src/store-machine.ts";
 import { Driver } from "./driver.ts";
 
-test("an entrusted store commits nothing by itself, and asks its flusher right before each commit", () => {
+test("a store with a flusher never commits by itself, and calls the flusher before each commit", () => {
   const backend = new MemoryBackend({ isPersistent: true });
   const driver = new Driver({ backend, flushEntriesMax: 2 });
   const ended: (Error | null)[] = [];
@@ -27,7 +27,7 @@ test("an entrusted store commits nothing by itself, and asks its flusher right b
   assert.deepEqual(new Store({ backend }).sidecar("place"), b("5"));
 });
 
-test("what is applied during a long commit is divided into commits, each of them a state as it was", () => {
+test("entries applied during a slow commit are split into commits of consistent states", () => {
   const backend = new MemoryBackend({ settling: "manual", isPersistent: true });
   const driver = new Driver({ backend, commitRecords: 100, tuning: { blockBytes: 100 } });
   const { store } = driver;
@@ -59,7 +59,7 @@ test("what is applied during a long commit is divided into commits, each of them
   assert.deepEqual(durable, places);
 });
 
-test("a flusher is told of a commit that fails, once", () => {
+test("a flusher is notified of a commit that fails, once", () => {
   const backend = new MemoryBackend({ settling: "manual" });
   const driver = new Driver({ backend });
   const ended: (Error | null)[] = [];
@@ -72,7 +72,7 @@ test("a flusher is told of a commit that fails, once", () => {
   assert.throws(() => driver.store.flush(), { code: "io" });
 });
 
-test("the place moves over entries without a command, never back, and becomes durable without any data", () => {
+test("the applied position advances over empty entries, never falls, and is persisted without data", () => {
   const backend = new MemoryBackend({ isPersistent: true });
   const store = new Store({ backend });
   store.advance(4, 2);
@@ -86,7 +86,7 @@ test("the place moves over entries without a command, never back, and becomes du
   assert.throws(() => store.advance(3, 9), { code: "invariant" });
 });
 
-test("sidecars given to a restore replace those of the snapshot, in the transaction that makes it the state", () => {
+test("sidecars passed to a restore atomically replace those of the snapshot", () => {
   const sender = new Driver();
   sender.put("k");
   sender.store.setSidecar("one", b("sent"));
@@ -104,13 +104,13 @@ test("sidecars given to a restore replace those of the snapshot, in the transact
   }
 });
 
-test("a machine has a durable side only over a backend that outlives the process", () => {
+test("the state machine offers durability only on a persistent backend", () => {
   assert.equal(new StoreMachine(new Store({ backend: new MemoryBackend() })).durable, null);
   const backend = new MemoryBackend({ isPersistent: true });
   assert.equal(new StoreMachine(new Store({ backend })).durable?.appliedIndex, 0);
 });
 
-test("an outcome that was kept is the outcome", () => {
+test("a command's outcome round-trips through its stored form", () => {
   const bytes = fc.uint8Array({ maxLength: 20 });
   const kv = fc.record(
     {

@@ -1,4 +1,4 @@
-/** Encrypted values as apply sees them: what it refuses, that it needs no key, and the formats that older programs refuse. */
+/** Applying encrypted values: what is rejected, that no key is needed, and the formats that older versions reject. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -42,7 +42,7 @@ function sealed(key: string, value: string, id = "k1"): PutRequest {
 
 const outdated = { code: "encryption-outdated" };
 
-test("apply takes values only as was agreed on by then, and changes nothing otherwise", () => {
+test("apply rejects values that do not match the current encryption settings, and changes nothing", () => {
   const driver = new Driver({ valueKeys: keys });
   assert.deepEqual(driver.apply(sealed("s/a", "x")), outdated);
   driver.apply(agree(0, "k1"));
@@ -91,7 +91,7 @@ test("apply neither compares encrypted values nor sorts by them, and obeys guard
   assert.deepEqual(driver.apply(guarded), outdated);
 });
 
-test("what apply does is the same with keys and without, and a new seal is no change", () => {
+test("apply gives the same result with and without keys, and re-encryption is not a visible change", () => {
   const [one, other] = [new Driver({ valueKeys: keys }), new Driver()];
   const watcher = one.watch("s/", { rangeEnd: b("s0") });
   const commands: readonly Command[] = [
@@ -145,7 +145,7 @@ test("a state and a command get their new formats only where something is encryp
   assert.equal(stored(), 3);
 });
 
-test("a store that lacks a key which its state needs does nothing any more, and says which", () => {
+test("a store that lacks a required encryption key stops serving and names the key", () => {
   const driver = new Driver({ valueKeys: { ...keys, names: [{ id: "k1", check: b("another") }] } });
   driver.apply(agree(0, "k1"));
   const expected = { code: "encryption-key", message: /key "k1" of this member differs from/ };

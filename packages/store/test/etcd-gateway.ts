@@ -1,6 +1,4 @@
-/**
- * An etcd 3.4 on loopback, asked through its JSON gateway: an implementation of users and permissions that is not ours.
- */
+/** An etcd 3.4 on loopback, called through its JSON gateway: an implementation of users and permissions that is not ours. */
 
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

@@ -31,7 +31,7 @@ function recorded(): Store {
   return driver.store;
 }
 
-test("a state in format 4 opens whole", () => {
+test("a state in format 4 opens with all its data", () => {
   const backend = new MemoryBackend();
   feed(new Store({ backend }), readFileSync(new URL("formats/state-4.qsnp", import.meta.url)), 4096);
   const tables = new Set(allRecords(backend).map(({ key }) => key[1]));

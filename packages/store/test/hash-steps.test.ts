@@ -1,6 +1,4 @@
-/**
- * Long values are hashed in several steps, and come to what they come to in one go.
- */
+/** Hashing large values in steps gives the same result as hashing them at once. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -41,7 +39,7 @@ for (const [name, values, stepsMin] of [
   });
 }
 
-test("of a key's long versions a step reads no more than one", () => {
+test("a hash step reads at most one large version of a key", () => {
   const backend = new MemoryBackend();
   const store = storeOf([Array.from({ length: 6 }, () => longValue)], backend);
   const pin = backend.pin.bind(backend);

@@ -1,4 +1,4 @@
-/** A history that is handed out and taken over is the same, whatever happened in it. */
+/** Exporting and importing a history preserves it. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -66,19 +66,19 @@ async function checkTransfer(commands: readonly Command[]): Promise<void> {
   assert.deepEqual(other.hashKv(0), driver.store.hashKv(0));
 }
 
-test("what was written before the compacted revision, and lived at it, comes over", async () => {
+test("history import keeps older keys that were live at the compacted revision", async () => {
   const puts = ["old", "older", "at", "later"].map((key) => putRequest({ key: b(key), value: b(key) }));
   await checkTransfer([...puts, { kind: "compaction", revision: 4 }]);
 });
 
-test("any history comes over as it is", async () => {
+test("a random history round-trips through export and import", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 60 }), checkTransfer),
     property(150),
   );
 });
 
-test("revisions that were left out stay out, and everybody learns that history was forgotten", async () => {
+test("history import keeps revision gaps, and reports the omitted history as compacted", async () => {
   const driver = new Driver();
   driver.put("a", "1");
   driver.put("a", "2");

@@ -29,7 +29,7 @@ function count(store: Store, request = all): number {
   return result.response.count;
 }
 
-test("a count of very many keys walks over few of them, also after a restart", () => {
+test("a count of very many keys scans few of them, also after a restart", () => {
   const watch = watched(new MemoryBackend({ isPersistent: true }));
   const { backend } = watch;
   const store = new Store({ backend });
@@ -53,7 +53,7 @@ test("a count of very many keys walks over few of them, also after a restart", (
   assert.equal(count(reopened, { ...all, revision: reopened.revision - 1 }), 30_000);
 });
 
-test("a read behind a large delete passes over few of the keys that are gone, before that is committed", () => {
+test("a read after a large uncommitted delete scans few of the deleted keys", () => {
   const watch = watched(new MemoryBackend({ isPersistent: true }));
   const store = new Store({ backend: watch.backend });
   store.entrust({ beforeFlush: () => undefined, flushEnded: () => undefined });

@@ -63,7 +63,7 @@ test("§2 range: header.revision is the current one even when revision is set", 
   assert.equal((old["kvs"] as { value: string }[])[0]?.value, "1");
 });
 
-test("§2 range: sorts and filters disable the limit push-down: filter, sort, then cut", () => {
+test("§2 range: sorts and filters disable the limit push-down: filter, sort, then truncate", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c", "d"]) driver.put(key);
   driver.put("a");
@@ -73,7 +73,7 @@ test("§2 range: sorts and filters disable the limit push-down: filter, sort, th
   assert.deepEqual(driver.keys("a", "\0", { sortOrder: 2, limit: 3 }), ["d", "c", "b"]);
 });
 
-test("§2 range: order NONE with another target sorts ascending, but after the limit cut", () => {
+test("§2 range: order NONE with another target sorts ascending, but after the limit is applied", () => {
   const driver = new Driver();
   for (const [key, value] of [
     ["a", "4"],
@@ -87,14 +87,14 @@ test("§2 range: order NONE with another target sorts ascending, but after the l
   assert.deepEqual(driver.keys("a", "\0", { sortTarget: 4, limit: 2 }), ["c", "b"]);
 });
 
-test("§2 range: a bad enum is an invalid sort option, an empty key is refused", () => {
+test("§2 range: a bad enum is an invalid sort option, an empty key is rejected", () => {
   const driver = new Driver();
   assert.deepEqual(driver.range("a", "", { sortOrder: 3 }), { code: "invalid-sort-option" });
   assert.deepEqual(driver.range("a", "", { sortTarget: 5 }), { code: "invalid-sort-option" });
   assert.deepEqual(driver.range("", "b"), { code: "key-empty" });
 });
 
-test("§2 range: sorting thousands of keys keeps the best of them", () => {
+test("§2 range: sorting thousands of keys with a limit returns the first in sort order", () => {
   const driver = new Driver();
   const name = (at: number): string => `k${String((at * 7919) % 3000).padStart(4, "0")}`;
   for (let at = 0; at < 3000; at++) driver.put(name(at), name(at));
@@ -121,7 +121,7 @@ test("§2 range: without counting, count is the number of rows (RangeStream's pa
   assert.deepEqual([result.response.count, result.response.more], [2, true]);
 });
 
-test("§2 range: a page ends before its bytes or rows are too many, and one row always comes", () => {
+test("§2 range: a page respects its byte and row limits, but has at least one row", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c", "d"]) driver.put(key, "x".repeat(9));
   const page = (fields: object, bytesMax: number): unknown => {
@@ -138,7 +138,7 @@ test("§2 range: a page ends before its bytes or rows are too many, and one row 
   assert.deepEqual(page({ keysOnly: true }, 4), [4, false, 4]);
 });
 
-test("§2 put: prev_kv; ignore_value and ignore_lease with what they ignore, and on a missing key", () => {
+test("§2 put: returns prev_kv; ignore_value and ignore_lease reject conflicts and missing keys", () => {
   const driver = new Driver();
   driver.grant(7n);
   const prevKv = (fields: object): unknown => driver.apply(putRequest({ key: b("k"), ...fields }));
@@ -158,7 +158,7 @@ test("§2 put: prev_kv; ignore_value and ignore_lease with what they ignore, and
   assert.equal(driver.store.revision, 3);
 });
 
-test("§2 txn: at most 128 in each list; a nested one gets what its parents left", () => {
+test("§2 txn: each list has at most 128 operations, and a nested txn gets the remainder", () => {
   const driver = new Driver();
   const gets = (count: number): ReturnType<typeof get>[] => Array.from({ length: count }, () => get("k"));
   const tooMany = { code: "too-many-ops" };
@@ -196,7 +196,7 @@ test("§2 txn: two puts of one key, or a put overlapping a delete, are duplicate
   assert.equal(driver.txn({ success: [put("k"), del("l", "z")] })["succeeded"], true);
 });
 
-test("§2 txn: an empty op is key not found", () => {
+test('§2 txn: an empty op fails with "key not found"', () => {
   const driver = new Driver();
   assert.deepEqual(driver.txn({ success: [{ kind: "empty" }] }), { code: "key-not-found" });
   assert.deepEqual(driver.txn({ failure: [{ kind: "empty" }] }), { code: "key-not-found" });
@@ -251,7 +251,7 @@ test("§2 txn: a ranged compare requires all keys to match", () => {
   assert.equal(succeeds("\0"), false);
 });
 
-test("§2 txn: every sub-response carries the revision, and a range pinned to the one before sees that", () => {
+test("§2 txn: every sub-response carries the revision, and a range can read the previous one", () => {
   const driver = new Driver();
   driver.put("k", "1");
   const answer = driver.txn({
@@ -269,7 +269,7 @@ test("§2 txn: every sub-response carries the revision, and a range pinned to th
   assert.equal(answer["revision"], 3);
 });
 
-test("§2 txn: what would fail fails before anything is written", () => {
+test("§2 txn: a failing operation is detected before anything is written", () => {
   const driver = new Driver();
   driver.put("k", "1");
   const cases = [
@@ -287,7 +287,7 @@ test("§2 txn: what would fail fails before anything is written", () => {
   assert.deepEqual(driver.txn({ success: [put("a"), get("k", "", { revision: 2 })] }), { code: "compacted" });
 });
 
-test("§2 compact: ≤ compacted is compacted, > current is future; reads at exactly the compact revision stay valid", () => {
+test("§2 compact: rejects compacted and future revisions; the compact revision stays readable", () => {
   const driver = new Driver();
   driver.put("k", "1");
   driver.put("k", "2");
@@ -306,7 +306,7 @@ test("§2 compact: ≤ compacted is compacted, > current is future; reads at exa
   assert.equal(driver.compact(4)["revision"], 4, "the current revision may be compacted");
 });
 
-test("M2: create and version start anew after a deletion", () => {
+test("M2: createRevision and version restart after a deletion", () => {
   const driver = new Driver();
   driver.put("k");
   driver.put("k");
@@ -326,7 +326,7 @@ test("§2 txn: the end of a deleted range is not deleted, and may be put in any 
   assert.deepEqual(driver.keys("a", "\0"), ["b"]);
 });
 
-test("a range of more rows than are sorted at once comes in order", () => {
+test("a range larger than one sort batch is returned in order", () => {
   const driver = new Driver();
   const keys = Array.from({ length: 17_000 }, (_, at) => `k${(at * 7919) % 17_000}`);
   for (const key of keys) driver.put(key);
@@ -334,7 +334,7 @@ test("a range of more rows than are sorted at once comes in order", () => {
   assert.ok(found.join() === keys.join());
 });
 
-test("compaction gives back every record of what nobody can ask for", () => {
+test("compaction frees every unreachable record", () => {
   const recordsAfter = (rounds: number): number => {
     const backend = new MemoryBackend();
     const driver = new Driver({ backend });
@@ -350,7 +350,7 @@ test("compaction gives back every record of what nobody can ask for", () => {
   assert.equal(recordsAfter(50), recordsAfter(1));
 });
 
-test("a condition on the values of a range is judged by all of them, and its guards hold until that changes", () => {
+test("a value condition on a range checks every key, and its guards hold until the range changes", () => {
   const driver = new Driver();
   const condition = compare({ key: b("k"), rangeEnd: b("l"), target: CompareTarget.value, value: b("same") });
   for (const key of ["k1", "k2", "k3"]) driver.put(key, "same");

@@ -79,7 +79,7 @@ const large: readonly (readonly [string, Command])[] = [
 ];
 
 for (const [name, command] of large) {
-  test(`${name} is applied in parts, is seen wholly or not at all, and comes to the same as in one go`, () => {
+  test(`${name} is applied in parts, appears atomically, and matches a single-step apply`, () => {
     const expected = fullStore();
     const inOneGo = expected.applyEntry({ index: keys + 2, term: 1, command });
     const backend = new MemoryBackend({ isPersistent: true });
@@ -167,7 +167,7 @@ test("a command that was half applied when a member stopped is applied again fro
   assert.deepEqual(look(reopened), look(expected));
 });
 
-test("the keys of a lease are listed in parts, as they were when that began", () => {
+test("a lease's keys are listed in parts, from a consistent view", () => {
   const store = fullStore();
   const expected = store.leases.leaseKeys(leaseId);
   const job = store.startLeaseKeys(leaseId);
@@ -182,7 +182,7 @@ test("the keys of a lease are listed in parts, as they were when that began", ()
   assert.deepEqual(store.leases.leaseKeys(leaseId), []);
 });
 
-test("while a command is half applied no other is taken", () => {
+test("while a command is half applied no other is accepted", () => {
   const store = fullStore();
   assert.equal(store.applyPart({ index: keys + 2, term: 1, command: deleteRangeRequest(allKeys) }), null);
   assert.throws(() => store.applyEntry({ index: keys + 3, term: 1, command: null }), /partially applied/);
@@ -191,7 +191,7 @@ test("while a command is half applied no other is taken", () => {
 /** A crash behind every so many transactions. */
 const crashEvery = process.env["QUORATE_LONG_TESTS"] === undefined ? 9 : 3;
 
-test("a delete whose commit takes many transactions is there after a crash or not, and the log completes it", () => {
+test("a delete that spans many backend transactions is atomic across a crash, and is replayed", () => {
   const many = 15_000;
   const entry = { index: many + 1, term: 1, command: deleteRangeRequest(allKeys) };
   const found = new Set<number>();
@@ -217,7 +217,7 @@ test("a delete whose commit takes many transactions is there after a crash or no
   assert.deepEqual([...found], [many, 0]);
 });
 
-test("wherever the last portion of a delete ends, watches get each key once, in one revision, also those that lag", () => {
+test("however a delete is split, current and lagging watches get each key once, in one revision", () => {
   for (const deleted of Array.from({ length: 12 }, (_, at) => 492 + at)) {
     const store = fullStore();
     const request = { ...allKeys, noPut: true, noDelete: false, prevKv: false };

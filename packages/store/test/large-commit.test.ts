@@ -41,7 +41,7 @@ function entries(backend: MemoryBackend): number {
   return backend.count(new Uint8Array(0), null);
 }
 
-test("a commit in parts happens wholly or not at all, whichever of its transactions is the last before a crash", () => {
+test("a multi-part commit is atomic across a crash after any of its transactions", () => {
   const ends = new Set<number>();
   for (let crashAfter = 0; ; crashAfter++) {
     const backend = fullBackend();
@@ -65,7 +65,7 @@ test("a commit in parts happens wholly or not at all, whichever of its transacti
   assert.deepEqual([...ends], [records + 1, 1]);
 });
 
-test("a commit in parts that fails is reported once, and what it wrote of its journal goes at the next start", () => {
+test("a failed multi-part commit is reported once, and its journal is removed at the next start", () => {
   const backend = fullBackend();
   const errors: (Error | null)[] = [];
   commitInParts(backend, changes, guard, (error) => errors.push(error));

@@ -10,7 +10,7 @@ import { largePageBytes, openLmdb } from "./temp-folder.ts";
 testBackendContract("lmdb", openLmdb);
 testBackendContract("lmdb with pages of 16 KiB", () => openLmdb(largePageBytes));
 
-test("lmdb: what was committed is there after closing and opening, long keys included", async () => {
+test("lmdb: committed data, including long keys, survives reopening", async () => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
   const path = join(folder, "state");
   const long = (last: number): Uint8Array => {
@@ -42,7 +42,7 @@ test("lmdb: what was committed is there after closing and opening, long keys inc
   }
 });
 
-test("lmdb: spaces of long keys go with their last key", async () => {
+test("lmdb: a key space for long keys is removed with its last key", async () => {
   const { backend, close } = openLmdb();
   const before = backend.sizes().inUseBytes;
   const key = (last: number): Uint8Array => {

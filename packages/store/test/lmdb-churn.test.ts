@@ -11,11 +11,11 @@ function fileOf(t: TestContext): string {
   return join(folder, "state");
 }
 
-test("values of all sizes come and go, under pinned views, defragmenting and restarts, and nothing is lost", async (t) => {
+test("lmdb: churn of values of all sizes loses nothing across pinned views, defragments and restarts", async (t) => {
   assert.equal(await churn(fileOf(t), 250, () => undefined), 250);
 });
 
-test("kill -9 in the midst of it leaves the last round that was durable, or the one after, whole", async (t) => {
+test("lmdb: kill -9 during churn leaves the last durable round, or the next, intact", async (t) => {
   const path = fileOf(t);
   let durable = 0;
   for (const rounds of [7, 30, 55]) {

@@ -40,7 +40,7 @@ async function wasteful(path: string, disk: LmdbDisk): Promise<{ backend: LmdbBa
   return { backend, driver };
 }
 
-test("the file becomes smaller while reads, writes and a pinned view go on; again, and after a restart", async (t) => {
+test("defragment shrinks the file during reads, writes and a pinned view, also after a restart", async (t) => {
   const folder = folderOf(t);
   const path = join(folder, "state");
   const { backend, driver } = await wasteful(
@@ -90,7 +90,7 @@ test("the file becomes smaller while reads, writes and a pinned view go on; agai
   );
 });
 
-test("pages of large values are freed and taken again after defragmenting, and in any dense copy", async (t) => {
+test("pages of large values are freed and reused after defragmenting, and in any compacted copy", async (t) => {
   const folder = folderOf(t);
   const path = join(folder, "state");
   const large = (fill: number): Uint8Array => new Uint8Array(100_000).fill(fill);
@@ -121,7 +121,7 @@ test("pages of large values are freed and taken again after defragmenting, and i
   await copy.close();
 });
 
-test("a crash after any step leaves everything that was durable under the file's name", async (t) => {
+test("a crash after any step of defragment keeps all durable data", async (t) => {
   const seen: string[] = [];
   const folder = folderOf(t);
   const path = join(folder, "state");
@@ -162,7 +162,7 @@ test("a crash after any step leaves everything that was durable under the file's
   await backend.close();
 });
 
-test("a copy that fails changes nothing; a name that cannot be made durable ends the backend", async (t) => {
+test("defragment: a failed copy changes nothing, and a failed directory sync stops the backend", async (t) => {
   const folder = folderOf(t);
   let failing = "open";
   const disk = diskOf((name) => {
@@ -181,7 +181,7 @@ test("a copy that fails changes nothing; a name that cannot be made durable ends
   await backend.close();
 });
 
-test("a copy for which there is no room says so, and changes nothing", async (t) => {
+test("defragment without enough disk space reports it and changes nothing", async (t) => {
   const full = Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC" });
   const disk = { ...diskOf(), open: () => Promise.reject(full) };
   const { backend, driver } = await wasteful(join(folderOf(t), "state"), disk);
@@ -194,7 +194,7 @@ test("a copy for which there is no room says so, and changes nothing", async (t)
   await backend.close();
 });
 
-test("without a disk defragmenting is refused, and nothing is harmed", async (t) => {
+test("defragment is rejected harmlessly if the backend was opened without a Disk", async (t) => {
   const backend = new LmdbBackend({ path: join(folderOf(t), "state"), mapBytes: 64 * 1024 * 1024 });
   const driver = new Driver({ backend });
   await assert.rejects(driver.store.defragment(), { code: "io", message: /needs the `disk` option/ });

@@ -1,4 +1,4 @@
-/** Randomness by name: independent of everything but seed, name and count. */
+/** Named random streams depend only on the seed, the name and the position. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,14 +9,14 @@ function draw(seed: number, name: string, count: number): number[] {
   return Array.from({ length: count }, () => stream.next());
 }
 
-test("a stream is a function of seed and name", () => {
+test("a random stream is determined by its seed and name", () => {
   assert.deepEqual(draw(7, "network a>b", 100), draw(7, "network a>b", 100));
   assert.notDeepEqual(draw(7, "network a>b", 4), draw(8, "network a>b", 4));
   assert.notDeepEqual(draw(7, "network a>b", 4), draw(7, "network b>a", 4));
   assert.notDeepEqual(draw(7, "x", 4), draw(7 + 2 ** 40, "x", 4));
 });
 
-test("it is the same in every engine: numbers that must never change", () => {
+test("a random stream produces fixed reference values", () => {
   assert.deepEqual(draw(1, "disk a", 3), [1_108_287_863, 1_092_872_931, 3_901_172_945]);
 });
 
@@ -32,7 +32,7 @@ test("what others draw shifts nothing", () => {
   assert.deepEqual(mixed, draw(3, "one", 50));
 });
 
-test("numbers are spread evenly, and stay in their range", () => {
+test("random numbers are uniform and within their range", () => {
   const stream = new RandomStreams(5).stream("spread");
   const counts = Array.from({ length: 10 }, () => 0);
   for (let count = 0; count < 10_000; count++) {

@@ -1,4 +1,4 @@
-/** The model of the store, alone: what etcd's documentation says of each request, and what its server is known to do. */
+/** The store's reference model, checked against etcd's documented and observed behaviour. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -46,7 +46,7 @@ function keysOf(model: StoreModel, request: RangeRequest): string {
 }
 
 describe("revisions", () => {
-  test("a new store is at 1; only what changes keys raises it, by one however many they are", () => {
+  test("start at 1 and rise by one per command that changes keys", () => {
     const model = new StoreModel();
     assert.equal(model.revision, 1);
     assert.deepEqual(model.apply(del("a")), { kind: "delete-range", revision: 1, deleted: 0, before: [] });
@@ -60,7 +60,7 @@ describe("revisions", () => {
     );
   });
 
-  test("versions count from the creation, and begin anew after a deletion", () => {
+  test("a key's version counts from its creation and restarts after a deletion", () => {
     const model = after(put("a", "1"), put("a", "2"), del("a"), put("a", "3"));
     const [row] = (read(model, get("a")) as Rows).rows;
     assert.deepEqual([row?.createRevision, row?.modRevision, row?.version], [5, 5, 1]);
@@ -68,12 +68,12 @@ describe("revisions", () => {
     assert.deepEqual([old?.createRevision, old?.modRevision, old?.version, old?.value], [2, 3, 2, "2"]);
   });
 
-  test("the header tells the current revision, whichever is read", () => {
+  test("the header has the current revision, even for a historical read", () => {
     const model = after(put("a"), put("a"), put("a"));
     assert.equal((read(model, get("a", "", { revision: 2 })) as Rows).revision, 4);
   });
 
-  test("compaction: not twice, not of the future, and what is compacted to can still be read", () => {
+  test("compaction rejects repeated and future revisions, and keeps its own revision readable", () => {
     const model = after(put("a"), put("a"), put("a"));
     assert.equal(model.apply({ kind: "compaction", revision: 5 }), "future-revision");
     assert.deepEqual(model.apply({ kind: "compaction", revision: 3 }), { kind: "compaction", revision: 4 });
@@ -93,7 +93,7 @@ describe("revisions", () => {
 describe("ranges", () => {
   const model = after(put("a", "3"), put("c", "1"), put("b", "2"), put("a", "3"), put("d", "1"));
 
-  test("one key, up to an end, from a key on, all, none", () => {
+  test("select one key, an interval, an open-ended interval, all keys or none", () => {
     assert.equal(keysOf(model, get("b")), "b");
     assert.equal(keysOf(model, get("a", "c")), "a b");
     assert.equal(keysOf(model, get("b", "\0")), "b c d");
@@ -102,7 +102,7 @@ describe("ranges", () => {
     assert.equal(keysOf(model, get("d", "a")), "");
   });
 
-  test("a limit cuts and says so; the count is that of the range", () => {
+  test("a limit truncates the rows and sets more, but does not affect count", () => {
     assert.equal(keysOf(model, get("a", "z", { limit: 2 })), "a b …");
     assert.equal(keysOf(model, get("a", "z", { limit: 4 })), "a b c d");
     assert.equal((read(model, get("a", "z", { limit: 1 })) as Rows).count, 4);
@@ -110,7 +110,7 @@ describe("ranges", () => {
     assert.deepEqual([rows.length, count, more], [0, 4, false]);
   });
 
-  test("sorted first, then cut; equal ones by key", () => {
+  test("are sorted before the limit applies, with ties ordered by key", () => {
     assert.equal(keysOf(model, get("a", "z", { sortOrder: 2, limit: 1 })), "d …");
     assert.equal(keysOf(model, get("a", "z", { sortOrder: 1, sortTarget: 4 })), "c d b a");
     assert.equal(keysOf(model, get("a", "z", { sortOrder: 2, sortTarget: 4 })), "a b c d");
@@ -118,12 +118,12 @@ describe("ranges", () => {
     assert.equal(keysOf(model, get("a", "z", { sortOrder: 1, sortTarget: 3 })), "c b a d");
   });
 
-  test("a target without an order sorts what the limit left, one row beyond it included", () => {
+  test("a sort target without an order sorts only the first limit + 1 rows", () => {
     assert.equal(keysOf(model, get("a", "z", { sortTarget: 4 })), "c d b a");
     assert.equal(keysOf(model, get("a", "z", { sortTarget: 4, limit: 1 })), "b …");
   });
 
-  test("bounds on revisions leave rows out before the limit counts", () => {
+  test("revision filters apply before the limit", () => {
     assert.equal(keysOf(model, get("a", "z", { minModRevision: 4, limit: 1 })), "a …");
     assert.equal(keysOf(model, get("a", "z", { maxModRevision: 4 })), "b c");
     assert.equal(keysOf(model, get("a", "z", { minCreateRevision: 3, maxCreateRevision: 4 })), "b c");
@@ -131,7 +131,7 @@ describe("ranges", () => {
 });
 
 describe("puts", () => {
-  test("keep the value or the lease of a key that is there", () => {
+  test("can keep the value or the lease of an existing key", () => {
     const model = after({ kind: "lease-grant", id: 5n, ttlSeconds: 9 }, put("a", "1", { lease: 5n }));
     model.apply(put("a", "", { ignoreValue: true }));
     const [row] = (read(model, get("a")) as Rows).rows;
@@ -144,7 +144,7 @@ describe("puts", () => {
     );
   });
 
-  test("are refused for what they lack, or say too much", () => {
+  test("are rejected for missing or contradictory fields", () => {
     const model = new StoreModel();
     assert.equal(model.apply(put("")), "key-empty");
     assert.equal(model.apply(put("a", "1", { ignoreValue: true })), "value-provided");
@@ -157,7 +157,7 @@ describe("puts", () => {
 describe("transactions", () => {
   const txn = (...success: readonly Operation[]) => txnRequest({ success });
 
-  test("a key is not put twice, nor put and deleted, in whichever order and form", () => {
+  test("reject a key that is put twice, or put and deleted, in any order or nesting", () => {
     assert.equal(faultOf(txn(put("a"), put("a"))), "duplicate-key");
     for (const deletion of [del("a"), del("a", "b"), del("a", "\0"), del("\0", "\0"), del("a", "a\0")]) {
       assert.equal(faultOf(txn(put("a"), deletion)), "duplicate-key");
@@ -169,7 +169,7 @@ describe("transactions", () => {
     assert.equal(faultOf(txn(del("a"), del("a", "\0"))), "");
   });
 
-  test("branches of which one runs may share keys, also with nothing else", () => {
+  test("alternative branches may share keys with each other, but not with sibling operations", () => {
     const either = txnRequest({ success: [put("a")], failure: [put("a"), del("b")] });
     assert.equal(faultOf(either), "");
     assert.equal(faultOf(txn(either, put("c"))), "");
@@ -177,7 +177,7 @@ describe("transactions", () => {
     assert.equal(faultOf(txn(either, either)), "duplicate-key");
   });
 
-  test("so many operations and no more; nested ones share what is left", () => {
+  test("limit the number of operations, and nested transactions share the remainder", () => {
     const many = (count: number) => Array.from({ length: count }, () => get("a"));
     assert.equal(faultOf(txn(...many(128))), "");
     assert.equal(faultOf(txn(...many(129))), "too-many-ops");
@@ -186,7 +186,7 @@ describe("transactions", () => {
     assert.equal(faultOf(txn({ kind: "empty" })), "key-not-found");
   });
 
-  test("conditions look at what was there before, operations at what was done before them", () => {
+  test("conditions see the initial state, and operations see earlier operations", () => {
     const model = after(put("a", "1"));
     const inner = txnRequest({ compare: [compare({ key: b("b"), number: 0 })], success: [put("c")] });
     const due = model.apply(txn(put("b", "2"), get("b"), inner, get("\0", "\0")));
@@ -197,7 +197,7 @@ describe("transactions", () => {
     assert.equal((last as Rows).count, 3);
   });
 
-  test("a key that is not there is zero in everything but its value, which is like none", () => {
+  test("a missing key compares as zero, except that value comparisons always fail", () => {
     const model = after(put("a", "1"), put("b", "2"));
     const holds = (fields: Partial<ReturnType<typeof compare>>, key = "x", rangeEnd = ""): boolean => {
       const due = model.apply(
@@ -212,7 +212,7 @@ describe("transactions", () => {
     assert.equal(holds({ target: 0, number: 0 }, "c", "a"), true);
   });
 
-  test("what would fail in the branch that is taken fails it all", () => {
+  test("fail as a whole if an operation in the chosen branch would fail", () => {
     const model = after(put("a", "1"));
     assert.equal(model.apply(txn(put("b"), put("c", "", { lease: 9n }))), "lease-not-found");
     assert.equal(model.apply(txn(put("b"), get("a", "", { revision: 3 }))), "future-revision");
@@ -240,7 +240,7 @@ describe("leases and alarms", () => {
     assert.equal(model.apply({ kind: "lease-revoke", id: 5n }), "lease-not-found");
   });
 
-  test("without space nothing is written, and deletions go on", () => {
+  test("under NOSPACE, writes are rejected and deletes succeed", () => {
     const model = after(put("a"), { kind: "alarm", action: 1, memberId: 1n, alarm: 1 });
     assert.equal(model.apply(put("a")), "no-space");
     assert.equal(model.apply(txnRequest({ failure: [put("a")] })), "no-space");
@@ -249,7 +249,7 @@ describe("leases and alarms", () => {
     assert.equal(typeof model.apply(put("a")), "object");
   });
 
-  test("who may not changes nothing; users are not the model's affair", () => {
+  test("a denied command changes nothing, and user commands are ignored", () => {
     const model = new StoreModel();
     assert.equal(model.apply(put("a"), "permission-denied"), "permission-denied");
     assert.equal(model.apply(put(""), "permission-denied"), "key-empty");

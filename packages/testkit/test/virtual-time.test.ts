@@ -1,4 +1,4 @@
-/** Virtual time: what runs when, and that promises have gone on before anything else happens. */
+/** Virtual time: the order of tasks, and that promises settle between them. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { Priority, VirtualTime } from "../src/time/virtual-time.ts";
 
 const never = (): boolean => false;
 
-test("entries run by time, then by priority, then in the order of their making", async () => {
+test("virtual time: tasks run by time, then priority, then creation order", async () => {
   const time = new VirtualTime();
   const ran: string[] = [];
   const add = (delayUs: number, priority: Priority, name: string): void => {
@@ -24,7 +24,7 @@ test("entries run by time, then by priority, then in the order of their making",
   assert.equal(time.nowUs, 1000);
 });
 
-test("however long a chain of promises is, it has ended before the next entry runs", async () => {
+test("virtual time: a promise chain of any length settles before the next task", async () => {
   const time = new VirtualTime();
   let links = 0;
   let atNext = -1;
@@ -39,7 +39,7 @@ test("however long a chain of promises is, it has ended before the next entry ru
   assert.equal(atNext, 1000);
 });
 
-test("it stops when it is told, at the time of the last entry", async () => {
+test("virtual time: stops on request, at the time of the last task", async () => {
   const time = new VirtualTime();
   let count = 0;
   const tick = (): void => {
@@ -51,7 +51,7 @@ test("it stops when it is told, at the time of the last entry", async () => {
   assert.equal(time.nowUs, 28);
 });
 
-test("what an entry throws reaches whoever runs it", async () => {
+test("virtual time: a task's exception propagates to the caller", async () => {
   const time = new VirtualTime();
   time.after(1, Priority.timer, () => {
     throw new Error("no");
