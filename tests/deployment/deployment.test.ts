@@ -18,6 +18,7 @@ import { type QuorateProcess, quorate, scratch } from "../support/serve-process.
 
 const deploy = resolve(import.meta.dirname, "../../deploy");
 const read = (file: string): string => readFileSync(join(deploy, file), "utf8");
+const { version } = JSON.parse(read("../package.json")) as { version: string };
 const ready = /ready to serve client requests/;
 
 /** The manifest fields that the tests read. */
@@ -108,7 +109,7 @@ describe("kubernetes", () => {
     const env = { PATH: process.env["PATH"], HOME: dir, KUBECONFIG: "/dev/null" };
     const { stdout, stderr } = spawnSync("kubectl", args, { env, encoding: "utf8" });
     assert.equal(stderr, "");
-    const taken = JSON.parse(stdout.replace('"image": "other"', '"image": "quorate:0.1.0"')) as unknown;
+    const taken = JSON.parse(stdout.replace('"image": "other"', `"image": "quorate:${version}"`)) as unknown;
     assert.partialDeepStrictEqual(taken, written?.toJS() as object);
   });
 
@@ -373,4 +374,15 @@ test("the container's command serves, passes its health check and stops graceful
   member.child.kill("SIGTERM");
   assert.deepEqual(await member.ended, { code: 0, signal: null });
   assert.equal(await healthy(), 1);
+});
+
+test("the deployment files and the changelog name the package's version", () => {
+  for (const file of [
+    "README.md",
+    "container/Dockerfile",
+    "container/compose.yaml",
+    "kubernetes/quorate.yaml",
+  ])
+    assert.deepEqual([...new Set(read(file).match(/(?<=quorate:)\d+\.\S+/g))], [version], file);
+  assert.equal(/^## (.*)/m.exec(read("../CHANGELOG.md"))?.[1], version);
 });

@@ -76,7 +76,7 @@ describe("the exchange of indexes", () => {
     const cluster = new RegistryCluster(2);
     const request = cluster.request.bind(cluster);
     let rejected = 0;
-    // As release cbdfdf0 does.
+    // As release 0.2.0 does.
     cluster.request = (from, to, bytes, timeoutMs) => {
       if (!Buffer.from(bytes).includes('"kind":"indexes"')) return request(from, to, bytes, timeoutMs);
       rejected++;

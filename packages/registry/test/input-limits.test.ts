@@ -1,5 +1,5 @@
 /**
- * Many and long tags, in a form that release cbdfdf0 accepts, and addresses with control characters.
+ * Many and long tags, in a form that release 0.2.0 accepts, and addresses with control characters.
  */
 
 import assert from "node:assert/strict";
@@ -27,7 +27,7 @@ function instanceOf(registration: Registration): Instance {
   return registered.instance;
 }
 
-/** The limits of release cbdfdf0. */
+/** The limits of release 0.2.0. */
 function assertReadableByOlder({ tags, attributes }: Instance): void {
   assert.ok(tags.length <= 64 && tags.every(({ length }) => length <= 512));
   const values = Object.values(attributes);

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { open } from "lmdb";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 
-/** The page size of Apple silicon, and of the files that releases up to 557648e created there. */
+/** The page size of Apple silicon, and of the files that releases up to 0.3.0 created there. */
 export const largePageBytes = 16_384;
 
 /** Creates an empty LMDB file, which keeps this page size whoever opens it. */

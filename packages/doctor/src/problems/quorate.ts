@@ -101,7 +101,7 @@ export const quorateProblems: Problems = {
     title: "cannot read data that a newer release wrote",
     cause: "it was downgraded, or the other members use a feature that its release does not have",
     remedy: ({ member }) => [
-      "quorate endpoint status --cluster -w table   # the versions of the others",
+      "quorate version   # on the other machines",
       `start ${member} with the newer release; its data is intact`,
     ],
   },

@@ -47,7 +47,7 @@ export type Order = {
   readonly fence?: number;
 };
 
-/** The sender's indexes. After a start, the sender also requests all of the receiver's. Release cbdfdf0 rejects it. */
+/** The sender's indexes. After a start, the sender also requests all of the receiver's. Release 0.2.0 rejects it. */
 export type IndexesRequest = {
   readonly kind: "indexes";
   readonly floor: number;

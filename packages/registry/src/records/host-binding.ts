@@ -1,7 +1,7 @@
 /**
  * Host-bound instances: services that run on a member's own host, stay with that member and fail with it.
  *
- * The binding is an attribute, because members of release cbdfdf0 pass attributes on and drop fields that they do not know.
+ * The binding is an attribute, because members of release 0.2.0 pass attributes on and drop fields that they do not know.
  * All other instances are floating: any member may check them, and the others take them over when that member is lost.
  */
 
@@ -24,7 +24,7 @@ export function checkerOf(instance: Instance): NodeId {
   return instance.isAdopted === true ? instance.owner : (hostMemberOf(instance) ?? instance.owner);
 }
 
-/** The attribute that holds the ID of the member that accepted a registration, in decimal. Release cbdfdf0 does not set it. */
+/** The attribute that holds the ID of the member that accepted a registration, in decimal. Release 0.2.0 does not set it. */
 export const registeredAtAttribute = "registeredAt";
 
 /** The member of an instance's host, or else the one that accepted its registration. A takeover does not change it; null: unknown. */

@@ -170,7 +170,7 @@ export type Instance = Version &
     readonly isDraining: boolean;
     readonly protection: Protection | null;
     readonly flapping: Flapping | null;
-    /** Absent in records of release cbdfdf0, and in CP namespaces. */
+    /** Absent in records of release 0.2.0, and in CP namespaces. */
     readonly stamps?: Stamps;
     /** Host-bound only: its heartbeats arrive at its owner while the member of its host cannot be reached. */
     readonly isAdopted?: true;
@@ -195,7 +195,7 @@ export type Removal = Version & {
   readonly by: string;
   /** The removed instance's claim to the ID, if it had one; see `id-claim.ts`. */
   readonly attributes?: Registration["attributes"];
-  /** Absent in records of release cbdfdf0. */
+  /** Absent in records of release 0.2.0. */
   readonly stamps?: Stamps;
 };
 

@@ -2,7 +2,7 @@
  * Of two explicit operations on an instance, the later one wins.
  *
  * The order of records (version.ts) cannot promise that: a removal outranks every record of its incarnation, and a few changes of
- * health outrank a change of maintenance. That order is fixed, because members of release cbdfdf0 use it. So records carry the
+ * health outrank a change of maintenance. That order is fixed, because members of release 0.2.0 use it. So records carry the
  * times of the explicit operations that they contain. A member at which the winner by order meets a record with a later operation
  * reissues that operation above the winner. A status that a client reports is kept in the same way within its incarnation,
  * but no heartbeat or health check ever revives anything.

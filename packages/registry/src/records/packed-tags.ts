@@ -1,7 +1,7 @@
 /**
  * How a record with many or long tags is stored and sent.
  *
- * Release cbdfdf0 rejects a record with more than 64 tags or a tag of more than 512 characters, together with the rest of its
+ * Release 0.2.0 rejects a record with more than 64 tags or a tag of more than 512 characters, together with the rest of its
  * message. It does keep attributes. Such tags therefore travel as JSON in the attributes `tags.0`, `tags.1`, …, and `tags` is
  * empty. An older member then stores and relays the record intact, and shows the instance without tags: a part of a routing
  * configuration could be worse than none.
