@@ -41,7 +41,7 @@ test("a finding is one line with location, problem and remedy", () => {
   for (const text of texts) assert.match(text, /^packages\/raft\/src\/term\.ts:2 [a-z-]+ .+ Remedy: .+\.$/);
 });
 
-describe("circle", () => {
+describe("import cycles", () => {
   const one = "packages/raft/src/one.ts";
   const two = "packages/raft/src/two.ts";
   const three = "packages/raft/src/three.ts";
@@ -356,8 +356,8 @@ describe("file content", () => {
   const here = (...parts: string[]): string => ["", ...parts].join("/");
   const cases: readonly [name: string, text: string][] = [
     ["a home folder", here("home", "somebody", "quorate")],
-    ["a folder of one machine", `cd ${here("work", "main")}`],
-    ["a folder of another system", "C:\\Users\\somebody"],
+    ["a machine-specific path", `cd ${here("work", "main")}`],
+    ["a path of another OS", "C:\\Users\\somebody"],
     ["a registry", ["https://registry", "npmjs", "org/raft"].join(".")],
   ];
   for (const [name, text] of cases) {

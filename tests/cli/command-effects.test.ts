@@ -106,7 +106,7 @@ describe("commands on a cluster of three", () => {
     assert.equal(await valueOf("kv/2"), "three\n");
   });
 
-  effect("txn", "of two at once one succeeds, and a script that is cut short does nothing", async () => {
+  effect("txn", "one of two concurrent runs succeeds, and a truncated script does nothing", async () => {
     const script = (name: string): string => `version("txn") = "0"\n\nput txn ${name}\n\n\n`;
     await shell.fails("txn", /the input ended/, { stdin: script("cut").trimEnd() });
     const results = await Promise.all(["x", "y"].map((name) => shell.ok("txn", { stdin: script(name) })));
@@ -131,7 +131,7 @@ describe("commands on a cluster of three", () => {
 
   effect(
     "lease grant, lease list, lease timetolive, lease keep-alive, lease revoke",
-    "a lease's life",
+    "manage a lease from grant to revocation",
     async () => {
       const id = /^lease (\w+)/.exec(await shell.ok("lease grant 600"))?.[1] ?? "";
       await shell.ok(`put leased v --lease ${id}`);
@@ -186,7 +186,7 @@ describe("commands on a cluster of three", () => {
     assert.equal((await robbed.result).code, 1);
   });
 
-  effect("elect", "one leads, and the next takes over when it resigns", async () => {
+  effect("elect", "one wins, and the next takes over when it resigns", async () => {
     const first = shell.start("elect office first");
     await first.printed((text) => text.endsWith("\nfirst\n"));
     const [second, listener] = [shell.start("elect office second"), shell.start("elect office --listen")];
@@ -221,7 +221,7 @@ describe("commands on a cluster of three", () => {
     },
   );
 
-  effect("endpoint status, defrag, why-slow", "one endpoint of two that is down is a failure", async () => {
+  effect("endpoint status, defrag, why-slow", "fail if one of two endpoints is down", async () => {
     const dead = `127.0.0.1:${await freePort()}`;
     const partial = new Shell(`${members[0].shell.endpoints},${dead}`, { QUORATE_COMMAND_TIMEOUT: "2s" });
     const lines = [
@@ -235,7 +235,7 @@ describe("commands on a cluster of three", () => {
     await Promise.all(lines.map((line) => partial.fails(line, new RegExp(dead))));
   });
 
-  effect("move-leader, step-down", "another member leads afterwards", async () => {
+  effect("move-leader, step-down", "transfers the leadership", async () => {
     const target = follower();
     await shell.ok(`move-leader ${target.id}`);
     assert.equal(leader(), target);
@@ -248,7 +248,7 @@ describe("commands on a cluster of three", () => {
     assert.equal(leader(), next);
   });
 
-  effect("why-slow", "accounts for writes, and the commands that it suggests work", async (context) => {
+  effect("why-slow", "explains write latency, and its suggested commands work", async (context) => {
     for (const { shell: own } of members) await own.ok("put slow v");
     const report = await shell.ok("why-slow -w json");
     assert.match(report, new RegExp(`"Write latency at ${leader()?.name}: `));
@@ -259,7 +259,7 @@ describe("commands on a cluster of three", () => {
     assert.equal(leader()?.id, move.split(" ")[1]);
   });
 
-  effect("profile", "two at once leave one whole file", async (context) => {
+  effect("profile", "concurrent runs leave one valid file", async (context) => {
     const dir = scratch(context);
     const line = ["profile", "work", "--output", join(dir, "a b")];
     const [printed] = await Promise.all([shell.ok(line), shell.ok(line)]);
@@ -271,7 +271,7 @@ describe("commands on a cluster of three", () => {
     assert.deepEqual(readdirSync(dir), ["a b"]);
   });
 
-  effect("doctor", "says which members it has not examined", async () => {
+  effect("doctor", "lists the members it has not examined", async () => {
     const { shell: one } = members[0];
     assert.match((await one.run("doctor")).stderr, /only 1 of 3 members were examined; add --cluster/);
     const { stdout, stderr } = await one.run("doctor --cluster -w json");
@@ -279,7 +279,7 @@ describe("commands on a cluster of three", () => {
     assert.equal(stderr, "");
   });
 
-  effect("check perf", "rejects a load that would judge nothing or delete every key", async () => {
+  effect("check perf", "rejects a load that is empty or would delete every key", async () => {
     await shell.fails("check perf --seconds 0", /at least 1/);
     await shell.fails(["check", "perf", "--prefix", ""], /bad --prefix ""/);
     await shell.fails("check perf --load constructor", /unknown load/);
@@ -288,7 +288,7 @@ describe("commands on a cluster of three", () => {
     assert.equal(await shell.ok(["del", "--prefix", "--", "-a b;"]), "1\n");
   });
 
-  effect("registry deregister, registry verify", "nothing matched is no success", async () => {
+  effect("registry deregister, registry verify", "fail if nothing matches", async () => {
     const { shell: one } = members[0];
     for (const id of ["1", "2"]) await one.ok(`registry register web --address 127.0.0.1 --id web-${id}`);
     for (const name of [
@@ -320,7 +320,7 @@ describe("commands on a cluster of three", () => {
 describe("commands on a dedicated member", () => {
   effect(
     "alarm list, alarm disarm, defrag",
-    "the doctor's remedy for a full member lets writes in again",
+    "the doctor's remedy for a full member restores writes",
     async () => {
       const { shell, members } = await startCluster(["a"], { quotaBytes: 1_000_000 });
       const fill = async (): Promise<true | null> =>
@@ -422,7 +422,7 @@ describe("commands on a dedicated member", () => {
     }
   });
 
-  effect("registry release", "protected instances are let go", async () => {
+  effect("registry release", "ends instances' protection", async () => {
     const { shell } = await startCluster(["a"]);
     for (const id of [1, 2, 3, 4])
       await shell.ok(`registry register web --address 127.0.0.1 --id web-${id} --checks ttl=1s`);
@@ -434,7 +434,7 @@ describe("commands on a dedicated member", () => {
 
   const users = "user add, user get, user list, user passwd, user grant-role, user revoke-role, user delete";
   const roles = "role add, role get, role list, role grant-permission, role revoke-permission, role delete";
-  effect(`${users}, ${roles}, auth enable, auth status, auth disable`, "change who may do what", async () => {
+  effect(`${users}, ${roles}, auth enable, auth status, auth disable`, "manage access control", async () => {
     const { shell } = await startCluster(["a"]);
     const [root, ann] = [shell.as("root:root"), shell.as("ann:new")];
     await shell.fails("auth enable", /root user does not exist/);

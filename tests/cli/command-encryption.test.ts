@@ -84,24 +84,20 @@ test("a failed new-key reports why, changes nothing and leaves no file behind", 
   }
 });
 
-test(
-  "after concurrent new-key runs, the file has exactly the keys reported as added",
-  options,
-  async (context) => {
-    const dir = scratch(context);
-    const file = join(dir, "keys");
-    await newKey("first", file);
-    const names = ["a", "b", "c", "d"];
-    const results = await Promise.all(names.map((name) => newKey(name, file)));
-    const added = names.filter((_, at) => results[at]?.code === 0);
-    assert.ok(added.length > 0);
-    assert.deepEqual(namesIn(file).toSorted(), [...added, "first"]);
-    for (const { code, stderr } of results)
-      if (code !== 0)
-        assert.match(stderr, /no key was added: another new-key is changing .*remove .*keys\.lock/);
-    assert.deepEqual(readdirSync(dir), ["keys"]);
-  },
-);
+test("concurrent new-key runs store exactly the keys that they report", options, async (context) => {
+  const dir = scratch(context);
+  const file = join(dir, "keys");
+  await newKey("first", file);
+  const names = ["a", "b", "c", "d"];
+  const results = await Promise.all(names.map((name) => newKey(name, file)));
+  const added = names.filter((_, at) => results[at]?.code === 0);
+  assert.ok(added.length > 0);
+  assert.deepEqual(namesIn(file).toSorted(), [...added, "first"]);
+  for (const { code, stderr } of results)
+    if (code !== 0)
+      assert.match(stderr, /no key was added: another new-key is changing .*remove .*keys\.lock/);
+  assert.deepEqual(readdirSync(dir), ["keys"]);
+});
 
 test(
   "status tracks a rotation, and reports missing keys, unreachable members and a lost quorum",

@@ -211,7 +211,7 @@ async function end(members: readonly QuorateProcess[]): Promise<void> {
 const outOfCluster = /"event":"removed"/;
 
 test("after two of three disks are lost, three members serve again and reject the old ones", {
-  skip: onlyInDrills("the page on operations does the same"),
+  skip: onlyInDrills("the runbook test covers this"),
 }, async (context) => {
   const [trio, members] = await Trio.started(context);
   await end(members);

@@ -161,7 +161,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
   });
 });
 
-test("import and export reject invalid flags", async () => {
+test("import rejects invalid flags", async () => {
   for (const args of [[], ["--from", "a:1", "--file", "b"]]) {
     const { stderr, code } = await runCommand(["import", ...args]);
     assert.equal(code, 128);

@@ -8,7 +8,7 @@ import { keepWriting } from "../support/keep-writing.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 
 test("a rolling restart fails no write of a client that knows all members", {
-  skip: onlyInDrills("a server's tests have one, too"),
+  skip: onlyInDrills("the server's tests cover this"),
 }, async () => {
   const cluster = await ProcessCluster.start("quorate");
   try {

@@ -21,7 +21,7 @@ function claiming(version: string): string[] {
   ];
 }
 
-test("engines, the launcher and the library agree on the supported Node versions", {
+test("engines, launcher and library agree on the supported Node versions", {
   timeout: 60_000,
 }, (t) => {
   const { engines } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { engines: unknown };

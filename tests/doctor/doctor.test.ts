@@ -190,7 +190,7 @@ async function leaderOf({ endpoints }: Etcds, leftOut: readonly number[] = []): 
 
 for (const logger of ["capnslog", "zap"] as const) {
   test(`the doctor detects a paused and a killed etcd leader (${logger})`, {
-    skip: etcdIsAbsent || (logger === "zap" && onlyInDrills("written logs of both formats are read")),
+    skip: etcdIsAbsent || (logger === "zap" && onlyInDrills("log fixtures cover both formats")),
   }, async (context) => {
     const etcds = await startEtcds(context, logger);
     const { names, processes, dir } = etcds;

@@ -25,7 +25,7 @@ const answers: Readonly<Record<string, string>> = {
   "put without a key": "3 etcdserver: key is not provided",
   "put of a value beyond the request limit": "3 etcdserver: request is too large",
   "put of a key beyond the message limit": "8 grpc: received message larger than max (3000005 vs. 2097152)",
-  "put that keeps a value that is not there": "3 etcdserver: key not found",
+  "put with ignoreValue of a missing key": "3 etcdserver: key not found",
   "put with an unknown lease": "5 etcdserver: requested lease not found",
   "transaction of 129 operations": "3 etcdserver: too many operations in txn request",
   "transaction that puts a key twice": "3 etcdserver: duplicate key given in txn request",
@@ -34,7 +34,7 @@ const answers: Readonly<Record<string, string>> = {
   "range with a negative limit": "OK",
   "range at a negative revision": "OK",
   "range at a future revision": "11 etcdserver: mvcc: required revision is a future revision",
-  "compaction of the future": "11 etcdserver: mvcc: required revision is a future revision",
+  "compaction of a future revision": "11 etcdserver: mvcc: required revision is a future revision",
   "compaction of a negative revision": "11 etcdserver: mvcc: required revision has been compacted",
   "lease for three hundred years": "11 etcdserver: too large lease TTL",
   "lease twice with the same ID": "OK, then 9 etcdserver: lease already exists",
@@ -44,18 +44,18 @@ const answers: Readonly<Record<string, string>> = {
   "update an unknown member": "5 etcdserver: member not found",
   "add a member with a bad URL": "3 etcdserver: given member URLs are invalid",
   "add a member without a URL": "3 etcdserver: given member URLs are invalid",
-  "move the leadership to nobody": "9 etcdserver: bad leader transferee",
+  "move the leadership to an unknown member": "9 etcdserver: bad leader transferee",
   "hash of a future revision": "11 etcdserver: mvcc: required revision is a future revision",
   "two watches with one ID":
     'id 5 created true canceled false at 0 ""; id -1 created true canceled true at 0 "mvcc: duplicate watch ID provided on the WatchStream"',
   "watch of an empty range": 'id -1 created true canceled true at 0 "mvcc: watcher range is empty"',
-  "bytes that are no message": "13 grpc",
+  "malformed protobuf": "13 grpc",
   "unknown method": "12 unknown method Nothing for service etcdserverpb.KV",
   "unknown service": "12 unknown service nobody.Here",
   "garbage instead of a preface": "closed",
   "HTTP/2 frame of an impossible length": "closed",
-  "HTTP/2 headers that are no HPACK": "closed",
-  "gateway: body that is no JSON": "400",
+  "HTTP/2 headers with invalid HPACK": "closed",
+  "gateway: invalid JSON body": "400",
   "gateway: unknown path": "404",
   "gateway: put without a key": "400 etcdserver: key is not provided",
   "health by the wrong method": "405",
@@ -80,7 +80,7 @@ const differences: Readonly<Record<string, { readonly etcd: string; readonly quo
 const flags = ["--heartbeat-interval", "100", "--election-timeout", "1000"];
 
 for (const kind of ["etcd", "quorate"] as const) {
-  const skip = kind === "etcd" && (etcdIsAbsent || onlyInDrills("the same is asked of Quorate"));
+  const skip = kind === "etcd" && (etcdIsAbsent || onlyInDrills("also runs against Quorate"));
   describe(`bad inputs to ${kind}`, { skip, timeout: 120_000 }, () => {
     let cluster: ProcessCluster;
     let leader = "";

@@ -165,7 +165,7 @@ const requests: readonly BadInput[] = [
     send: call(kv.put, PutRequest.create({ key: new Uint8Array(3_000_000).fill(97) })),
   },
   {
-    title: "put that keeps a value that is not there",
+    title: "put with ignoreValue of a missing key",
     send: call(kv.put, PutRequest.create({ key, ignoreValue: true })),
   },
   {
@@ -196,7 +196,7 @@ const requests: readonly BadInput[] = [
   },
   { title: "range in an unknown order", send: call(kv.range, RangeRequest.create({ key, sortOrder: 9 })) },
   {
-    title: "compaction of the future",
+    title: "compaction of a future revision",
     send: call(kv.compact, CompactionRequest.create({ revision: 9_000_000 })),
   },
   {
@@ -245,7 +245,7 @@ const administration: readonly BadInput[] = [
     send: call(cluster.memberAdd, MemberAddRequest.create({ isLearner: true, peerURLs: [] })),
   },
   {
-    title: "move the leadership to nobody",
+    title: "move the leadership to an unknown member",
     send: call(maintenance.moveLeader, MoveLeaderRequest.create({ targetID: 5n })),
   },
   {
@@ -272,7 +272,7 @@ const streams: readonly BadInput[] = [
 
 const wire: readonly BadInput[] = [
   {
-    title: "bytes that are no message",
+    title: "malformed protobuf",
     send: async (url) => {
       const answer = await callRaw(url, kv.range.path, Uint8Array.of(0x0a, 0xff, 0xff, 0xff, 0xff, 0x0f, 1));
       return answer.replace(/:.*/, "");
@@ -286,7 +286,7 @@ const wire: readonly BadInput[] = [
     send: sendBytes(bytes(`${preface}${settingsFrame}\xff\xff\xff\0\0\0\0\0\x01`)),
   },
   {
-    title: "HTTP/2 headers that are no HPACK",
+    title: "HTTP/2 headers with invalid HPACK",
     send: sendBytes(bytes(`${preface}${settingsFrame}\0\0\x04\x01\x05\0\0\0\x01\xff\xff\xff\xff`)),
   },
   {
@@ -294,7 +294,7 @@ const wire: readonly BadInput[] = [
     send: sendBytes(bytes(`${preface}${settingsFrame}\0\0\x01\0\0\0\0\0\x09x`)),
   },
   {
-    title: "gateway: body that is no JSON",
+    title: "gateway: invalid JSON body",
     send: async (url) => (await http(url, "/v3/kv/range", { method: "POST", body: "{nonsense" })).slice(0, 3),
   },
   {

@@ -18,9 +18,9 @@ import {
 import { Seen, type TlsNode, withNodes } from "./npm-etcd3-node.ts";
 
 withNodes("users and roles", {
-  "are made, listed, given to each other and deleted": usersAndRoles,
+  "are created, listed, granted and deleted": usersAndRoles,
   "have permissions on keys and ranges": permissions,
-  "say who may do what, once authentication is on": enabled,
+  "control access once authentication is enabled": enabled,
 });
 
 async function usersAndRoles(node: TlsNode): Promise<void> {

@@ -88,7 +88,7 @@ export function withNodes(
   scenarios: Readonly<Record<string, (node: TlsNode) => Promise<void>>>,
 ): void {
   for (const kind of ["quorate", "etcd"] as const) {
-    const skip = kind === "etcd" && (etcdIsAbsent || onlyInDrills("the same is asked of Quorate"));
+    const skip = kind === "etcd" && (etcdIsAbsent || onlyInDrills("also runs against Quorate"));
     test(`npm etcd3 with ${kind}: ${part}`, { skip, timeout: testTimeoutMs }, async (context) => {
       const node = await TlsNode.start(kind);
       try {

@@ -13,13 +13,13 @@ import { Seen, type TlsNode, withNodes } from "./npm-etcd3-node.ts";
 
 withNodes("leases, locks, elections", {
   "a lease holds its keys until it is revoked": leaseLife,
-  "a lease without keep-alives runs out, and its key goes": leaseExpiry,
-  "a lease that is kept alive outlives its time": leaseKeptAlive,
-  "a lease says that it was lost, when it is asked for or written with": lostLeases,
+  "a lease without keep-alives expires, and its key is deleted": leaseExpiry,
+  "a lease that is kept alive outlives its TTL": leaseKeptAlive,
+  "a lost lease is reported when it is renewed or used in a write": lostLeases,
   "a lock has one holder": lockHolders,
-  "a lock orders what two clients do": lockedCounting,
-  "an election goes from one candidate to the next": successiveLeaders,
-  "a leader whose lease is gone is told so": lostLeadership,
+  "a lock serializes the updates of two clients": lockedCounting,
+  "leadership passes from one candidate to the next": successiveLeaders,
+  "a leader is notified when its lease is lost": lostLeadership,
 });
 
 async function leaseLife(node: TlsNode): Promise<void> {

@@ -6,14 +6,14 @@ import { EtcdError, type IKeyValue } from "etcd3";
 import { Seen, type TlsNode, withNodes } from "./npm-etcd3-node.ts";
 
 withNodes("watches", {
-  "a watcher is told of puts and deletes, with what was before": eventsOfOneKey,
-  "a watcher of a prefix, a range or one kind of event is told just that": filters,
-  "a watcher that begins in the past is told everything since": history,
-  "a cancelled watcher hears nothing more, the others do": cancellation,
-  "many watchers of one client each hear their own": concurrentWatchers,
-  "a transaction is one message": transactionEvents,
-  "a watcher whose past was compacted is told so": compactedHistory,
-  "watchers go on where they were when the server was killed": resumption,
+  "a watcher receives puts and deletes, with previous values": eventsOfOneKey,
+  "a watcher of a prefix, range or event type receives only matching events": filters,
+  "a watcher from a past revision receives all later events": history,
+  "a cancelled watcher receives no more events, and others continue": cancellation,
+  "many watchers of one client each receive their own events": concurrentWatchers,
+  "a transaction's events arrive in one message": transactionEvents,
+  "a watcher from a compacted revision gets an error": compactedHistory,
+  "watchers resume after a server crash": resumption,
 });
 
 async function eventsOfOneKey(node: TlsNode): Promise<void> {

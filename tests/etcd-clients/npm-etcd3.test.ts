@@ -22,15 +22,15 @@ withNodes("keys, transactions, errors", {
   "a value is read as text, number, JSON or bytes": valuesOfAllKinds,
   "many keys are read by prefix and range, sorted and limited": rangesOfKeys,
   "an old revision is read until it is compacted": oldRevisions,
-  "a put gives the previous value, and can touch": previousValues,
-  "a delete takes a key, a range or a prefix": deletions,
+  "a put returns the previous value, and touch() works": previousValues,
+  "a delete accepts a key, a range or a prefix": deletions,
   "a transaction takes one branch or the other": branches,
-  "a software transaction begins anew when others wrote": softwareTransactions,
-  "counting in software transactions loses nothing": countingTransactions,
-  "a namespace keeps to itself": namespaces,
-  "the cluster and the node tell about themselves": operatorCalls,
-  "errors have the classes that the package has for them": errorClasses,
-  "a client that does not trust the authority, or finds nobody, is told so": unreachable,
+  "a software transaction is retried after a conflict": softwareTransactions,
+  "increments in software transactions lose no update": countingTransactions,
+  "a namespace isolates its keys": namespaces,
+  "cluster and maintenance calls return their results": operatorCalls,
+  "errors map to the package's error classes": errorClasses,
+  "an untrusted CA or an unreachable server causes an error": unreachable,
 });
 
 async function valuesOfAllKinds(node: TlsNode): Promise<void> {

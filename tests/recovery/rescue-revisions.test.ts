@@ -124,7 +124,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
   });
 
   await context.test(
-    "rescue --bump-revision 0 keeps revision and history, and says what that risks",
+    "rescue --bump-revision 0 keeps revision and history, and warns of the risk",
     async () => {
       const { stdout } = await runCommand([
         ...["member", "rescue", "--data-dir", path("a"), "--new-data-dir", path("plain")],
@@ -155,7 +155,7 @@ test("a survivor that lacks acknowledged writes", { timeout: 120_000 }, async (c
   );
 
   await context.test(
-    "verify names the member whose data differ, and refuses members of two clusters",
+    "verify names the member whose data differ, and rejects members of two clusters",
     async () => {
       for (const name of names) rmSync(path(name), { recursive: true });
       const members = await Promise.all(names.map((name) => start(name)));

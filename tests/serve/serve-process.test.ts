@@ -59,7 +59,7 @@ test("a member stores a key, stops gracefully, and has the key after a restart",
 });
 
 test("a member runs with tuned memory settings, unless the user has set others", {
-  skip: process.platform === "linux" ? false : "it takes /proc",
+  skip: process.platform === "linux" ? false : "needs /proc",
 }, async (context) => {
   const dir = scratch(context);
   for (const [chosen, expected] of [

@@ -79,7 +79,7 @@ test("the scenarios in what-happens-when.md exist and pass", async () => {
   for (const line of isDrill ? lines : lines.slice(0, 1)) assert.equal((await quorate(line)).code, 0, line);
 });
 
-test("the lab catches a member that acknowledges before syncing, and keeps its data", {
+test("the lab catches an unsynced acknowledgement, and keeps the member's data", {
   skip: needs("strace"),
 }, async () => {
   writeFileSync(
@@ -125,14 +125,14 @@ test("soak reports a violation, and keeps the trace and the logs", { timeout: 60
   assert.ok(kept.includes("trace.log") && kept.includes("a.log"));
 });
 
-test("the default, killed-while-writing and busy-machine scenarios pass", {
+test("the eight default scenarios and two more pass", {
   skip: onlyDrills || needs("strace"),
 }, async () => {
   assert.equal((await passing("lab")).length, 8);
   await passing("lab --scenario killed-while-writing --scenario busy-machine");
 });
 
-test("the lab partitions network namespaces in the kernel", {
+test("the lab partitions network namespaces", {
   skip: onlyDrills || needs("nft"),
 }, async () => {
   const [run] = await passing("lab --scenario one-way-links --network namespaces");

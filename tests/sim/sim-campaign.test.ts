@@ -170,7 +170,7 @@ test("an unwritable report path fails before any run", () => {
   assert.match(stderr, /^quorate: the report cannot be written to .*; choose another --report\n$/);
 });
 
-test("a scenario that exceeds a threshold fails, and the report shows a comparison", () => {
+test("a scenario that exceeds a threshold fails, and the report shows the thresholds", () => {
   const path = join(folder, "strict.json");
   const thresholds = { writeP99Ms: 0, lagMaxEntries: 1000 };
   writeFileSync(

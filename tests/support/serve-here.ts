@@ -10,10 +10,7 @@ import { readConfigText, readGiven } from "@quorate/daemon/config";
 import { startServer } from "@quorate/daemon/start-server";
 import type { Server } from "@quorate/server";
 
-/**
- * Starts a member that stops with the test, and resolves when it serves.
- * @throws Error with the message that `quorate serve` would print
- */
+/** Starts a member that stops with the test; resolves when it serves. Throws what `quorate serve` would print. */
 export async function serveHere(context: TestContext, flags: readonly string[]): Promise<Server> {
   const given = readGiven(flags, {}, readConfigText);
   if (given.wants !== "server") throw new Error(`${given.wants} is wanted`);

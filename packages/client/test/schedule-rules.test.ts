@@ -131,7 +131,7 @@ for (const [what, cron, from, expected] of [
     ["10-25T00:00", "10-25T13:00"],
   ],
   [
-    "an interval stays real",
+    "an interval follows elapsed time",
     "*/30 * * * *",
     "2026-10-25T00:15Z",
     ["10-25T00:30", "10-25T01:00", "10-25T01:30", "10-25T02:00"],

@@ -182,7 +182,7 @@ describe("invalid DNS input", () => {
     assert.equal(outline(ask(Buffer.alloc(12, 0xff).fill(0, 2, 4))), "FORMERR 0+0");
   });
 
-  test("arbitrary bytes cause no exception", () => {
+  test("randomly corrupted queries get a valid response or none", () => {
     const random = new SeededRandom(3);
     for (let round = 0; round < 20_000; round++) {
       const noise = Buffer.from(message);

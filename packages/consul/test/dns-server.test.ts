@@ -114,7 +114,7 @@ describe("DNS server over UDP", () => {
   });
 
   const hasNamespaces = spawnSync("unshare", ["-rn", "ip", "link", "set", "lo", "up"]).status === 0;
-  const skip = hasNamespaces ? false : "it takes unshare and ip to give a host more addresses";
+  const skip = hasNamespaces ? false : "adding host addresses needs unshare and ip";
   test("a wildcard listener responds from the address that was queried", {
     skip,
     timeout: 60_000,

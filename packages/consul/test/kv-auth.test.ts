@@ -79,7 +79,7 @@ it("a user can access only the keys that its roles permit", async () => {
   assert.equal(await told("root", "GET /v1/kv/?keys"), '200 ["app/a"]');
 });
 
-it("sessions and locks need their own permission, and locks are still released", async () => {
+it("sessions and locks need their own permission, but release on expiry needs none", async () => {
   const { kit, told } = await start();
   const create = (): Promise<string> =>
     told("rita", "PUT /v1/session/create", '{"TTL":"10s","LockDelay":"0s"}');

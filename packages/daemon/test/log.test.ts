@@ -359,7 +359,7 @@ import { tmpdir } from "node:os";
 }
 
 for (const [what, script] of Object.entries({
-  "does not read keeps no process from exiting": `
+  "does not read does not block process exit": `
     sink.write("x".repeat(1024 * 1024));
     sink.write("last words");
     setTimeout(() => { sink.flushNow(); process.exit(0); }, 50);`,

@@ -31,7 +31,7 @@ const finish = () => new Promise(() => {});
 console.log((await registry.leave({ finish, finishMs: 50 })).isFinished);
 `;
 
-test("a process stays alive until its calls finish, and exits after closing", {
+test("a process runs until its calls end, and exits after closing", {
   timeout: 60_000,
 }, async () => {
   const [up = ""] = urlsOf(await startMembers(1));

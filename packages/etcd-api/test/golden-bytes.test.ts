@@ -54,7 +54,7 @@ function golden<T extends object>(type: MessageType<T>, init: Partial<T>, hex: s
 const key = fromText("foo");
 const value = fromText("bar");
 
-describe("golden bytes", () => {
+describe("the codec matches the golden bytes of", () => {
   golden(
     ResponseHeader,
     { clusterId: 2n ** 64n - 1n, memberId: 0x8e9e05c52164694dn, revision: 300, raftTerm: 2 ** 32 },

@@ -37,7 +37,7 @@ function encodeInParts<T extends object>(type: MessageType<T>, message: T): Uint
   return target;
 }
 
-test("incremental and one-shot processing agree for every message type", () => {
+test("incremental and one-shot encoding and JSON parsing agree for every message type", () => {
   for (const type of messageTypes.values()) {
     fc.assert(
       fc.property(arbitraryMessage(type), (message) => {
@@ -51,7 +51,7 @@ test("incremental and one-shot processing agree for every message type", () => {
   }
 });
 
-test("processing of very long lists yields, including nested lists", () => {
+test("incremental encoding and parsing yield within very long lists, including nested ones", () => {
   const kvs = Array.from({ length: 10_000 }, (_, at) => KeyValue.create({ key: Uint8Array.of(at, at >> 8) }));
   const range = RangeResponse.create({ kvs, count: 10_000 });
   const inner = ResponseOp.create({ response: { case: "responseRange", value: range } });

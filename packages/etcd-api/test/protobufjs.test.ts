@@ -65,7 +65,7 @@ function plain(type: protobuf.Type, message: protobuf.Message): Record<string, u
   return type.toObject(message, { longs: String, bytes: Array, defaults: false });
 }
 
-describe("against protobufjs", () => {
+describe("the codec interoperates with protobufjs", () => {
   for (const type of messageTypes) {
     const foreignType = root.lookupType(type.name);
     test(type.name, () => {

@@ -69,7 +69,7 @@ const connectionErrors: readonly (readonly [string, number, ...Uint8Array[]])[] 
   ["GOAWAY of 7 bytes", frameSize, frame(FrameType.goaway, 0, 0, new Uint8Array(7))],
   ["PUSH_PROMISE", protocol, frame(pushPromise, Flag.endHeaders, 1, new Uint8Array(8))],
   ["PRIORITY on stream 0", protocol, frame(priority, 0, 0, new Uint8Array(5))],
-  ["CONTINUATION by itself", protocol, frame(FrameType.continuation, Flag.endHeaders, 1, block)],
+  ["CONTINUATION without HEADERS", protocol, frame(FrameType.continuation, Flag.endHeaders, 1, block)],
   ["DATA within a header block", protocol, frame(FrameType.headers, 0, 1, block), data(1, none)],
   [
     "PING within a header block",
@@ -102,24 +102,24 @@ const connectionErrors: readonly (readonly [string, number, ...Uint8Array[]])[] 
     frame(FrameType.headers, Flag.endHeaders | priorityFlag, 1, new Uint8Array(4)),
   ],
   ["a frame above 16384 bytes", frameSize, frame(FrameType.data, 0, 1, none, 16_385)],
-  ["index 0", compression, headers(1, Buffer.from([0x80]))],
-  ["an index that nothing has", compression, headers(1, Buffer.from([0xff, 0x20]))],
-  ["an integer without end", compression, headers(1, Buffer.from([0xff, 0x80, 0x80, 0x80, 0x80, 0x80]))],
-  ["an integer that is cut", compression, headers(1, Buffer.from([0x00, 0x7f]))],
-  ["a text that is cut", compression, headers(1, Buffer.from([0x00, 0x05, 0x61]))],
+  ["HPACK index 0", compression, headers(1, Buffer.from([0x80]))],
+  ["an HPACK index beyond the table", compression, headers(1, Buffer.from([0xff, 0x20]))],
+  ["an overlong integer", compression, headers(1, Buffer.from([0xff, 0x80, 0x80, 0x80, 0x80, 0x80]))],
+  ["a truncated integer", compression, headers(1, Buffer.from([0x00, 0x7f]))],
+  ["a truncated string", compression, headers(1, Buffer.from([0x00, 0x05, 0x61]))],
   ["a field without its value", compression, headers(1, Buffer.from([0x00, 0x01, 0x61]))],
   ["Huffman code with end of string", compression, headers(1, Buffer.from([0, 0x84, 255, 255, 255, 255]))],
   ["Huffman code padded with zeros", compression, headers(1, Buffer.from([0x00, 0x81, 0x18]))],
   ["Huffman code padded with a whole byte", compression, headers(1, Buffer.from([0x00, 0x82, 0x1f, 0xff]))],
-  ["a table above what was permitted", compression, headers(1, Buffer.from([0x3f, 0xe2, 0x1f]))],
-  ["a table changed within a block", compression, headers(1, Buffer.from([0x82, 0x20]))],
+  ["a table size above the limit", compression, headers(1, Buffer.from([0x3f, 0xe2, 0x1f]))],
+  ["a table resize within a block", compression, headers(1, Buffer.from([0x82, 0x20]))],
   ["bad compression of trailers", compression, open, headers(1, Buffer.from([0x80]), true)],
 ];
 
 /** Ends a stream: RST_STREAM with this code (RFC 9113 §5.4.2); others go on. */
 const streamErrors: readonly (readonly [string, number, ...Uint8Array[]])[] = [
-  ["DATA after the end", streamClosed, headers(1, block, true), data(1, none)],
-  ["HEADERS after the end", streamClosed, headers(1, block, true), headers(1, requestBlock("/"), true)],
+  ["DATA after END_STREAM", streamClosed, headers(1, block, true), data(1, none)],
+  ["HEADERS after END_STREAM", streamClosed, headers(1, block, true), headers(1, requestBlock("/"), true)],
   [
     "DATA on a closed stream",
     streamClosed,
@@ -129,7 +129,7 @@ const streamErrors: readonly (readonly [string, number, ...Uint8Array[]])[] = [
   ["WINDOW_UPDATE of 0", protocol, open, frame(FrameType.windowUpdate, 0, 1, int32(0))],
   ["a window above 2^31-1", flowControl, open, frame(FrameType.windowUpdate, 0, 1, int32(0x7fff_ffff))],
   ["PRIORITY of 4 bytes", frameSize, open, frame(priority, 0, 1, new Uint8Array(4))],
-  ["trailers that do not end", protocol, open, headers(1, headerBlock({ a: "b" }))],
+  ["trailers without END_STREAM", protocol, open, headers(1, headerBlock({ a: "b" }))],
   ["trailers with a pseudo-header", protocol, open, headers(1, headerBlock({ ":path": "/" }), true)],
   [
     "less than content-length",
@@ -160,14 +160,14 @@ const malformed: readonly (readonly [string, Buffer])[] = [
   ["no scheme", headerBlock({ ":method": "GET", ":path": "/" })],
   ["no path", headerBlock({ ":method": "GET", ":scheme": "http" })],
   ["an empty path", headerBlock({ ...request, ":path": "" })],
-  ["a pseudo-header of answers", headerBlock({ ...request, ":status": "200" })],
+  ["a response pseudo-header", headerBlock({ ...request, ":status": "200" })],
   ["an unknown pseudo-header", headerBlock({ ...request, ":what": "1" })],
   [
-    "a pseudo-header behind others",
+    "a pseudo-header after fields",
     headerBlock({ ":method": "GET", a: "b", ":scheme": "http", ":path": "/" }),
   ],
   ["a pseudo-header twice", Buffer.concat([headerBlock(request), headerBlock({ ":path": "/" })])],
-  ["upper case", headerBlock({ ...request, Upper: "x" })],
+  ["an upper-case name", headerBlock({ ...request, Upper: "x" })],
   ["a space in a name", headerBlock({ ...request, "a b": "x" })],
   ["a control character in a name", headerBlock({ ...request, "a\x01": "x" })],
   ["a high byte in a name", headerBlock({ ...request, "a\xe4": "x" })],
@@ -181,7 +181,7 @@ const malformed: readonly (readonly [string, Buffer])[] = [
   ["connection", headerBlock({ ...request, connection: "close" })],
   ["transfer-encoding", headerBlock({ ...request, "transfer-encoding": "chunked" })],
   ["te", headerBlock({ ...request, te: "gzip" })],
-  ["content-length that is no number", headerBlock({ ...request, "content-length": "1x" })],
+  ["a non-numeric content-length", headerBlock({ ...request, "content-length": "1x" })],
   [
     "two content-lengths",
     Buffer.concat([
@@ -198,9 +198,9 @@ const permitted: readonly (readonly [string, ...Uint8Array[]])[] = [
   ["an unknown frame", frame(99, 0xff, 7, Buffer.from("whatever"))],
   ["an unknown setting", settings(setting(99, 1))],
   ["PRIORITY on an idle stream", frame(priority, 0, 9, new Uint8Array(5))],
-  ["flags that mean nothing", frame(FrameType.ping, 0xf0, 0, new Uint8Array(8))],
+  ["undefined flags", frame(FrameType.ping, 0xf0, 0, new Uint8Array(8))],
   ["GOAWAY of the client", frame(FrameType.goaway, 0, 0, new Uint8Array(8))],
-  ["SETTINGS ACK once more", settingsAck],
+  ["a repeated SETTINGS ACK", settingsAck],
   ["the reserved bit of a stream", frame(FrameType.headers, Flag.endHeaders, 0x8000_0001, block)],
   [
     "RST_STREAM twice",
@@ -265,7 +265,7 @@ describe("an HTTP/2 connection error is raised for", () => {
   });
 });
 
-describe("an HTTP/2 stream error is raised for", () => {
+describe("HTTP/2 stream errors", () => {
   for (const [name, code, ...frames] of streamErrors) {
     test(name, async () => {
       const fixture = Http2Fixture.greeted();
@@ -301,7 +301,7 @@ describe("an HTTP/2 stream error is raised for", () => {
     fixture.close();
   });
 
-  test("no frame that a client sends before it learns of a reset", async () => {
+  test("frames that a client sends before it learns of a reset are ignored", async () => {
     const fixture = Http2Fixture.greeted();
     fixture.write(headers(1, requestBlock("/early")));
     await fixture.sync();

@@ -89,12 +89,12 @@ describe("the client listener", () => {
   });
 });
 
-describe("health", () => {
+describe("health routes", () => {
   const cases: readonly [string, Partial<HealthSource>, string, number, string][] = [
-    ["all is well", {}, "/health", 200, '{"health":"true","reason":""}'],
-    ["an alarm", { alarms: ["NOSPACE"] }, "/health", 503, '{"health":"false","reason":"ALARM NOSPACE"}'],
+    ["a healthy member passes", {}, "/health", 200, '{"health":"true","reason":""}'],
+    ["alarm fails", { alarms: ["NOSPACE"] }, "/health", 503, '{"health":"false","reason":"ALARM NOSPACE"}'],
     [
-      "an alarm of no interest",
+      "an excluded alarm passes",
       { alarms: ["NOSPACE"] },
       "/health?exclude=NOSPACE",
       200,
@@ -102,14 +102,14 @@ describe("health", () => {
     ],
     ["no leader", { hasLeader: false }, "/health", 503, '{"health":"false","reason":"RAFT NO LEADER"}'],
     [
-      "no leader, but stale reads do",
+      "a serializable check passes without a leader",
       { hasLeader: false },
       "/health?serializable=true",
       200,
       '{"health":"true","reason":""}',
     ],
     [
-      "reads fail",
+      "a read error fails",
       { readLinearizable: () => Promise.reject(new Error("etcdserver: request timed out")) },
       "/health",
       503,
@@ -117,36 +117,36 @@ describe("health", () => {
     ],
     ["alive", {}, "/livez", 200, "ok\n"],
     [
-      "alive without a leader",
+      "/livez passes without a leader",
       { hasLeader: false, readLinearizable: () => Promise.reject(new Error("x")) },
       "/livez",
       200,
       "ok\n",
     ],
     [
-      "ready, at length",
+      "/readyz?verbose lists every check",
       {},
       "/readyz?verbose",
       200,
       "[+]data_corruption ok\n[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\nok\n",
     ],
     [
-      "not ready",
+      "/readyz lists the failed checks",
       { readLinearizable: () => Promise.reject(new Error("etcdserver: no leader")), isLearner: true },
       "/readyz",
       503,
       "[+]data_corruption ok\n[+]serializable_read ok\n[-]linearizable_read failed: etcdserver: no leader\n[-]non_learner failed: this member is a learner\n",
     ],
-    ["not ready, of no interest", { isLearner: true }, "/readyz?exclude=non_learner", 200, "ok\n"],
+    ["excluded check is ignored", { isLearner: true }, "/readyz?exclude=non_learner", 200, "ok\n"],
     [
-      "one check",
+      "a single check has its own path",
       { alarms: ["CORRUPT"] },
       "/readyz/data_corruption",
       503,
       "[-]data_corruption failed: alarm activated: CORRUPT\n",
     ],
     [
-      "one check of another kind",
+      "a readiness check is not found under /livez",
       {},
       "/livez/data_corruption",
       404,
@@ -154,7 +154,7 @@ describe("health", () => {
     ],
     ["starting, alive", { refusal: "the server is starting" }, "/livez", 200, "ok\n"],
     [
-      "starting, not ready",
+      "/readyz fails during startup",
       { refusal: "the server is starting" },
       "/readyz",
       503,
