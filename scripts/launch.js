@@ -1,10 +1,9 @@
 /**
  * Starts a TypeScript script on Node 24 or newer: `node scripts/launch.js SCRIPT [ARGUMENT…]`.
  *
- * Plain JavaScript on purpose, for it must run on the older Node of a machine that has no other. npm scripts find the
- * npm package `node` first on their PATH, so usually nothing is left to do here; if that package's install script did
- * not run, this says so instead of failing with an unknown file extension. The script is imported, so its
- * `import.meta.main` is false.
+ * This is plain JavaScript because it must run on an older Node. npm scripts find the npm package `node` first on their
+ * PATH, so usually nothing is left to do here; if that package's install script did not run, this file reports that
+ * instead of failing with an unknown file extension. The script is imported, so its `import.meta.main` is false.
  */
 
 import { existsSync } from "node:fs";

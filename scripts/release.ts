@@ -33,7 +33,7 @@ type Bill = {
   dependencies: { readonly ref: string }[];
 };
 
-/** Runs a command and returns what it printed; what it says besides is shown. */
+/** Runs a command and returns its standard output. Standard error is passed through. */
 function run(command: string, args: readonly string[], cwd: string = root): string {
   return execFileSync(command, args, {
     cwd,

@@ -15,7 +15,7 @@ export type Verdict = {
   readonly findings: readonly Pick<Finding, "rule" | "severity" | "title" | "cause" | "members" | "remedy">[];
 };
 
-/** What is true, and what the doctor was given. */
+/** The actual incident, and the logs that the doctor received. */
 export type Case = {
   readonly expectation: Expectation;
   readonly truth: Pick<Truth, "atFault" | "members">;

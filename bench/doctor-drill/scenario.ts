@@ -1,5 +1,5 @@
 /**
- * What a scenario of the drill does, and what is true about it afterwards.
+ * The steps of a drill scenario, and its expected diagnosis.
  */
 
 import type { DrillCluster, DrillMember } from "./cluster.ts";

@@ -1,9 +1,9 @@
 /**
  * `npm run bench -- etcd-api`: messages encoded and decoded per second, beside protobufjs on the same bytes.
  *
- * Rates are per second of processor time, helper threads included, so that other work on the machine disturbs little.
- * All samples warm up first, ours and theirs, so that the code under measurement has seen more than one type: what a
- * server's code looks like after an hour.
+ * Rates are per second of CPU time, helper threads included, so that other work on the machine has little effect. All
+ * samples warm up first, ours and theirs, so that the code under measurement has seen more than one type, as in a
+ * long-running server.
  */
 
 import { resolve } from "node:path";
@@ -14,7 +14,7 @@ import { createSamples, type Sample } from "./messages.ts";
 
 const warmUpCalls = 20_000;
 const runMs = 200;
-/** Calls between two looks at the clock. */
+/** Calls between two reads of the clock. */
 const callsPerLook = 500;
 const runs = 5;
 
@@ -61,7 +61,7 @@ function prepare(sample: Sample): Row {
   };
 }
 
-/** Calls per second of processor time, the best of the runs: what disturbs a run only makes it slower. */
+/** Calls per CPU second in the best run, because interference can only slow a run down. */
 function measure(call: () => unknown): number {
   let best = 0;
   for (let run = 0; run < runs; run++) {

@@ -7,7 +7,7 @@
 import { connect } from "node:net";
 import { percentilesOf } from "../percentiles.ts";
 
-/** What is sent. */
+/** The requests to send. */
 export type Load = {
   readonly path: string;
   /** The next message, of less than 64 KiB; null ends the load. It is copied at once. */
@@ -70,7 +70,7 @@ function drive({ host, hostname, port }: URL, load: Load, tally: Tally): Promise
   const out = Buffer.allocUnsafe((load.inFlight + 1) * 65_536);
   const body = Buffer.alloc(65_536);
   let filled = out.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-  /** Of the message in `body` that waits for room in the window; 0: none does. */
+  /** The size of the message in `body` that waits for the flow-control window, or 0. */
   let bodyBytes = 0;
   let window = firstWindow;
   let stream = 1;

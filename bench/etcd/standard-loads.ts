@@ -1,5 +1,5 @@
 /**
- * The loads by which Quorate is judged: etcd's own, on many keys, and an imitation of Kubernetes. They run in this order on one cluster.
+ * The standard loads: etcd's own, on many keys, and an imitation of Kubernetes. They run in this order on one cluster.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";

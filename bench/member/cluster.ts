@@ -33,7 +33,7 @@ export class RemoteMember {
     void this.exited.then(() => this.failAll());
   }
 
-  /** Asks the process for something. */
+  /** Calls a procedure in the process. */
   call<Name extends Procedure>(procedure: Name, argument: ArgumentOf<Name>): Promise<AnswerOf<Name>> {
     const id = this.nextId++;
     return new Promise((resolve, reject) => {
@@ -55,7 +55,7 @@ export class RemoteMember {
     return killedAtNs;
   }
 
-  /** Resolves when the process is gone. */
+  /** Resolves when the process has exited. */
   gone(): Promise<void> {
     return this.exited;
   }

@@ -1,5 +1,5 @@
 /**
- * The state machine of the benchmark: as little as can be, so that the figures are the member's own.
+ * A minimal state machine, so that the benchmark measures only the member.
  */
 
 import type { Command, SnapshotWriter, StateMachine } from "@quorate/member";

@@ -1,5 +1,5 @@
 /**
- * The measurements: what is asked of which member, and what is noted around it.
+ * Runs the loads and failovers, and collects their statistics.
  */
 
 import { type Percentiles, percentilesOf } from "../percentiles.ts";
@@ -7,7 +7,7 @@ import type { SelfTime } from "../profile.ts";
 import type { Cluster, Roles } from "./cluster.ts";
 import type { Load, LoadKind, LoadStatistics, Usage } from "./protocol.ts";
 
-/** Who is asked. */
+/** The member that receives the calls. */
 export type Where = "leader" | "follower";
 
 /** How much is measured. */
@@ -21,7 +21,7 @@ export type Effort = {
 export const fullEffort: Effort = { warmUpMs: 400, proposeMs: 2_000, readMs: 800, kills: 50 };
 export const quickEffort: Effort = { warmUpMs: 200, proposeMs: 700, readMs: 300, kills: 5 };
 
-/** What is measured in one run. */
+/** The parameters of one run. */
 export type Scenario = {
   readonly kind: LoadKind;
   readonly where: Where;
@@ -29,7 +29,7 @@ export type Scenario = {
   readonly payloadBytes: number;
 };
 
-/** The figures of one scenario. */
+/** The results of one scenario. */
 export type Measurement = Scenario &
   LoadStatistics & {
     /** Entries per write (and fsync) of the leader's log. */
@@ -91,7 +91,7 @@ export type Failover = {
   readonly terms: number;
   /** The survivors' widest election timeout when the leader died: slow disks and links widen it. */
   readonly windowHighMs: number;
-  /** How long a survivor's process was held up meanwhile; 0 if none was, for longer than 50 ms. */
+  /** How long a survivor's process stalled meanwhile; 0 if no stall exceeded 50 ms. */
   readonly pausedMs: number;
 };
 

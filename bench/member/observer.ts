@@ -1,5 +1,5 @@
 /**
- * What one member says about itself, kept for the figures.
+ * Collects statistics from one member's events.
  */
 
 import type { SourcedEvent } from "@quorate/member";

@@ -1,5 +1,5 @@
 /**
- * What the benchmark's parent process asks of the processes that each run one member.
+ * The protocol between the benchmark's parent process and its member processes.
  */
 
 import type { Consistency } from "@quorate/member";
@@ -29,7 +29,7 @@ export type Usage = { readonly cpuMicros: number; readonly diskWrites: number; r
 /** What a load does: propose, or read in one of the modes. */
 export type LoadKind = "propose" | Consistency;
 
-/** A closed loop: `inFlight` callers, each of which calls again when it has its answer. */
+/** A closed loop: `inFlight` callers, each of which calls again when it has its response. */
 export type Load = {
   readonly kind: LoadKind;
   readonly inFlight: number;
@@ -56,11 +56,11 @@ export type FirstWrite = {
   readonly ledAtNs: string;
   /** Upper end of the window from which this member draws its election timeout; it follows slow links and disks. */
   readonly windowHighMs: number;
-  /** How long this process was held up during the search, in the turns that noticed. */
+  /** The duration of the stalls that this process detected during the search. */
   readonly pausedMs: number;
 };
 
-/** Everything that can be asked. */
+/** The procedures that the parent can call. */
 export type Procedures = {
   start(placing: Placing): View;
   view(nothing: null): View;

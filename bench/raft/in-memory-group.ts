@@ -7,7 +7,7 @@
 
 import { MemoryStorage, type Message, type NodeId, noData, RawNode } from "@quorate/raft";
 
-/** Entries kept before the logs are compacted: enough to stay out of the figures, little enough to stay in memory. */
+/** The entries between compactions: enough not to affect the results, and few enough to fit in memory. */
 const logEntriesMax = 20_000;
 
 type Member = {

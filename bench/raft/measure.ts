@@ -16,7 +16,7 @@ export type Mode = {
   readonly inOneCall: boolean;
 };
 
-/** The modes, from the widest batch to one client that waits for each answer. */
+/** The modes, from the largest batch to one client that waits for each response. */
 export const modes: readonly Mode[] = [
   { name: "batch 1000", entriesPerTurn: 1000, inOneCall: true },
   { name: "batch 100", entriesPerTurn: 100, inOneCall: true },
@@ -24,7 +24,7 @@ export const modes: readonly Mode[] = [
   { name: "single", entriesPerTurn: 1, inOneCall: false },
 ];
 
-/** What is measured. */
+/** The parameters of one run. */
 export type Scenario = { readonly members: number; readonly payloadBytes: number; readonly mode: Mode };
 
 /** How long it is measured. */
@@ -38,7 +38,7 @@ export type Effort = {
 export const fullEffort: Effort = { warmUpMs: 250, runs: 5, runMs: 250, latencyMs: 200 };
 export const quickEffort: Effort = { warmUpMs: 100, runs: 3, runMs: 60, latencyMs: 60 };
 
-/** The figures of one scenario. */
+/** The results of one scenario. */
 export type Measurement = {
   readonly members: number;
   readonly payloadBytes: number;
@@ -47,7 +47,7 @@ export type Measurement = {
   readonly commitsPerSecond: readonly number[];
   /** Bytes that the whole group allocates on the JavaScript heap per commit. */
   readonly bytesPerCommit: number;
-  /** From the proposal until the leader has applied the turn's last entry, in microseconds. */
+  /** From the proposal until the leader has applied the round's last entry, in microseconds. */
   readonly latencyMicros: { readonly p50: number; readonly p99: number; readonly samples: number };
 };
 
@@ -65,13 +65,13 @@ export class Workload {
     );
   }
 
-  /** One turn: proposes, and works until every member has applied. */
+  /** Runs one round: proposes, and continues until every member has applied the entries. */
   runTurn(): void {
     this.proposeTurn();
     this.group.settle();
   }
 
-  /** Turns until `durationMs` are over; returns commits per second. */
+  /** Runs rounds for `durationMs`, and returns commits per second. */
   runFor(durationMs: number): number {
     const start = performance.now();
     const firstIndex = this.group.applied;
@@ -83,7 +83,7 @@ export class Workload {
     return ((this.group.applied - firstIndex) / elapsedMs) * 1000;
   }
 
-  /** One turn; returns the microseconds until the leader had applied it, and lets the followers finish after that. */
+  /** Runs one round, and returns the microseconds until the leader applied it. The followers finish afterwards. */
   timeTurn(): number {
     const start = performance.now();
     const target = this.group.applied + this.batch.length;

@@ -40,7 +40,7 @@ type Memory = {
 
 type Mapped = "script" | "native" | "program" | "database";
 
-/** Resident MiB of a process, by what is mapped. */
+/** Resident MiB of a process, by kind of mapping. */
 function mappings(pid: number): Record<Mapped, number> {
   const sums = { script: 0, native: 0, program: 0, database: 0 };
   let kind: Mapped = "script";
@@ -71,21 +71,21 @@ async function memoryOf(member: ServerProcess): Promise<Memory> {
   };
 }
 
-/** What is judged: everything but the mapped database. */
+/** The memory that must stay level: everything except the mapped database. */
 function ownMemory({ script, native, program }: Memory): number {
   return script + native + program;
 }
 
 /**
- * How much the peak rises from the first half of the values to the second, per step. V8 gives tens of MiB back at a time and takes
- * them again, so a line through all values says more about when it did than about growth.
+ * How much the peak rises from the first half of the values to the second, per step. V8 releases and reallocates tens
+ * of MiB at a time, which would distort a linear fit.
  */
 function growthOf(values: readonly number[]): number {
   const half = Math.floor(values.length / 2);
   return (Math.max(...values.slice(half)) - Math.max(...values.slice(0, half))) / half;
 }
 
-/** One of the operations that applications mix; the draw says which. */
+/** Runs one operation of the mixed load, selected by `draw`. */
 async function operate(client: Client, draw: number): Promise<void> {
   const key = `soak/${Math.floor(Math.random() * keyCount)}`;
   const value = new Uint8Array(Math.floor(Math.random() ** 4 * valueBytesMax)).fill(draw * 255);

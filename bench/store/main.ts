@@ -41,7 +41,7 @@ function keyAt(at: number): Uint8Array {
   return encoder.encode(`/bench/${scattered.toString(16).padStart(8, "0")}/${at}`);
 }
 
-/** Time on the clock and of the processor: on a busy machine they differ, and only the second is ours. */
+/** Wall-clock and CPU time. Only the CPU time excludes other load on the machine. */
 type Span = { readonly wallMs: number; readonly cpuMs: number };
 
 function stopwatch(): () => Span {
@@ -242,7 +242,7 @@ async function reopen(path: string): Promise<void> {
   await backend.close();
 }
 
-/** Churns, kills with SIGKILL after some rounds, and looks whether all is there; throws if it is not. */
+/** Writes and deletes, kills the process after some rounds, and throws if any data is missing. */
 async function churnFor(minutes: number, parent: string): Promise<void> {
   const folder = mkdtempSync(join(parent, "quorate-store-churn-"));
   const path = join(folder, "state");

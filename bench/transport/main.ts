@@ -79,7 +79,7 @@ function codecFigures(name: string, message: Message, count: number): void {
       return done;
     }),
   );
-  // Decoding makes views of the data: its bytes per second say nothing about copying.
+  // Decoding returns views, so its throughput includes no copying.
   let sum = 0;
   print(
     measure(`decode ${name}, ${encoded.length} B`, () => {

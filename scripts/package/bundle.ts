@@ -17,7 +17,7 @@ import { readDependencies, readPeers } from "./workspace.ts";
 const root = resolve(import.meta.dirname, "../..");
 /** The oldest Node that the package runs on. */
 export const target = "node22";
-/** The module that says which build this is; the checkout's own says null. */
+/** The module that identifies the build. In a checkout it exports null. */
 const buildModule = join(root, "packages/cli/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */
 const playgroundModule = join(root, "packages/playground/src/built-page.ts");
@@ -97,8 +97,8 @@ function readCommit(): string | null {
 }
 
 /**
- * Writes the command, as `main.js`, and further entries into a folder, in the place of what is there.
- * @param entries sources by the names of their output, without an ending
+ * Writes the command, as `main.js`, and further entries into a folder, replacing its contents.
+ * @param entries sources by the names of their output, without an extension
  */
 export async function bundle(outputDir: string, entries: Readonly<Record<string, string>>): Promise<void> {
   const programs = new Map([["main", join(root, "packages/cli/src/main.ts")]]);

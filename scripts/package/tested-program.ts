@@ -43,11 +43,11 @@ export async function bundleTestedProgram(): Promise<string> {
   try {
     renameSync(made, kept);
   } catch (error) {
-    // It was there already, or a run beside this one was faster.
+    // The directory already exists, perhaps from a concurrent run.
     if (!existsSync(kept)) throw error;
     rmSync(made, { recursive: true });
   }
-  // Whoever runs for long has what he uses until the day after.
+  // Update the timestamp, so that the bundle is kept for another day.
   utimesSync(kept, new Date(), new Date());
   for (const name of readdirSync(place))
     if (Date.now() - statSync(join(place, name)).mtimeMs > keptMs)

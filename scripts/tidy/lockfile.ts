@@ -1,10 +1,9 @@
 /**
- * What a lockfile lacks, and how it is completed.
+ * Finds and adds missing lockfile entries.
  *
- * npm leaves a platform's optional package out of the lockfile when the registry at hand does not carry it, and `npm ci`
- * then refuses the whole lockfile, on every platform. What the entry needs is known without asking anybody: the version
- * stands in the package that wants it, the platform in its name. Such an entry has no integrity hash; npm installs it
- * only on the platform named.
+ * npm leaves a platform's optional package out of the lockfile when the configured registry does not carry it, and `npm
+ * ci` then refuses the whole lockfile, on every platform. The entry needs no lookup: its dependent gives the version,
+ * and its name the platform. Such an entry has no integrity hash; npm installs it only on the platform named.
  */
 
 /** One entry of `packages` in a lockfile, as far as it matters here. */

@@ -1,6 +1,6 @@
 /**
- * What one source file says, as plain data: read once from TypeScript's own syntax tree, so that no rule has to guess
- * where a string or a comment ends.
+ * The facts about one source file as plain data, read once from TypeScript's own syntax tree, so that no rule has to
+ * guess where a string or a comment ends.
  *
  * This is the only file that touches the compiler's interface, which TypeScript 7 still calls unstable.
  */
@@ -28,7 +28,7 @@ import {
 import { API } from "typescript/unstable/sync";
 import { readComments } from "./comment.ts";
 
-/** Something that the file says at a line (from 1). */
+/** A piece of source text and its line number, starting at 1. */
 export type Fact = { readonly text: string; readonly line: number };
 
 /** A module that the file names: imported, re-exported, imported on demand, as a type, or by `new URL`. */
@@ -51,7 +51,7 @@ export type ConstructFact = Fact & {
     | "test-mark";
 };
 
-/** What one source file says. */
+/** The facts about one source file. */
 export type SourceFacts = {
   readonly imports: readonly ImportFact[];
   /** Names used that the file may not have declared: `setTimeout`, `Date.now`, `new Date`. */

@@ -1,12 +1,12 @@
 /**
- * The tree under examination: its text files, its packages, and what each source file says.
+ * The tree under examination: its text files, its packages, and the facts about each source file.
  */
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { readSources, type SourceFacts } from "./source.ts";
 
-/** The parts of a package.json that rules look at. */
+/** The parts of a package.json that rules read. */
 export type Manifest = {
   readonly name: string;
   /** Files by subpath; of the published package, which is built, conditions by subpath. */
@@ -23,7 +23,7 @@ export type Manifest = {
 /** One workspace package; `folder` is its name below `packages/`. */
 export type Package = { readonly folder: string; readonly manifest: Manifest };
 
-/** Everything the rules may look at. Paths are relative to the root, with forward slashes. */
+/** The input of the rules. Paths are relative to the root, with forward slashes. */
 export type Tree = {
   readonly root: string;
   readonly files: readonly string[];
@@ -33,10 +33,10 @@ export type Tree = {
   readonly textOf: (file: string) => string;
 };
 
-/** Where a file lives: its package (null: the workspace's own) and the package's subfolder (`src`, `test`, …). */
+/** A file's location: its package (null: the workspace's own) and the package's subfolder (`src`, `test`, …). */
 export type Place = { readonly folder: string | null; readonly area: string };
 
-/** What is no part of the tree; in a worktree `.git` is a file. */
+/** Names that are excluded from the tree. In a worktree, `.git` is a file. */
 const namesLeftOut = new Set([
   "node_modules",
   ".git",
@@ -78,7 +78,7 @@ export function readTree(root: string): Tree {
   };
 }
 
-/** Where a file lives. */
+/** Returns a file's package and subfolder. */
 export function placeOf(file: string): Place {
   const match = /^packages\/([^/]+)\/([^/]+)/.exec(file);
   if (match !== null) return { folder: match[1] as string, area: match[2] as string };

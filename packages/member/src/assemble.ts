@@ -404,7 +404,7 @@ class Gate {
       onSnapshotProgress: (peer, stored, total) => this.inner?.onSnapshotProgress(peer, stored, total),
       onRequest: async (peer, kind, bytes, timeoutMs) => {
         if (this.inner !== null) return this.inner.onRequest(peer, kind, bytes, timeoutMs);
-        // While this member opens its log, it cannot tell what it knows: the requester must retry.
+        // This member's state is unknown until its log is open, so the requester must retry.
         if (kind === requestKind.freshness && this.bootstrap !== null)
           return encodeBootstrapResponse(this.bootstrap.answer(peer, decodeBootstrapRequest(bytes)));
         if (kind === requestKind.tail && this.bootstrap !== null) return encodeTail(noTail, null);

@@ -1,5 +1,5 @@
 /**
- * Tells damage on a member's disk from other failures.
+ * Distinguishes damage on a member's disk from other failures.
  */
 
 import { isUnreadable, StorageError } from "@quorate/storage";

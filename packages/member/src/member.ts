@@ -445,7 +445,7 @@ export class Member<Result> {
     return this.deps.needsPortRecorded;
   }
 
-  /** How often this member has repaired its data, over its whole life. */
+  /** The total number of times that this member has repaired its data. */
   get repairCount(): number {
     return this.deps.damage.repairCount;
   }

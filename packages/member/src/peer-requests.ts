@@ -30,7 +30,7 @@ export type Placement = { readonly index: number; readonly term: number };
 /** The most that a length takes, and what a writer reserves for it. */
 const lengthBytesMax = 8;
 
-/** One writer for what is short and frequent: encoding is synchronous. */
+/** Short, frequent records share one writer, which is safe because encoding is synchronous. */
 const shortRecords = new ByteWriter();
 /** Longer messages get a writer of their own, so that the shared one stays small. */
 const shortBytesMax = 4096;

@@ -86,9 +86,9 @@ export function resolveTiming(profile: TimingProfile, overrides: Partial<Timing>
 export type LinkTiming = { readonly srttMs: number; readonly rttvarMs: number };
 
 /**
- * The election window that fits what is measured (as TCP's retransmission timeout, RFC 6298): a heartbeat may be late
- * by the round trip, four times its deviation, and the time that a disk takes. Never below the configured window, never
- * above `adaptionMax` times it.
+ * The election window that fits the measured delays (as TCP's retransmission timeout, RFC 6298): a heartbeat may be
+ * late by the round trip, four times its deviation, and the time that a disk takes. Never below the configured window,
+ * never above `adaptionMax` times it.
  */
 export function adaptedWindow(
   timing: TickTiming,

@@ -34,8 +34,8 @@ export type ServerSettings = HandedSettings &
     readonly initialCluster: readonly InitialMember[];
     readonly clusterState: "new" | "existing";
     /**
-     * Names of the other nodes, in place of `initialCluster`: `HOST` or `HOST:PORT`, each standing for all its A, AAAA or SRV records.
-     * Wildcard addresses in the advertised URLs are then replaced with this machine's. Default: none.
+     * Names of the other nodes, in place of `initialCluster`: `HOST` or `HOST:PORT`, each resolving to all its A, AAAA
+     * or SRV records. Wildcard addresses in the advertised URLs are then replaced with this machine's. Default: none.
      */
     readonly join?: readonly string[];
     /** A random text of at least 16 characters that authenticates and encrypts peer links, in place of `peerTls`. Default: none. */

@@ -32,7 +32,7 @@ import type { WorkSink } from "./store-status.ts";
 export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> & {
   /** Bytes in use at which writes are rejected; 0 disables the quota. Default 2 GiB, as in etcd. */
   readonly quotaBytes?: number;
-  /** Entries in the write buffer at which a commit starts by itself. Default 10,000. */
+  /** Entries in the write buffer at which a commit starts automatically. Default 10,000. */
   readonly flushEntriesMax?: number;
   readonly watchLimits?: Partial<WatchLimits>;
   /**

@@ -47,7 +47,7 @@ export type LinearizableRead = <Value>(look: () => Value, options: CallOptions) 
 
 /** One member's queries and notifications about users and roles. */
 export class AuthCalls {
-  /** Users, roles and checks as of what is applied here. */
+  /** Users, roles and permission checks at this member's applied index. */
   readonly view: AuthView;
   private readonly store: Store;
   private readonly read: LinearizableRead;

@@ -141,7 +141,7 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
       );
     },
   );
-  // From here on the log says it. Where the file cannot be removed it does no harm.
+  // The log now holds this information, so a file that cannot be removed is harmless.
   if (restored !== null) await disk.removeTree(restoredPath(dataDir)).catch(() => undefined);
   if (settings.exitOnFailure ?? true) exitWith(storeMember.member);
   await recordChosenPort(storeMember.member, storeMember);

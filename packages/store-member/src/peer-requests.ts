@@ -38,7 +38,7 @@ export type StoreRequest =
   | { readonly kind: "diverged"; readonly revision: number }
   /** To any member: whether it has this encryption key, and its view of the agreed encryption state. */
   | { readonly kind: "encryption"; readonly key: EncryptionKeyName }
-  /** To what stands beside the store in another member. */
+  /** A request to a service that runs beside the store on another member. */
   | { readonly kind: Neighbour; readonly bytes: Uint8Array };
 
 /** How long a lease lasts, by the leader; −1: no such lease. */
@@ -105,7 +105,7 @@ export function decodeStoreRequest(bytes: Uint8Array): StoreRequest | null {
   return null;
 }
 
-/** What a member says about encryption. */
+/** A member's encryption status. */
 export type EncryptionResponse = {
   readonly hasKey: boolean;
   readonly agreed: EncryptionAgreement | null;
@@ -138,7 +138,7 @@ const nothing = Uint8Array.of(0);
 export function encodeRenewals(renewals: readonly number[] | null): Uint8Array {
   if (renewals === null) return nothing;
   const writer = new ByteWriter().varint(1).varint(renewals.length);
-  // One more, since a lease that is being revoked is told as −1.
+  // Add 1, because a lease that is being revoked is reported as −1.
   for (const renewal of renewals) writer.varint(renewal + 1);
   return writer.copy();
 }
@@ -187,7 +187,7 @@ export function decodeKvHash(bytes: Uint8Array): KvHash | null {
     hash: reader.varint(),
     compactRevision: reader.varint() - 1,
     hashRevision: reader.varint(),
-    // Members that know of no encrypted values do not tell.
+    // Members without support for encryption omit this field.
     resealings: reader.remaining === 0 ? 0 : reader.varint(),
   };
 }

@@ -11,7 +11,7 @@ export type QueueLimits = { readonly messagesMax: number; readonly bytesMax: num
 
 /** The limits and timeouts of a TCP transport. Times in milliseconds. */
 export type TcpLimits = BackoffLimits & {
-  /** For a TCP connection to come about; 200. After timeouts a dial has up to four times this, and the next. */
+  /** The TCP connect timeout; 200. After timeouts, this limit and the next grow up to fourfold. */
   readonly dialTimeoutMs: number;
   /** For TLS and handshake, on both sides; 500. */
   readonly handshakeTimeoutMs: number;

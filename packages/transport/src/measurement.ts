@@ -59,7 +59,7 @@ export type ClockSample = {
   readonly peerSentWallMs: number;
 };
 
-/** An estimate; the true offset lies within ± `uncertaintyMs` if nothing jumped since. */
+/** An estimate; the true offset is within ± `uncertaintyMs` unless a clock has jumped since. */
 export type OffsetEstimate = {
   /** How far the peer's wall clock is ahead of ours. */
   readonly offsetMs: number;
@@ -135,7 +135,7 @@ export class PeerMeasurement {
     });
   }
 
-  /** What is known at a moment of the monotonic clock. */
+  /** The estimate at a time of the monotonic clock. */
   at(
     nowMs: number,
   ): Pick<PeerStats, "roundTripMs" | "srttMs" | "rttvarMs" | "clockOffsetMs" | "clockUncertaintyMs"> {

@@ -14,7 +14,7 @@ export type PeerAddresses = ReadonlyMap<NodeId, readonly string[]>;
  * may call it, and a caller need not expect to be called back. What they throw is the member's fault and is not caught.
  */
 export type TransportHandlers = {
-  /** A message of a peer, checked (README, invariant 6). Entries' data are views: copy what is kept for long. */
+  /** Receives a validated message (README, invariant 6). Entry data are views: copy them to keep them for long. */
   onMessage(message: Message): void;
   /** Messages to this peer were or may have been lost. For the core's MsgUnreachable; may be called repeatedly. */
   onUnreachable(peer: NodeId): void;
@@ -133,7 +133,7 @@ export type Transport = {
   request(peer: NodeId, kind: number, bytes: Uint8Array, options?: RequestOptions): Promise<Uint8Array>;
   /** All peers that are known, provisional ones included. */
   peers(): readonly NodeId[];
-  /** What is known of a peer; null if it is unknown. */
+  /** A peer's statistics, or null if the peer is unknown. */
   stats(peer: NodeId): PeerStats | null;
   /** Cuts this member off from its peers in both directions, or connects it again. */
   isolate(on: boolean): void;
@@ -162,7 +162,7 @@ export type SnapshotReader = {
   /** Same id and checksum, same bytes: this is what a resumed transfer is found by. */
   readonly id: string;
   readonly totalBytes: number;
-  /** Of the whole content, by a method on which source and sink agree; the transport only carries it. */
+  /** The checksum of the whole content, by a method on which source and sink agree; the transport only carries it. */
   readonly checksum: Uint8Array;
   /** Between 1 and `bytesMax` bytes from `offset`, which is below `totalBytes`. */
   read(offset: number, bytesMax: number): Promise<Uint8Array>;

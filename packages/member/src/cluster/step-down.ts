@@ -222,7 +222,7 @@ async function handOver(engine: Engine, successor: NodeId, isAny: boolean): Prom
     if (node.lead !== none && node.lead !== engine.id) return node.lead;
     if (node.role !== Role.leader) return null;
     if (isGone(to)) {
-      // Writes are rejected during a transfer, so none is started again for a member that is gone.
+      // Writes are rejected during a transfer, so none is started again for an unreachable member.
       const other = isAny ? conditions.bestSuccessor(isPresent) : none;
       if (other === none) return null;
       to = other;

@@ -1,7 +1,7 @@
 /**
- * Decides which of the nodes that respond belong with this one. Two clusters may have the same token, secret and, after a copy, even
- * the same data. What tells them apart then is their history, or what their names to join stand for.
- * See "Identity rules" in the README.
+ * Decides which of the nodes that respond belong with this one. Two clusters may have the same token, secret and, after
+ * a copy, even the same data. They then differ in their history, or in the addresses to which their `join` names
+ * resolve. See "Identity rules" in the README.
  */
 
 import type { Roster } from "../replica/roster.ts";

@@ -36,7 +36,7 @@ export type AgreementView = {
   readonly propose: (ids: readonly NodeId[]) => Founding | null;
 };
 
-/** Returns the node's next vote, and the chosen value if it can tell. Act on either only when the vote is durable. */
+/** Returns the node's next vote, and the chosen value if it is known. Act on either only when the vote is durable. */
 export function advance(view: AgreementView): { readonly vote: Vote; readonly chosen: Founding | null } {
   const { self, own, others, isQuorum } = view;
   let { promised, accepted } = own;

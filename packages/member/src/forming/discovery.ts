@@ -1,6 +1,6 @@
 /**
- * Finds the other nodes: resolves the names to join, and asks every address for its status. Nodes also learn addresses from those
- * who ask them and from each other's contacts, so one common name is enough.
+ * Finds the other nodes: resolves the names to join, and polls every address for its status. Nodes also learn addresses
+ * from incoming requests and from each other's contacts, so one common name is enough.
  */
 
 import type { NodeId } from "@quorate/raft";
@@ -41,7 +41,7 @@ export type Failure = {
   readonly cause: RefusalCauseName | "stalled" | "rejected" | null;
 };
 
-/** The result of asking everybody once. */
+/** The result of polling every address once. */
 export type Poll = {
   /** The other nodes, by the address at which each responded. */
   readonly statuses: ReadonlyMap<string, Status>;

@@ -54,7 +54,7 @@ const searchEveryMsMax = 5000;
 const routineSearchMs = 30_000;
 /** How long a sole voter waits for its first search, which a name server may delay. */
 const firstSearchMsMax = 10_000;
-/** Restarts and moves cause refusals for a moment. One that lasts so long is a conflict. */
+/** Restarts and moves cause brief rejections. One that lasts this long is a conflict. */
 const lastingMs = 5000;
 /** Longer than the pause between two dials. */
 const recurrenceMs = 3000;
@@ -92,7 +92,7 @@ export class IdentityGuard {
   constructor(deps: IdentityGuardDeps) {
     this.deps = deps;
     this.claim = deps.isStatic || deps.isNew ? "held" : "pending";
-    // Until the member list is read, no hello can be judged.
+    // Until the member list is read, no hello can be validated.
     deps.transport.suspend(this.claim === "pending");
   }
 
@@ -281,7 +281,7 @@ export class IdentityGuard {
     const { lineage, requester } = status;
     if (status.incarnation !== incarnation) return false;
     if (hasDiverged(lineageAt(applied, roster), lineage)) return true;
-    // This member may have applied too little to tell.
+    // This member may have applied too few entries to decide.
     const hasMovedThere = !this.hasMoved && this.elsewhere(requester?.addresses).length > 0;
     return hasMovedThere && (lineage?.applied ?? 0) > applied && isUnrelated(scope, status);
   }

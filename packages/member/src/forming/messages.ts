@@ -9,7 +9,7 @@ import { decodeText, FormatError } from "../format.ts";
 import type { Candidate } from "../replica/roster.ts";
 import type { Ballot, Founding, Vote } from "./agreement.ts";
 
-/** The most members that a cluster admits by itself, and the most addresses that a node polls. */
+/** The most members that a cluster admits automatically, and the most addresses that a node polls. */
 export const membersMax = 32;
 export const addressesPolledMax = 128;
 export const votersMax = 9;

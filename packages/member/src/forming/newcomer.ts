@@ -153,7 +153,7 @@ export class Newcomer {
     }
     const founding = members.find((member) => member.founding !== null)?.founding;
     if (founding) return founding;
-    // The first one might be cut off from the leader.
+    // The first one might be partitioned from the leader.
     const { address } = members[random.below(members.length)] as (typeof members)[number];
     const response = await discovery.ask(address, { ask: "join", candidate: self }, decodeAdmitted);
     return "cause" in response ? `the member at ${address} cannot add this node: ${response.text}` : response;

@@ -1,5 +1,5 @@
 /**
- * The settings of a member that finds its cluster by itself, and their checks.
+ * The settings of a member that discovers its cluster, and their validation.
  */
 
 import { isAddress } from "@quorate/transport";

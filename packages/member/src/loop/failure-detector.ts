@@ -29,7 +29,7 @@ type CheckResult = { readonly change: HealthChange | null; readonly probe: boole
 
 const nothingNew: CheckResult = { change: null, probe: false };
 
-/** Judges the peers of one member. */
+/** Tracks which of a member's peers are reachable. */
 export class FailureDetector {
   private readonly peers = new Map<NodeId, State>();
   private readonly beatMs: number;

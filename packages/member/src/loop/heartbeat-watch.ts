@@ -1,6 +1,6 @@
 /**
- * Detects late heartbeats on the leader. Followers judge the leader by them, so it must be the first to know when its
- * disk or CPU delays them.
+ * Detects late heartbeats on the leader. Followers use them to detect its failure, so the leader must be the first to
+ * know when its disk or CPU delays them.
  */
 
 import { type Message, MessageType } from "@quorate/raft";
@@ -30,7 +30,7 @@ export class HeartbeatWatch {
     if (peers === 0) return;
     const nowMs = now();
     const lateMs = nowMs - this.sentAtMs - this.intervalMs;
-    // As in etcd: a whole interval was left out.
+    // As in etcd: a whole interval was missed.
     if (term === this.term && lateMs > this.intervalMs) this.onLate(peers, lateMs);
     this.term = term;
     this.sentAtMs = nowMs;

@@ -20,7 +20,7 @@ export class LeadershipWatch {
     return this.lastTerm;
   }
 
-  /** Notes what is the case now; false if it was known. */
+  /** Records the current leader, term and role. Returns false if nothing changed. */
   note(lead: NodeId, term: number, role: Role): boolean {
     if (lead === this.lead && term === this.lastTerm && role === this.role) return false;
     this.lead = lead;

@@ -16,7 +16,7 @@ import type { LoopContext } from "./context.ts";
 const reportEveryMs = 500;
 const reportVersion = 1;
 
-/** Judges the members' progress on the leader, and follows the leader's reports elsewhere. */
+/** Evaluates the members' progress on the leader, and follows the leader's reports elsewhere. */
 export class ProgressMonitor {
   private readonly loop: LoopContext;
   private readonly conditions: Conditions;

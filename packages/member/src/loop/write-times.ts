@@ -63,7 +63,7 @@ export class WriteTimes {
     if (this.recent.length > recentMax) this.recent.shift();
   }
 
-  /** Null: none was written yet. */
+  /** Null before the first write. */
   report(): WriteTimesReport | null {
     if (this.recent.length === 0) return null;
     const sorted = (of: (time: WriteTime) => number): readonly number[] =>

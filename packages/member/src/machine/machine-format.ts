@@ -25,7 +25,7 @@ const conditionalSwitchKind = 2;
 /** A state, and the version of the code that it belongs to. */
 export type VersionedState = { readonly version: number; readonly value: object };
 
-/** What an entry asks for. */
+/** The request in a log entry. */
 export type MachineRequest =
   | { readonly kind: "command"; readonly name: string; readonly input: unknown }
   /** With `changeCount`, it takes effect only if exactly that many commands and switches were applied before it. */

@@ -225,7 +225,7 @@ class Transaction implements ProxyHandler<object> {
     for (const [key, value] of map) yield [key, this.wrap(value)];
   }
 
-  // --- values on their way out of and into the state
+  // --- values that are read from and written to the state
 
   private wrap(value: unknown): unknown {
     if (typeof value !== "object" || value === null || this.added.has(value)) return value;

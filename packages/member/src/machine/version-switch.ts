@@ -1,12 +1,12 @@
 /**
  * Switches a cluster to the newest version of a typed machine that all its members have.
  *
- * The members are asked, learners included, and every one must respond: a record of what a member once had would be wrong after a
- * rollback. The poll only protects availability. A member that gets older code after it has responded stops at the switch entry.
+ * The members are polled, learners included, and every one must respond: a record of what a member once had would be wrong after a rollback.
+ * The poll only protects availability. A member that gets older code after it has responded stops at the switch entry.
  *
- * A migration that throws in the log must stop its member: if the entry were skipped, a replay with a fixed migration would switch
- * where the others have not. So it is kept out of the log. The members pause their commands, each tries its own code on its own state,
- * and the entry names that state. If a command has changed it after all, every member skips the entry.
+ * A migration that throws in the log must stop its member: if the entry were skipped, a replay with a fixed migration would switch where the
+ * others have not. So it is kept out of the log. The members pause their commands, each tries its own code on its own state, and the entry
+ * names that state. If a command has changed it after all, every member skips the entry.
  */
 
 import { ByteWriter } from "@quorate/bytes";
@@ -24,7 +24,7 @@ const responseTimeoutMs = 1000;
 const retryMigrationMs = 5000;
 /** Leaves time for commands between two pauses. */
 const retrySwitchMs = 1000;
-/** A pause ends by itself, in case the member that requested it has failed. */
+/** A pause times out, in case the member that requested it has failed. */
 const pauseMs = 2500;
 const trialTimeoutMs = 20_000;
 

@@ -21,7 +21,7 @@ export function sourceOf({ before, entries }: LogFragment): EntrySource {
   return { entry, term: (index) => (index === before.index ? before.term : (entry(index)?.term ?? 0)) };
 }
 
-/** The entries of a source that end at `link`, or null unless they provably belong there and tell something new. */
+/** The entries of a source that end at `link`, or null unless they provably belong there and add information. */
 export function piece(
   source: EntrySource,
   link: Link,

@@ -30,7 +30,7 @@ export type RepairContext = {
   readonly settings: Omit<MemberSettings<unknown>, "stateMachine"> & { readonly dataDir: string };
   /** Null for a machine that is kept in snapshots. */
   readonly machine: RepairableState | null;
-  /** Null if neither the log nor the state says which member this is. */
+  /** Null if neither the log nor the state identifies the member. */
   readonly readIdentity: () => Promise<Identity | null>;
   readonly openSeams: (id: number) => Promise<MemberSeams>;
 };

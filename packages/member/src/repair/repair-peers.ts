@@ -1,5 +1,5 @@
 /**
- * The links of a member under repair: it asks its peers, serves those that are under repair too, and votes.
+ * The links of a member under repair: it queries its peers, serves those that are under repair too, and votes.
  */
 
 import type { Message, NodeId } from "@quorate/raft";
@@ -163,7 +163,7 @@ export class RepairPeers {
         if (kind !== requestKind.repair || this.incarnation === null) throw underRepair();
         return this.answer(decodeRepairRequest(bytes, this.incarnation), this.incarnation);
       },
-      // It counts as a member, so that moved peers find it and newcomers found no second cluster.
+      // It counts as a member, so that moved peers find it and newcomers do not bootstrap a second cluster.
       onInquiry: async (bytes) => {
         const question = decodeQuestion(bytes);
         if (question?.ask !== "status") throw underRepair();

@@ -34,7 +34,7 @@ export type RepairDeps = {
   readonly emit: (event: MemberEvent) => void;
 };
 
-/** What a repair has done. `from` says where the state came from. */
+/** The result of a repair. `from` is the source of the state. */
 export type RepairReport = Omit<Extract<MemberEvent, { kind: "repaired" }>, "kind" | "number" | "durationMs">;
 
 type Statuses = ReadonlyMap<NodeId, RepairStatus>;
@@ -219,7 +219,7 @@ export class Repair {
     const { peers } = this.deps;
     for (const peer of donors) {
       const offer = await peers.ask(peer, { kind: "offer", atLeast: this.lowestBase }, decodeOffer);
-      // It is taking one. Asking the next peer too would double that work.
+      // The peer is taking a snapshot. A request to the next peer would duplicate that work.
       if (offer === null && !peers.problems.has(peer)) return null;
       // A leader of an earlier term may contradict the snapshot, and must not get an acknowledgement for it.
       if (offer !== null && offer.ownerTerm > this.deps.log.hardState.term)

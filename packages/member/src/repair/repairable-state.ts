@@ -42,7 +42,7 @@ export type StateReconstructor = {
 
 /** A machine's own disk, while the machine is not open. @internal */
 export type RepairableState = {
-  /** Whether an error means that this state is damaged. Only a state that has `replace` can say so. */
+  /** Whether an error means that this state is damaged. Only a state that has `replace` may return true. */
   isDamage(error: Error): boolean;
   /** Verifies the state. @throws an error for which `isDamage` holds */
   place(): Promise<StatePlace | null>;

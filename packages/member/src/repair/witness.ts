@@ -1,6 +1,6 @@
 /**
- * Votes for a member under repair (Raft §5.2, §5.4.1), so that the others can still elect a leader. It never campaigns and
- * acknowledges no entries. If damage hides the member's last entry, it cannot judge a candidate, and abstains.
+ * Votes for a member under repair (Raft §5.2, §5.4.1), so that the others can still elect a leader. It never campaigns and acknowledges no
+ * entries. If damage hides the member's last entry, it cannot compare a candidate's log with its own, and abstains.
  */
 
 import { type Message, MessageType, makeMessage, none } from "@quorate/raft";

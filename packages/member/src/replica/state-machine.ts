@@ -23,7 +23,7 @@ export type SnapshotReader = {
   close(): void;
 };
 
-/** Who will read a snapshot. Without it, any release may. */
+/** The readers of a snapshot. If it is absent, every release must be able to read the snapshot. */
 export type SnapshotPurpose = {
   /** Only members that run this release of Quorate or a later one. It says nothing about the application's own version. */
   readonly isForCurrentPeers: boolean;
@@ -141,7 +141,7 @@ export type DurableState = {
   sidecar(name: string): Uint8Array | null;
   /** Starts a commit unless one is in flight (see `isCommitFull`) or nothing has changed. Never waits. */
   flush(): void;
-  /** Verifies what is stored, in short steps between which entries are applied. Yields the bytes of each step, and throws at damage. */
+  /** Verifies the stored data, in short steps between which entries are applied. Yields the bytes of each step, and throws at damage. */
   scrub?(): Iterator<number, void>;
 };
 

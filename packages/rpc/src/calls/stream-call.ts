@@ -154,7 +154,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     return this.parseNow(message);
   }
 
-  /** A handler pulls requests in a chain of promises, which would go on for as long as requests are buffered. */
+  /** A handler pulls requests in a chain of promises, which would continue for as long as requests are buffered. */
   private async parseLater(message: Uint8Array): Promise<object> {
     this.handledSinceYield = 0;
     await new Promise<void>((resolve) => this.environment.clock.defer(resolve));

@@ -31,7 +31,7 @@ export class HpackDecoder {
     this.listBytesMax = listBytesMax;
   }
 
-  /** Decodes `[start, end)`. @throws Http2Error COMPRESSION_ERROR: the connection cannot go on. */
+  /** Decodes `[start, end)`. @throws Http2Error COMPRESSION_ERROR: the connection cannot continue. */
   decode(bytes: Buffer, start: number, end: number): DecodedBlock {
     this.bytes = bytes;
     this.at = start;

@@ -12,7 +12,7 @@ export type StreamReceiver = {
   onBytes(bytes: Uint8Array): void;
   /** The client has sent everything. */
   onHalfClose(): void;
-  /** Everything that was queued has gone, after {@link Http2Stream.askDrain}. */
+  /** Called after {@link Http2Stream.askDrain}, when all queued data has been sent. */
   onDrain(): void;
   /** The stream is closed, for any reason. This is the last callback. */
   onClose(): void;

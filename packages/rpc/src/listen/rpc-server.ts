@@ -87,7 +87,7 @@ const localConnection: CallConnection = { peer: "in-process:0", certificateName:
 
 const noUpgrades: UpgradeHandler = () => false;
 
-/** The key of a bound address and its TLS mode. URLs with port 0 are told apart by their text. */
+/** The key of a bound address and its TLS mode. URLs with port 0 are distinguished by their text. */
 function placeOf({ place, url }: ListenUrl, isTls: boolean): string {
   const isAny = "port" in place && place.port === 0;
   return `${isTls} ${isAny ? url : JSON.stringify(place)}`;

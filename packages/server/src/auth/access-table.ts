@@ -280,7 +280,7 @@ export const outsideRegistryMark = "registry";
 
 const registryPaths: ReadonlySet<string> = new Set(registryRows.map(({ path }) => path));
 
-/** Whether a request is for the registry, and is therefore judged by this member's copy of the users if there is no quorum. */
+/** Whether a request is for the registry, and is therefore checked against this member's copy of the users if there is no quorum. */
 export function usesLocalUsers(context: CallContext): boolean {
   const { path } = context;
   return registryPaths.has(path) || (path === outsidePath && context.metadata(outsideRegistryMark) !== null);

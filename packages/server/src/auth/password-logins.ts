@@ -30,7 +30,7 @@ const loginsMax = 10_000;
 
 /** The `name:password` of a request, from `authorization: Basic …`; null: it has none, or its API takes only tokens. */
 export function credentialsOf(context: CallContext): string | null {
-  // A browser may add this header by itself to a request that another site makes to the gateway.
+  // A browser may add this header automatically to a request that another site makes to the gateway.
   if (context.via === "gateway" || !(context.path === outsidePath || usesLocalUsers(context))) return null;
   const [, encoded] = /^basic +(\S+)$/i.exec(context.metadata("authorization") ?? "") ?? [];
   const credentials = Buffer.from(encoded ?? "", "base64").toString();

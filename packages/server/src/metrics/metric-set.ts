@@ -6,7 +6,7 @@
 /** Label names and values. Reusing the same object avoids formatting it again. */
 export type Labels = Readonly<Record<string, string>>;
 
-/** Series of one metric: a single number if it has no labels; null: there is none now. */
+/** Series of one metric: a single number if it has no labels, or null if it has no current value. */
 export type Series<Value> = Value | null | Iterable<readonly [Labels, Value]>;
 
 /** Upper bounds of buckets: `first`, and each `factor` times the one before. */

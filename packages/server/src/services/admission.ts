@@ -40,7 +40,7 @@ export function makeAdmissionCheck(core: BaseCore): AdmissionCheck {
       throw error;
     }
   };
-  // A caller without an identity is judged by an empty request, for the usual error, rate limit and audit record.
+  // Check an anonymous caller with an empty request, to get the usual error, rate limit and audit record.
   const beforeDecoding: AdmissionCheck["beforeDecoding"] = (route, context) => {
     if (!core.access.view.enabled || context.identity !== null) return;
     return core.access

@@ -120,7 +120,7 @@ function isolated(core: BaseCore): readonly string[] {
   });
 }
 
-/** Members whose wall clocks are off from this one's. */
+/** Members whose wall clocks differ from this one's. */
 function clocksOff(core: BaseCore): readonly string[] {
   return core.storeMember.member
     .status()

@@ -42,7 +42,7 @@ export class KeyRetirement {
     return (store.encryption?.keys ?? []).filter(isSpare).map(({ id }) => id);
   }
 
-  /** Asks the other members about the keys that this one can do without. @throws MemberError */
+  /** Polls the other members about the keys that this member does not need. @throws MemberError */
   async confirm(): Promise<void> {
     const open = this.spareKeys().filter((id) => !this.retired.has(id));
     if (open.length === 0) {

@@ -191,8 +191,8 @@ export class ConsistentNamespaces {
   }
 
   /**
-   * Removes an instance with its role and its lease. False: there is none, or it has another fence. `byHand` names the operator, if
-   * one did it: then the instance cannot register automatically for a while.
+   * Removes an instance with its role and its lease. Returns false if it does not exist or has another fence. `byHand`
+   * names the operator, if one did it: then the instance cannot register automatically for a while.
    */
   async deregister(
     namespace: string,
@@ -225,7 +225,7 @@ export class ConsistentNamespaces {
     return verdict;
   }
 
-  /** Changes an instance, with a fence only that incarnation. False: there is none. */
+  /** Changes an instance, or with a fence only that incarnation. Returns false if it does not exist. */
   async edit(
     namespace: string,
     id: string,
@@ -243,7 +243,7 @@ export class ConsistentNamespaces {
     }
   }
 
-  /** Null: a concurrent change came between reading and writing. */
+  /** Returns null after a concurrent change between the read and the write. */
   private async tryRegister(
     registration: Registration,
     options: ConsistentRegistration,
@@ -514,7 +514,7 @@ export class ConsistentNamespaces {
   private async revoke(lease: bigint, caller: StoreCaller): Promise<void> {
     if (lease === 0n) return;
     const command = { kind: "lease-revoke", id: lease } as const;
-    // It ends by itself otherwise.
+    // If this fails, the lease expires.
     await caller((options) => this.deps.storeMember.execute(command, options)).catch(() => undefined);
   }
 }
@@ -543,7 +543,7 @@ export const asServer: StoreCaller = async (call) => {
   return result.response;
 };
 
-/** Stands for a key that was just written, until the watch tells of it. */
+/** A placeholder for a key that was just written, until the watch reports it. */
 const noKey: KeyValue = {
   key: new Uint8Array(),
   value: new Uint8Array(),

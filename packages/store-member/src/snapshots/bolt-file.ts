@@ -152,7 +152,7 @@ function enter(page: Buffer): Place {
   return { page, next: 0 };
 }
 
-/** A meta page, or what is wrong with it. */
+/** Returns the meta page, or the reason why it is invalid. */
 function parseMeta(bytes: Buffer): Meta | string {
   if (bytes.readUInt32LE(0) !== boltMagic) return "a meta page lacks bbolt's magic number";
   if (bytes.readUInt32LE(4) !== boltVersion) return "bbolt's format is not version 2";

@@ -18,7 +18,7 @@ import {
 const pageBytes = 4096;
 const metaPage = 0x04;
 const freeListPage = 0x10;
-/** Pages 0 and 1 say where everything is. */
+/** Pages 0 and 1 are the meta pages. */
 const firstPage = 2;
 const flushBytes = 1024 * 1024;
 

@@ -123,7 +123,7 @@ function revisionBytes(revision: number, number: number): Uint8Array {
   return Buffer.concat([numberBytes(revision), Uint8Array.of(separator), numberBytes(number)]);
 }
 
-/** Writes a protobuf message; what is 0 or empty is left out. */
+/** Writes a protobuf message, omitting zero and empty fields. */
 class Message {
   private readonly writer = new ByteWriter({ capacityBytes: 64 });
 

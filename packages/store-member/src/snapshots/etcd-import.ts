@@ -19,7 +19,7 @@ import type { BoltElement, BoltFile } from "./bolt-file.ts";
 const revisionBytes = 17;
 const deletionMark = 0x74;
 
-/** Between two looks whether what was read should be written. */
+/** The number of records between two checks for a flush. */
 const portion = 1000;
 
 /**
@@ -76,7 +76,7 @@ export async function importEtcd(
   await landed((done) => target.finish(place, done));
 }
 
-/** Resolves when `write` has said that it is done. */
+/** Resolves when `write` calls its callback. */
 function landed(write: (done: (error: Error | null) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => write((error) => (error === null ? resolve() : reject(error))));
 }
@@ -94,7 +94,7 @@ async function importKeys(
     const main = numberAt(key, 0);
     if (main < revision) throw new RangeError(`revision ${main} comes after revision ${revision}`);
     revision = main;
-    // Without a value it only says that revisions up to here were left out.
+    // A record without a value only marks the revisions up to here as omitted.
     if (value.length > 0) take(target, main, numberAt(key, 9), key[revisionBytes] === deletionMark, value);
     if (++count % portion !== 0) continue;
     await landed((done) => target.settle(done));

@@ -30,7 +30,7 @@ export const snapshotChunkBytes: number = 32 * 1024;
 export const snapshotBlockBytes = 512;
 const lengthBytes = 8;
 const digestBytes = 32;
-/** Read at a time: small enough to leave others their turn. */
+/** The size of one read, small enough not to stall the event loop. */
 const readBytes = 256 * 1024;
 
 /** Splits a state and a registry section into the blobs of a snapshot file; the last one is the SHA-256. */
@@ -59,7 +59,7 @@ export async function* snapshotBlobs(
       if (filled < snapshotChunkBytes) continue;
       hash.update(blob);
       yield blob;
-      // Not used again: the receiver may keep it until it is on its way.
+      // Do not reuse the buffer: the receiver may hold it until it is sent.
       blob = new Uint8Array(snapshotChunkBytes);
       filled = 0;
     }
@@ -191,7 +191,7 @@ export class SnapshotFile {
     return new BoltFile(this.file, this.contentBytes);
   }
 
-  /** Checks the file from its first byte to its last, and counts what is in it. @throws StorageError `corrupt` */
+  /** Verifies the whole file, and counts its contents. @throws StorageError `corrupt` */
   async summarize(onRead?: ReadProgress): Promise<SnapshotSummary> {
     if (this.kind === "quorate" || this.hasDigest) await this.digest(true, onRead);
     const { kind, contentBytes: totalBytes } = this;

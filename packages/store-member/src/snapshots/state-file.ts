@@ -91,7 +91,7 @@ function persisted(store: Store): Promise<void> {
   });
 }
 
-/** Counts what was read. Everything is read twice: for its SHA-256, and for what it says. */
+/** Counts the bytes read. The file is read twice: to verify its SHA-256, and to parse it. */
 export class Progress {
   doneBytes = 0;
   private readonly settings: ProgressSettings;

@@ -7,7 +7,7 @@ import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { type Der, DerTag, partsOf, readDer } from "./der.ts";
 
-/** What is read of a certificate. */
+/** The parsed fields of a certificate. */
 export type CertificateFields = {
   /** Hexadecimal, without leading zeros. */
   readonly serial: string;

@@ -3,7 +3,7 @@
  * files in PEM (RFC 7468) or DER, which many tools write under the same file names.
  */
 
-/** A value: its tag, what is in it, and all of its bytes. */
+/** A DER value: its tag, its content and its whole encoding. */
 export type Der = { readonly tag: number; readonly content: Buffer; readonly bytes: Buffer };
 
 /** Tags by the names of RFC 5280. */

@@ -24,7 +24,7 @@ export type ConnectionHandlers = {
   onUnit(unit: Unit): void;
   /** There is room again after `isWritable` was false. */
   onWritable(): void;
-  /** It ended; called once. */
+  /** Called once, when the connection has closed. */
   onClosed(cause: DisconnectCause, text: string): void;
 };
 

@@ -27,6 +27,6 @@ export type Environment = {
   advertised: readonly string[];
   /** Clusters that this one replaced; their members are rejected with that reason. */
   readonly formerClusters: Set<bigint>;
-  /** Of peers to which a dial timed out: how many times the configured timeouts the next one has, in whichever lane. */
+  /** For each peer to which a dial timed out: the factor for the timeouts of the next dial, on any lane. */
   readonly timeoutFactors: Map<NodeId, number>;
 };

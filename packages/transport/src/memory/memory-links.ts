@@ -27,7 +27,7 @@ export type Envelope = {
   readonly payload: Uint8Array;
 };
 
-/** What is in flight on one lane of a link. */
+/** The messages and bytes in flight on one lane of a link. */
 type Flow = { messages: number; bytes: number };
 
 /** The receiving end of a link, as the sender sees it. */
@@ -51,7 +51,7 @@ export type MemoryLink = {
   readonly flows: readonly Flow[];
 };
 
-/** An envelope as it is kept: a link of the chain of what is in flight, oldest first. */
+/** A node in the linked list of envelopes in flight, oldest first. */
 type TrackedEnvelope = Envelope & {
   sequence: number;
   readonly link: MemoryLink;
@@ -188,7 +188,7 @@ export function isInFlight(envelope: Envelope): boolean {
   return (envelope as TrackedEnvelope).isInFlight;
 }
 
-/** Whether what is sent now could arrive. */
+/** Whether a message sent now could arrive. */
 export function isOpen(link: MemoryLink): boolean {
   return !link.isBlocked && link.receiver?.takes(link.from) === true;
 }

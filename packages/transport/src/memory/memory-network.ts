@@ -59,8 +59,8 @@ export class MemoryNetwork {
   }
 
   /**
-   * Hands an envelope to its receiver. One that is gone, isolated or has tombstoned the sender does not take it: that
-   * is a drop with a report. Envelopes over a blocked link are delivered all the same; drop them if they must not be.
+   * Delivers an envelope. If the receiver is closed, is isolated or has tombstoned the sender, the envelope is dropped
+   * and the loss is reported. An envelope on a blocked link is still delivered, unless the caller drops it.
    */
   deliver(envelope: Envelope): void {
     if (envelope.kind === "snapshot") throw new RangeError("a snapshot is delivered by deliverSnapshot");
@@ -111,7 +111,7 @@ export class MemoryNetwork {
     return this.links.duplicate(envelope);
   }
 
-  /** Blocks one direction: what is sent from now on is lost with a report, and the peer counts as not connected. */
+  /** Blocks one direction: later messages are reported as lost, and the peer counts as not connected. */
   block(from: NodeId, to: NodeId): void {
     this.links.between(from, to).isBlocked = true;
   }

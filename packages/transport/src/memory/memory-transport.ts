@@ -331,7 +331,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
     return bytes <= this.limits.urgentUnitBytesMax ? Lane.urgent : Lane.bulk;
   }
 
-  /** Whether what is sent now to a member without a tombstone could arrive. */
+  /** Whether a message sent now to a member without a tombstone could arrive. */
   private isOpen(link: MemoryLink): boolean {
     return !this.closed && !this.isolated && isOpen(link);
   }
@@ -437,7 +437,7 @@ function makeMemoryPeer(id: NodeId, link: MemoryLink, limits: TcpLimits): Memory
   };
 }
 
-/** What is known of a peer at a moment of the monotonic clock. */
+/** A peer's statistics at a time of the monotonic clock. */
 function memoryPeerStats(
   peer: MemoryPeer,
   connected: boolean,

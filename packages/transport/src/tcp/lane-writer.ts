@@ -10,7 +10,7 @@ import type { QueueLimits, TcpLimits } from "../limits.ts";
 import { continuedFlag, FrameType } from "../wire/frame.ts";
 import { encodeBatched } from "../wire/message-codec.ts";
 
-/** What the owner of a writer hears. */
+/** The callbacks to a writer's owner. */
 export type LaneWriterHandlers = {
   /** A queued thing was given up: the queue was full, or the connection was lost. */
   onDrop(item: Outgoing, cause: "full" | "lost"): void;
@@ -20,10 +20,10 @@ export type LaneWriterHandlers = {
 
 /** One encoder for all lanes: encoding is synchronous. Entries of many megabytes are cut into frames from where they are. */
 const encoder = new ByteWriter({ capacityBytes: 64 * 1024, mayLend: true });
-/** What is reserved for a message at most: a longer one has long entries, which take no room. */
+/** The most bytes reserved for a message. A longer one has large entries, which are not copied into the buffer. */
 const reservedBytesMax = 2 * 1024 * 1024;
 
-/** A unit of which a part was written: what is left begins at `offset` of the piece `at`. */
+/** A partly written unit. The remainder starts at `offset` in the piece `at`. */
 type Partial = {
   readonly type: FrameType;
   readonly pieces: readonly Uint8Array[];
@@ -56,7 +56,7 @@ export class LaneWriter {
     this.pump();
   }
 
-  /** The connection is gone: everything that waited for it is given up. */
+  /** Drops all queued items after the connection has closed. */
   detach(): void {
     this.connection = null;
     this.partial = null;
@@ -175,8 +175,8 @@ export class SendQueue {
   }
 
   /**
-   * Adds one. Whatever has to give way goes to `onDrop`, in order; it may be the new one itself. A thing that exceeds
-   * the bound by itself is taken if the queue is empty.
+   * Adds an item. Evicted items, which may include the new one, go to `onDrop` in order. An item that is larger than
+   * the limit is accepted if the queue is empty.
    */
   push(item: Outgoing, onDrop: (dropped: Outgoing) => void): void {
     while (this.length > 0 && this.isFullFor(item)) {

@@ -54,7 +54,7 @@ const nothing: readonly Uint8Array[] = [];
 
 export class Peer {
   readonly id: NodeId;
-  /** Let in without having been announced; gone when its connections are. */
+  /** Whether the peer was admitted without being configured. It is removed when its last connection closes. */
   isProvisional: boolean;
   snapshot: SnapshotSender | null = null;
   /** Where it is dialed. */
@@ -77,7 +77,7 @@ export class Peer {
   private droppedMessages = 0;
   /** Dropped at the bound since the last `pump`, by lane: one event for all of them. */
   private readonly overflowed: [number, number] = [0, 0];
-  /** Of connections that have ended. */
+  /** Totals of the closed connections. */
   private pastSentBytes = 0;
   private pastReceivedBytes = 0;
 
@@ -222,7 +222,7 @@ export class Peer {
       rest,
     );
     writer.attach(connection);
-    // It dials us, so it is there: no need to wait before dialing it.
+    // An incoming connection shows that the peer is up, so skip the redial backoff.
     for (const link of this.links) link.hurry();
   }
 

@@ -390,7 +390,7 @@ export class TcpTransport implements Transport {
       onClosed: (connection) => peer.addPast(connection),
     });
     peer.snapshot = sender;
-    // Not from inside this call: a source may call back at once.
+    // Start asynchronously, because a source may call back at once.
     const running = Promise.resolve().then(() => sender.run());
     this.sending.add(running);
     void running.then(() => this.sending.delete(running));

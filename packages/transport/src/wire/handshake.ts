@@ -216,7 +216,7 @@ function parseHello(reader: ByteReader): Hello {
   return { kind: "hello", clusterId, from, to, versions, lane, incarnation, addresses };
 }
 
-/** The highest version that both speak; null if there is none. */
+/** The highest version that both sides support; null if there is none. */
 export function negotiateVersion(mine: VersionRange, theirs: VersionRange): number | null {
   const highest = Math.min(mine.max, theirs.max);
   return highest >= Math.max(mine.min, theirs.min) ? highest : null;
