@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { median } from "@quorate/foundation";
 import { isInstalled, ProcessCluster } from "../../tests/support/process-cluster.ts";
 import { type LoadResult, loads } from "./loads.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
@@ -31,10 +32,6 @@ const warmUpLocks = 1_000;
 /** Followers apply and commit after the response, and that work belongs to the load. */
 const settleMs = 200;
 const entry = resolve(import.meta.dirname, "../../dist/index.js");
-
-function median(numbers: readonly number[]): number {
-  return numbers.toSorted((one, other) => one - other)[numbers.length >> 1] ?? Number.NaN;
-}
 
 function format(value: number): string {
   return value.toLocaleString("en", { maximumSignificantDigits: value < 100 ? 2 : 3 });

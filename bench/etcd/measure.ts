@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "@quorate/client";
+import { median } from "@quorate/foundation";
 import { findLeader } from "../../tests/support/leader.ts";
 import type { ProcessCluster } from "../../tests/support/process-cluster.ts";
 import type { LoadResult } from "./load.ts";
@@ -31,9 +32,6 @@ export function cpuUs(cluster: ProcessCluster): number {
 export function memoryMiB({ cluster }: Side): number {
   return ofMembers(cluster, "status", (text) => Number(/RssAnon:\s*(\d+)/.exec(text)?.[1])) / 3 / 1024;
 }
-
-export const median = (values: readonly number[]): number =>
-  values.toSorted((one, other) => one - other)[values.length >> 1] ?? Number.NaN;
 
 const figure = (value: number): string => value.toFixed(value < 10 ? 2 : 0);
 

@@ -2,6 +2,7 @@
  * The clients: they run inside a member's process and call it as an application that embeds it would.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import type { Member } from "@quorate/member";
 import { DurationSample } from "../percentiles.ts";
 import type { CountingMachine } from "./counting-machine.ts";
@@ -33,7 +34,7 @@ export async function runLoad(
         sample.add(performance.now() - calledAtMs);
       } catch (error) {
         failures++;
-        failure = error instanceof Error ? error.message : String(error);
+        failure = errorMessage(error);
         await pause(pauseAfterFailureMs);
       }
       if (load.kind === "stale" && ++readsInTurn % readsPerTurn === 0) await nextTurn();

@@ -2,6 +2,7 @@
  * One process with one member, told what to do by the benchmark over the IPC channel. Ends with its parent.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import type { Member } from "@quorate/member";
 import { startMember } from "@quorate/member/node";
 import { type SelfTime, startProfile } from "../profile.ts";
@@ -63,7 +64,7 @@ async function answer({ id, procedure, argument }: Call): Promise<void> {
   try {
     reply = { id, value: await handle(argument), error: null };
   } catch (error) {
-    reply = { id, value: null, error: error instanceof Error ? error.message : String(error) };
+    reply = { id, value: null, error: errorMessage(error) };
   }
   process.send?.(reply);
 }

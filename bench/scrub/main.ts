@@ -5,8 +5,9 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "@quorate/client";
+import { median } from "@quorate/foundation";
 import { ProcessCluster } from "../../tests/support/process-cluster.ts";
-import { cpuUs, median } from "../etcd/measure.ts";
+import { cpuUs } from "../etcd/measure.ts";
 
 const keys = 10_000;
 const value = "v".repeat(2000);

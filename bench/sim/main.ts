@@ -6,9 +6,10 @@
  */
 
 import { parseArgs } from "node:util";
+import { median } from "@quorate/foundation";
 import { describeMachine } from "../environment.ts";
 import { startTable } from "../table.ts";
-import { loadPlan, type Measurement, measurePlans, median, swarmPlans } from "./measure.ts";
+import { loadPlan, type Measurement, measurePlans, swarmPlans } from "./measure.ts";
 
 const help = `Measures the simulator on one core: virtual seconds per second of CPU time, all checkers on.
 

@@ -64,8 +64,3 @@ export async function measurePlans(plans: readonly Plan[]): Promise<Measurement>
   const { user, system } = process.cpuUsage(before);
   return { runs: plans.length, virtualUs, cpuUs: user + system, steps, observations, calls };
 }
-
-/** The middle one; of an even number the upper of the two. */
-export function median(values: readonly number[]): number {
-  return [...values].sort((one, other) => one - other)[Math.floor(values.length / 2)] ?? Number.NaN;
-}

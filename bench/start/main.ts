@@ -12,6 +12,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
+import { median } from "@quorate/foundation";
 import { freePorts } from "@quorate/testkit";
 
 /** `/proc` counts in hundredths of a second. */
@@ -29,10 +30,6 @@ function findPrograms(scratch: string): readonly { readonly name: string; readon
     cpSync(join(root, part), join(installed, part), { recursive: true });
   symlinkSync(join(root, "node_modules"), join(installed, "node_modules"));
   return [sources, { name: "package", path: join(installed, launcher) }];
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((one, other) => one - other)[Math.floor(values.length / 2)] ?? Number.NaN;
 }
 
 /** The CPU time in seconds of a Node process that exits by itself. */

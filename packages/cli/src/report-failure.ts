@@ -2,6 +2,7 @@
  * Prints the exception that ended a command.
  */
 
+import { errorStack } from "@quorate/foundation";
 import { CommandError } from "./command-error.ts";
 import { ExitCode } from "./exit-code.ts";
 import { writeError } from "./terminal-text.ts";
@@ -12,7 +13,6 @@ export function reportFailure(error: unknown): ExitCode {
     writeError(`quorate: ${error.message}\n`);
     return error.exitCode;
   }
-  const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  writeError(`quorate: internal error; please report it:\n${text}\n`);
+  writeError(`quorate: internal error; please report it:\n${errorStack(error)}\n`);
   return ExitCode.failure;
 }

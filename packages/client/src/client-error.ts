@@ -2,6 +2,8 @@
  * ClientError, the only error class of this package.
  */
 
+import { errorMessage } from "@quorate/foundation";
+
 /** The machine-readable cause of an error. */
 export type ClientErrorCode =
   /** There is no connection, or the server cannot serve requests at the moment. */
@@ -128,7 +130,7 @@ export function closedError(): ClientError {
 /** Converts any thrown value to a ClientError. */
 export function toClientError(cause: unknown): ClientError {
   if (cause instanceof ClientError) return cause;
-  const text = cause instanceof Error ? cause.message : String(cause);
+  const text = errorMessage(cause);
   return new ClientError("internal", text, { outcome: "unknown", cause });
 }
 

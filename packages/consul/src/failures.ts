@@ -2,6 +2,7 @@
  * Isolates the member from failures of Consul's API and DNS: they are logged, and the process continues.
  */
 
+import { errorStack } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { LineLimit, loggerFor, type ServerLog } from "@quorate/server";
 
@@ -32,7 +33,7 @@ export function failureReporter(log: ServerLog | undefined): ReportFailure {
   return (what, error, fields = {}) => {
     const leftOut = lines.take(what);
     if (leftOut === null) return;
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    const text = errorStack(error);
     write("internal-error", what, { ...fields, error: text, ...(leftOut > 0 && { leftOut }) });
   };
 }

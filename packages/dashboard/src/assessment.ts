@@ -16,6 +16,7 @@ import {
   thresholds,
   usageOf,
 } from "@quorate/doctor";
+import { bytesText } from "@quorate/foundation";
 import type {
   ClusterView,
   EventView,
@@ -49,11 +50,8 @@ export function spanText(ms: number): string {
 }
 
 /** `512 B`, `1.5 MB`, `2 GB`, in powers of 1024. */
-export function bytesText(bytes: number): string {
-  const units = ["B", "kB", "MB", "GB", "TB", "PB"];
-  const power = bytes < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log2(bytes) / 10));
-  const value = bytes / 1024 ** power;
-  return `${power === 0 || value >= 100 ? Math.round(value) : Number(value.toFixed(1))} ${units[power]}`;
+export function sizeText(bytes: number): string {
+  return bytesText(bytes, 1024).replace(".0 ", " ");
 }
 
 /** `a`, `a and b`, `a, b and c`. */
@@ -326,7 +324,7 @@ export type Headroom = { readonly level: Level; readonly share: number; readonly
 export function limitText(limit: LimitView): Headroom {
   const { kind, used, max } = limit;
   const { level, share } = usageOf(limit);
-  const amount = kind === "files" ? String(max - used) : bytesText(Math.max(0, max - used));
+  const amount = kind === "files" ? String(max - used) : sizeText(Math.max(0, max - used));
   return { level, share, text: `${limitNames[kind]}: ${amount} left, ${Math.round(share * 100)} % used` };
 }
 

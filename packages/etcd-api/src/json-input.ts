@@ -4,6 +4,7 @@
  * names are ignored; a value of the wrong type is an error.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { JsonError } from "./json-error.ts";
 import type { Field, MessageType } from "./message-type.ts";
 import { defaultDecodeLimits } from "./wire-reader.ts";
@@ -48,7 +49,7 @@ export function parseJson(text: string): unknown {
       return integerOf(context.source ?? "") ?? value;
     });
   } catch (error) {
-    throw new JsonError("", error instanceof Error ? error.message : String(error));
+    throw new JsonError("", errorMessage(error));
   }
 }
 

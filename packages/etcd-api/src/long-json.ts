@@ -3,6 +3,7 @@
  * the parser descends into any member that is too long by itself.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { JsonError } from "./json-error.ts";
 import { parseJson } from "./json-input.ts";
 
@@ -167,8 +168,7 @@ class LongJson {
     try {
       return parseJson(open + this.text.slice(from, end) + close);
     } catch (error) {
-      const what = error instanceof Error ? error.message : String(error);
-      throw new JsonError("", `between characters ${from} and ${end}: ${what}`);
+      throw new JsonError("", `between characters ${from} and ${end}: ${errorMessage(error)}`);
     }
   }
 

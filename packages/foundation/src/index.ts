@@ -6,7 +6,9 @@ export { type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from 
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { formatDuration, parseDurationMs } from "./duration.ts";
 export { compareHashes, type HashComparison, type MemberHash } from "./hash-comparison.ts";
+export { bytesText, median } from "./measurements.ts";
 export { nearest } from "./nearest.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
+export { errorMessage, errorStack, toError } from "./thrown.ts";

@@ -14,7 +14,7 @@ const queues = new WeakMap<MemberClock, (() => void)[]>();
  * For long work that is done in steps: resolves in a later event-loop iteration in which no other waiter of this
  * function resumes. However many such tasks there are, one iteration runs one step.
  */
-export function ownTurn(clock: MemberClock): Promise<void> {
+export function nextIteration(clock: MemberClock): Promise<void> {
   const queue = queues.get(clock) ?? [];
   queues.set(clock, queue);
   const next = (): void => {

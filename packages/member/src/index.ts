@@ -11,7 +11,7 @@ export {
   peerSpecs,
 } from "./assemble.ts";
 export { autopilotRequester } from "./autopilot/autopilot.ts";
-export { type MemberClock, ownTurn } from "./clock.ts";
+export { type MemberClock, nextIteration } from "./clock.ts";
 export type { ApplicationHandler } from "./cluster/application-requests.ts";
 export { randomIncarnation } from "./cluster/bootstrap.ts";
 export type { Leadership } from "./cluster/leadership.ts";
@@ -41,7 +41,7 @@ export {
 export { Session } from "./cluster/session.ts";
 export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
 // oxlint-disable-next-line typescript/no-deprecated -- released names stay importable
-export { definitely, drawBirth, perhaps, type Tell } from "./deprecated.ts";
+export { definitely, drawBirth, ownTurn, perhaps, type Tell } from "./deprecated.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { FormatError } from "./format.ts";
 export { type AutopilotTiming, type FormingSettings, isNameToJoin, namesToJoin } from "./forming/settings.ts";

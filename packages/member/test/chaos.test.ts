@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { errorMessage } from "@quorate/foundation";
 import { Chaos } from "./chaos.ts";
 
 const seeds = Number(process.env["QUORATE_SEEDS"] ?? 2);
@@ -12,7 +13,7 @@ test(`${seeds} runs of chaos lose, double and reorder nothing, and read nothing 
   let acknowledged = 0;
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const report = await new Chaos(seed).run(runMs).catch((error: unknown) => {
-      throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}`, {
+      throw new Error(`seed ${seed}: ${errorMessage(error)}`, {
         cause: error,
       });
     });

@@ -3,6 +3,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { errorMessage } from "@quorate/foundation";
 
 const named: Readonly<Record<number, string>> = {
   7: "\\a",
@@ -58,6 +59,6 @@ function quoteBroken(bytes: Buffer): string {
 
 /** The message of a thrown value, on one line. */
 export function messageOf(cause: unknown): string {
-  const text = cause instanceof Error ? cause.message : String(cause);
+  const text = errorMessage(cause);
   return text.trim().replaceAll(/(?<!\s)[^\S\n]*\n\s*/g, "; ");
 }

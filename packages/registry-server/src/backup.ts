@@ -3,7 +3,7 @@
  * `registry-backup.ts` has the format.
  */
 
-import { type MemberClock, type MemberInfo, ownTurn } from "@quorate/member";
+import { type MemberClock, type MemberInfo, nextIteration } from "@quorate/member";
 import {
   hostMemberAttribute,
   hostMemberOf,
@@ -31,7 +31,7 @@ export async function* backupChunks(
     if (text.length >= chunkBytes) {
       yield Buffer.from(text);
       text = "";
-      await ownTurn(clock);
+      await nextIteration(clock);
     }
     text += lineOf(packRecord(record));
   }

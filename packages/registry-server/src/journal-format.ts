@@ -11,6 +11,7 @@
  */
 
 import { crc32 } from "node:zlib";
+import { errorMessage } from "@quorate/foundation";
 import { keyOf, type RegistryRecord, readRecord } from "@quorate/registry";
 import { type Disk, DiskError, type DiskFile } from "@quorate/storage";
 
@@ -56,7 +57,7 @@ export class JournalReader {
       await this.readLines(file);
     } catch (error) {
       if (isMissing(error)) return;
-      const reason = error instanceof DiskError ? error.what : messageOf(error);
+      const reason = error instanceof DiskError ? error.what : errorMessage(error);
       this.damage ??= `cannot be read after line ${this.line} (${reason})`;
     } finally {
       await file?.close().catch(() => undefined);
@@ -88,7 +89,7 @@ export class JournalReader {
       if (this.line === 1) this.takeHead(line.toString("utf8"));
       else this.takeEntry(line);
     } catch (error) {
-      this.damage ??= `is damaged in line ${this.line} (${messageOf(error)})`;
+      this.damage ??= `is damaged in line ${this.line} (${errorMessage(error)})`;
     }
   }
 
@@ -126,8 +127,4 @@ function isMissing(error: unknown): boolean {
 
 function checksumOf(text: string | Uint8Array): string {
   return crc32(text).toString(16).padStart(checksumChars, "0");
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -6,7 +6,7 @@
  * when more than half of it is out of date.
  */
 
-import type { CancelTimer, Clock } from "@quorate/foundation";
+import { type CancelTimer, type Clock, toError } from "@quorate/foundation";
 import { keyOf, packRecord, type RegistryJournal, type RegistryRecord } from "@quorate/registry";
 import { type Disk, DiskError, type DiskFile, joinPath } from "@quorate/storage";
 import { chunkBytes, headLine, JournalReader, lineOf } from "./journal-format.ts";
@@ -300,7 +300,7 @@ class JournalWriter implements RegistryJournal {
 
   private fail(error: unknown): void {
     this.hasFailed = true;
-    this.settings.onFailure(asError(error));
+    this.settings.onFailure(toError(error));
   }
 
   private async closeFile(): Promise<void> {
@@ -311,7 +311,7 @@ class JournalWriter implements RegistryJournal {
 
   private async noteError(cause: unknown): Promise<void> {
     const isFirst = this.error === null;
-    const reason = cause instanceof DiskError ? cause.what : asError(cause).message;
+    const reason = cause instanceof DiskError ? cause.what : toError(cause).message;
     this.error = new Error(`${this.path} cannot be written (${reason})`, { cause });
     await this.closeFile();
     if (!isFirst || this.hasFailed) return;
@@ -320,8 +320,4 @@ class JournalWriter implements RegistryJournal {
       "unwritable",
     );
   }
-}
-
-function asError(value: unknown): Error {
-  return value instanceof Error ? value : new Error(String(value));
 }

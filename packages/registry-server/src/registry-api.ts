@@ -3,7 +3,7 @@
  */
 
 import { RpcCode, RpcError } from "@quorate/etcd-api";
-import { shellWord } from "@quorate/foundation";
+import { errorMessage, shellWord } from "@quorate/foundation";
 import {
   type Beat,
   type BeatVerdict,
@@ -350,7 +350,7 @@ async function durably<Value>(committing: Promise<Value>): Promise<Value> {
   try {
     return await committing;
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = errorMessage(cause);
     const message = `the change is in effect but may be lost: ${reason}; repeat it at another member`;
     throw new RpcError(RpcCode.unavailable, message, { cause });
   }

@@ -8,6 +8,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
+import { errorMessage } from "@quorate/foundation";
 import { checkHistory, type HistoryReport } from "../src/linearizability/check-history.ts";
 import {
   type RecordedHistory,
@@ -67,7 +68,7 @@ function main(args: readonly string[]): number {
       isUnknown ||= verdict === "unknown";
     } catch (error) {
       isBroken = true;
-      process.stderr.write(`${file}: ${error instanceof Error ? error.message : String(error)}\n`);
+      process.stderr.write(`${file}: ${errorMessage(error)}\n`);
     }
   }
   if (isBroken) return 2;
@@ -77,6 +78,6 @@ function main(args: readonly string[]): number {
 try {
   process.exitCode = main(process.argv.slice(2));
 } catch (error) {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}; ${usage}\n`);
+  process.stderr.write(`${errorMessage(error)}; ${usage}\n`);
   process.exitCode = 2;
 }

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { toError } from "@quorate/foundation";
 import { LogStore, NodeDisk } from "../src/index.ts";
 import { identity, isError, logOf } from "./fixture.ts";
 
@@ -45,7 +46,7 @@ function runVictim(path: string, appends: number, before: Promised): Promise<Pro
         const last = lines.at(-1);
         resolve({ last: Number(last?.[1]), term: Number(last?.[2]) });
       } catch (error) {
-        reject(error instanceof Error ? error : new Error(String(error)));
+        reject(toError(error));
       }
     });
   });

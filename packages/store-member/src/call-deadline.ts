@@ -4,7 +4,7 @@ import {
   indeterminateError,
   type MemberClock,
   type MemberError,
-  ownTurn,
+  nextIteration,
 } from "@quorate/member";
 /** Calls with a deadline: each ends with a response, a timeout, or its caller's abort. */
 
@@ -65,6 +65,6 @@ export async function doInTurns<Value>(
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    await ownTurn(clock);
+    await nextIteration(clock);
   }
 }

@@ -3,6 +3,7 @@
  * changes.
  */
 
+import { toError } from "@quorate/foundation";
 import { type CallOptions, definiteError, type Member, type MemberClock, MemberError } from "@quorate/member";
 import { none } from "@quorate/raft";
 import type { Outcome, Store } from "@quorate/store";
@@ -124,7 +125,7 @@ export class LeaseCalls {
         async (ask) => decodeRenewals(await ask(encodeStoreRequest({ kind: "renew", ids }), timeoutMs)),
       );
     } catch (error) {
-      const reason = error instanceof Error ? error : new Error(String(error));
+      const reason = toError(error);
       for (const call of calls) call.reject(reason);
       return;
     }
@@ -153,7 +154,7 @@ export class LeaseCalls {
         await sleep(this.deps.clock, retryAfterMs);
       }
     } catch (error) {
-      call.reject(error instanceof Error ? error : new Error(String(error)));
+      call.reject(toError(error));
     }
   }
 

@@ -11,7 +11,7 @@ import {
   definiteError,
   indeterminateError,
   type MemberClock,
-  ownTurn,
+  nextIteration,
 } from "@quorate/member";
 import type { DigestJob, Result, SnapshotReader } from "@quorate/store";
 import { beginCall, type PendingCall } from "./call-deadline.ts";
@@ -88,7 +88,7 @@ export class LongReads {
         job = start();
       }
       do {
-        await ownTurn(this.clock);
+        await nextIteration(this.clock);
         this.check(options);
       } while (!job.step(stepVersions));
       return job.result();
@@ -137,7 +137,7 @@ export class LongReads {
         if (chunk.length > 0) yield chunk;
         cancelTimer();
         // A consumer that is always ready must not keep the loop to itself.
-        await ownTurn(this.clock);
+        await nextIteration(this.clock);
         if (signal?.aborted === true) return false;
         // A snapshot that simply ended would look complete.
         if (this.isStopped)

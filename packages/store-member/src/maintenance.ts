@@ -2,7 +2,7 @@
  * Background maintenance of a store, in small steps between event-loop iterations: commits and physical compaction.
  */
 
-import { definiteError, indeterminateError, type MemberClock, ownTurn } from "@quorate/member";
+import { definiteError, indeterminateError, type MemberClock, nextIteration } from "@quorate/member";
 import { type Store, StoreError } from "@quorate/store";
 import { sleep } from "./call-deadline.ts";
 
@@ -77,7 +77,7 @@ export class StoreMaintenance {
     for (let writtenBytes = 0; ; ) {
       // Pause first, because this may have been called inside apply.
       await sleep(this.clock, compactEveryMs);
-      await ownTurn(this.clock);
+      await nextIteration(this.clock);
       this.checkRunning();
       if (writtenBytes > committedBytes && !store.flushing) {
         writtenBytes = 0;

@@ -4,7 +4,7 @@
  * revision filters, historical counts) runs as a job of the store.
  */
 
-import { type MemberClock, ownTurn } from "@quorate/member";
+import { type MemberClock, nextIteration } from "@quorate/member";
 import {
   type KeyValue,
   type RangeOptions,
@@ -134,7 +134,7 @@ export class RangePages {
   }
 
   private async readAll(request: RangeRequest, call: StoreCallOptions): Promise<Result<RangeResponse>> {
-    await ownTurn(this.clock);
+    await nextIteration(this.clock);
     const code = this.store.auth.authorize(call.principal ?? null, request);
     if (code !== null) return { ok: false, code };
     const page = await this.finish(this.page(request, { after: null, bytesMax: pageBytesMax }), call);
@@ -156,7 +156,7 @@ export class RangePages {
     const kvs: KeyValue[] = [...first.kvs];
     let more = true;
     while (more && kvs.length < wanted) {
-      await ownTurn(this.clock);
+      await nextIteration(this.clock);
       const after = (kvs.at(-1) as KeyValue).key;
       const limit = Math.min(this.pageRows, wanted - kvs.length);
       const page = await this.finish(this.page({ ...at, limit }, { after, bytesMax: pageBytesMax }), call);

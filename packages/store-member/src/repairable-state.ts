@@ -2,7 +2,7 @@
  * The store's database file, as a repair sees it.
  */
 
-import { ownTurn, placeOfState, type RepairableState } from "@quorate/member";
+import { nextIteration, placeOfState, type RepairableState } from "@quorate/member";
 import { joinPath, keepDamaged } from "@quorate/storage";
 import { Store, StoreError } from "@quorate/store";
 import type { StoreMemberSettings } from "./assemble.ts";
@@ -36,7 +36,7 @@ export function repairableState(
       try {
         const store = new Store({ backend, valueKeys: encryption?.keys ?? noKeys });
         // The repair drops the entries that this state covers, which may be the last good copy of a record.
-        for (const scan = store.scrub(); scan.next().done !== true; ) await ownTurn(host.clock);
+        for (const scan = store.scrub(); scan.next().done !== true; ) await nextIteration(host.clock);
         return placeOfState(store);
       } finally {
         await backend.close();

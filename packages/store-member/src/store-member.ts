@@ -5,6 +5,7 @@
  * what is rejected before the log, what waits for which confirmation, and what only the leader does.
  */
 
+import { toError } from "@quorate/foundation";
 import {
   type ApplicationHandler,
   type CallOptions,
@@ -196,9 +197,9 @@ export class StoreMember {
       const code = checkCommand(command) ?? this.admit(command, options);
       if (code !== null) return Promise.resolve({ ok: false, code });
       if (this.encryption.isIdle) return this.propose(command, options);
-      return this.encryption.execute(command, options, (sealed, left) => this.propose(sealed, left));
+      return this.encryption.execute(command, options, (encrypted, left) => this.propose(encrypted, left));
     } catch (error) {
-      return Promise.reject(error instanceof Error ? error : new Error(String(error)));
+      return Promise.reject(toError(error));
     }
   }
 

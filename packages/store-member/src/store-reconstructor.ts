@@ -3,7 +3,7 @@
  * has the method.
  */
 
-import { ownTurn, type ReconstructionHelp, type StateReconstructor } from "@quorate/member";
+import { nextIteration, type ReconstructionHelp, type StateReconstructor } from "@quorate/member";
 import { DamagedCopy, Rebuilder } from "@quorate/store";
 import type { OpenBackend, StoreHost } from "./host.ts";
 
@@ -21,7 +21,7 @@ export async function openStoreReconstructor(
   try {
     const steps = DamagedCopy.open(backend);
     let step = steps.next();
-    for (; step.done !== true; step = steps.next()) await ownTurn(host.clock);
+    for (; step.done !== true; step = steps.next()) await nextIteration(host.clock);
     copy = step.value;
   } finally {
     if (copy === null) await backend.close();
@@ -46,7 +46,7 @@ class StoreReconstructor implements StateReconstructor {
   }
 
   async answer(question: Uint8Array): Promise<Uint8Array> {
-    await ownTurn(this.host.clock);
+    await nextIteration(this.host.clock);
     return this.isClosed ? new Uint8Array(0) : this.copy.answer(question);
   }
 
@@ -87,7 +87,7 @@ class StoreReconstructor implements StateReconstructor {
       if (step.done === true) return step.value.ok;
       const peer = step.value && help.peers[step.value.peer];
       reply = null;
-      if (step.value === undefined || peer === undefined) await ownTurn(this.host.clock);
+      if (step.value === undefined || peer === undefined) await nextIteration(this.host.clock);
       else reply = await help.ask(peer, step.value.message).catch(() => null);
     }
     return false;

@@ -3,6 +3,7 @@
  */
 
 import type { Context } from "@opentelemetry/api";
+import { toError } from "@quorate/foundation";
 import type {
   MemberTracer,
   PendingRead,
@@ -128,7 +129,7 @@ export class MemberSpans implements MemberTracer {
       endSpan(traced);
       return value;
     } catch (error) {
-      endSpan(traced, error instanceof Error ? error : new Error(String(error)));
+      endSpan(traced, toError(error));
       throw error;
     }
   }

@@ -5,6 +5,7 @@
 
 import { type Context, type Tracer, trace } from "@opentelemetry/api";
 import type { Sampler, SpanExporter } from "@opentelemetry/sdk-trace";
+import { toError } from "@quorate/foundation";
 import type { Tracing } from "@quorate/server";
 import { CallSpans } from "./call-spans.ts";
 import { MemberSpans } from "./member-spans.ts";
@@ -137,7 +138,7 @@ function rareAlways(usual: Sampler, always: Sampler): Sampler {
 
 function explain(error: unknown): Error {
   const isMissing = error instanceof Error && "code" in error && error.code === "ERR_MODULE_NOT_FOUND";
-  if (!isMissing) return error instanceof Error ? error : new Error(String(error));
+  if (!isMissing) return toError(error);
   const packages = [
     "sdk-trace",
     "resources",

@@ -3,7 +3,7 @@
  * Both transports share this code, so that requests complete and fail identically on both.
  */
 
-import type { CancelTimer, Clock } from "@quorate/foundation";
+import { type CancelTimer, type Clock, errorMessage } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { TransportHandlers } from "./transport.ts";
 import { TransportError } from "./transport-error.ts";
@@ -185,7 +185,7 @@ export class RequestServer {
 }
 
 function explain(id: number, error: unknown): ResponsePayload {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   const refused = error instanceof TransportError && error.code === "refused";
   return problem(id, refused ? ResponseStatus.refused : ResponseStatus.failed, message);
 }

@@ -2,6 +2,7 @@
  * The table of a local cluster: one row per member, as wide as the terminal allows.
  */
 
+import { bytesText } from "@quorate/foundation";
 import { alignColumns, type TableStyle } from "../terminal/table.ts";
 import { escapeText } from "../terminal-text.ts";
 import type { MemberStatus } from "./member-status.ts";
@@ -119,15 +120,4 @@ function colourOf(row: MemberRow): number | null {
   if (row.status === null) return colours.dim;
   if (healthOf(row) !== "ok") return colours.warn;
   return row.status.leader === row.status.memberId ? colours.leader : null;
-}
-
-function bytesText(bytes: number): string {
-  const units = ["B", "kB", "MB", "GB", "TB"];
-  let value = bytes;
-  let unit = 0;
-  while (value >= 999.5 && unit < units.length - 1) {
-    value /= 1000;
-    unit += 1;
-  }
-  return `${unit === 0 || value >= 99.95 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`;
 }

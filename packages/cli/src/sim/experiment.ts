@@ -4,6 +4,7 @@
  */
 
 import { existsSync } from "node:fs";
+import { errorStack } from "@quorate/foundation";
 import {
   type CampaignOptions,
   type Experiment,
@@ -112,7 +113,7 @@ function swarmOptions({ members, faults, flavour }: SimOptions): SwarmOptions {
 export class UnhandledRejections {
   private texts: string[] = [];
   private readonly note = (reason: unknown): void => {
-    this.texts.push(reason instanceof Error ? (reason.stack ?? reason.message) : String(reason));
+    this.texts.push(errorStack(reason));
   };
 
   constructor() {

@@ -9,6 +9,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { findPackageJSON, type LoadHookSync, type ResolveHookSync, registerHooks } from "node:module";
 import { dirname, extname, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
+import { errorMessage } from "@quorate/foundation";
 import type * as Esbuild from "esbuild";
 import type { Loader, Message, OnResolveArgs, OnResolveResult, Plugin, PluginBuild } from "esbuild";
 import { failure, usageError } from "../command-error.ts";
@@ -147,7 +148,7 @@ function withOwnLocation(path: string): { readonly contents: string; readonly lo
 
 function describe(error: unknown): string {
   const [first] = (error as { readonly errors?: readonly Message[] } | null)?.errors ?? [];
-  if (first?.text === undefined) return error instanceof Error ? error.message : String(error);
+  if (first?.text === undefined) return errorMessage(error);
   return first.location === null
     ? first.text
     : `${first.location.file}:${first.location.line}: ${first.text}`;

@@ -3,7 +3,7 @@
  */
 
 import { LeaseGrantRequest, LeaseRevokeRequest, leaseService } from "@quorate/etcd-api";
-import { pause } from "@quorate/foundation";
+import { pause, toError } from "@quorate/foundation";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
@@ -194,7 +194,7 @@ export class LeaseHub {
         emit({ type: "lease-regranted", leaseId: next.id, lostId: lost.id });
         return;
       } catch (cause) {
-        const error = cause instanceof Error ? cause : new Error(String(cause));
+        const error = toError(cause);
         if (!ended.aborted) emit({ type: "callback-failed", callback: "onRegrant", error });
         await this.revoke(next, { timeoutMs: releaseMs }).catch(() => {});
       }

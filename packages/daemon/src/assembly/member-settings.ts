@@ -25,7 +25,7 @@ const lookUpMs = 60_000;
 /** The allowance for a command's framing in an entry and in a peer message. */
 const envelopeBytes = 64 * 1024;
 /** The most that encryption adds to a command. */
-const sealedBytesMax = 16 * 1024;
+const encryptionBytesMax = 16 * 1024;
 /** The transport's default limit on the size of a message. */
 const unitBytesDefault = 64 * 1024 * 1024;
 
@@ -47,8 +47,8 @@ export async function memberSettings(
 ): Promise<StartStoreSettings> {
   const { walDir, leaseReads, autoCompaction, corruptCheckMs, initialCorruptCheck } = settings;
   // What a request holds is a little longer when it is encrypted.
-  const sealedBytes = settings.encryption === undefined ? 0 : sealedBytesMax;
-  const commandBytesMax = settings.requestBytesMax + sealedBytes;
+  const encryptionBytes = settings.encryption === undefined ? 0 : encryptionBytesMax;
+  const commandBytesMax = settings.requestBytesMax + encryptionBytes;
   const unitBytes = 2 * commandBytesMax + envelopeBytes;
   return {
     ...(await identity(host, settings, onWaiting, signal)),

@@ -3,9 +3,10 @@
  * stop writes, the user must type the member's name.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { type Effect, effectOf, isIsolated, leaderOf, nameOf } from "../assessment.ts";
 import type { ClusterView, KnownMember } from "../view.ts";
-import { type Api, messageOf } from "./api.ts";
+import type { Api } from "./api.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
 import { levelSign } from "./formatting.ts";
 
@@ -317,7 +318,7 @@ export class Actions {
       this.close();
       this.onDone();
     } catch (error) {
-      this.failure = messageOf(error);
+      this.failure = errorMessage(error);
     }
     this.isRunning = false;
     this.redraw();
@@ -391,7 +392,7 @@ export class Actions {
           canForce,
         }),
       (error: unknown) => {
-        this.failure = messageOf(error);
+        this.failure = errorMessage(error);
         this.redraw();
       },
     );

@@ -2,6 +2,7 @@
  * The client for the member that served the page: its dashboard routes and etcd's JSON gateway.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { bytesOf, toBase64 } from "./bytes.ts";
 
 const tokenName = "quorate-token";
@@ -16,11 +17,6 @@ export class ApiError extends Error {
     this.name = "ApiError";
     this.status = status;
   }
-}
-
-/** The message to show for an error. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 /** Sends requests to the member on behalf of one user. */
@@ -92,7 +88,7 @@ export class Api {
       const signal = limitMs === null ? null : AbortSignal.timeout(limitMs);
       response = await fetch(path, { ...request, headers, signal, credentials: "omit", cache: "no-store" });
     } catch (error) {
-      throw new ApiError(0, `no response from ${location.host}: ${messageOf(error)}`);
+      throw new ApiError(0, `no response from ${location.host}: ${errorMessage(error)}`);
     }
     if (response.ok) return response;
     const text = await response.text().catch(() => "");

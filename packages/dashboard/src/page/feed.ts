@@ -3,6 +3,7 @@
  * Histories are fetched incrementally.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import type {
   ClusterHistory,
   ClusterView,
@@ -11,7 +12,7 @@ import type {
   HistoryView,
   SamplesView,
 } from "../view.ts";
-import { type Api, ApiError, messageOf } from "./api.ts";
+import { type Api, ApiError } from "./api.ts";
 
 const pollMs = 1000;
 /** Histories and findings change slowly. */
@@ -125,7 +126,7 @@ export class Feed {
   private async pollHealth(): Promise<void> {
     this.health = await this.api.get("/health").then(
       () => "This member is healthy.",
-      (error: unknown) => `This member is not healthy: ${messageOf(error)}`,
+      (error: unknown) => `This member is not healthy: ${errorMessage(error)}`,
     );
   }
 
@@ -139,8 +140,8 @@ export class Feed {
       this.contact = { kind: "login" };
     } else if (status === 503) {
       this.answeredAtMs = Date.now();
-      this.contact = { kind: "starting", message: messageOf(error) };
-    } else this.contact = { kind: "lost", message: messageOf(error) };
+      this.contact = { kind: "starting", message: errorMessage(error) };
+    } else this.contact = { kind: "lost", message: errorMessage(error) };
   }
 
   private async askHistory(): Promise<void> {

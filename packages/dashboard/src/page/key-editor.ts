@@ -2,8 +2,9 @@
  * The dialog that creates, edits or deletes one key. Every change is a compare-and-swap against the version that the user saw.
  */
 
-import { bytesText } from "../assessment.ts";
-import { type Api, ApiError, messageOf } from "./api.ts";
+import { errorMessage } from "@quorate/foundation";
+import { sizeText } from "../assessment.ts";
+import { type Api, ApiError } from "./api.ts";
 import { bytesOf, editableText, fromBase64, fromHex, hexText, keyText } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
 import { levelSign } from "./formatting.ts";
@@ -177,8 +178,8 @@ export class KeyEditor {
     } catch (error) {
       const isRejected = error instanceof ApiError && error.status >= 400 && error.status < 500;
       draft.failure = isRejected
-        ? `Nothing was changed: ${messageOf(error)}`
-        : `${messageOf(error)}. The change may still take effect. If it does, another attempt reports a conflict.`;
+        ? `Nothing was changed: ${errorMessage(error)}`
+        : `${errorMessage(error)}. The change may still take effect. If it does, another attempt reports a conflict.`;
     }
     draft.isRunning = false;
     this.redraw();
@@ -222,7 +223,7 @@ function nameField(draft: Draft): View {
 function effectOf(kind: Draft["kind"], seen: KeyJson): string {
   const lease = leaseOf(seen);
   if (kind === "edit") return lease === null ? "" : `The key keeps its lease ${lease}, and expires with it.`;
-  const effect = `Deletes this key and its value of ${bytesText(fromBase64(seen.value ?? "").length)}.`;
+  const effect = `Deletes this key and its value of ${sizeText(fromBase64(seen.value ?? "").length)}.`;
   return lease === null
     ? effect
     : `${effect} It belongs to lease ${lease}: if it is a lock or a permit, another client can take it while its holder still works.`;
@@ -258,7 +259,7 @@ function valueIn({ text, isHex }: Draft): Uint8Array | null {
 function problemOf(value: Uint8Array | null): string {
   if (value === null) return "The value must consist of pairs of hexadecimal digits, such as 00 ff.";
   if (value.length <= editableBytesMax) return "";
-  return `The value has ${bytesText(value.length)}, and the dashboard saves up to ${bytesText(editableBytesMax)}. Use quorate put.`;
+  return `The value has ${sizeText(value.length)}, and the dashboard saves up to ${sizeText(editableBytesMax)}. Use quorate put.`;
 }
 
 /** Converts the draft between text and hexadecimal. Returns why that is not possible, or an empty string. */

@@ -3,7 +3,7 @@
  * that serves the page, which work without a quorum but may be slightly stale.
  */
 
-import { bytesText } from "../assessment.ts";
+import { sizeText } from "../assessment.ts";
 import type { Api } from "./api.ts";
 import { bytesOf, endOfPrefix, fromBase64, hexRows, keyText, startsWith, textIn, toBase64 } from "./bytes.ts";
 import { type Child, h, type View, valueOf } from "./dom.ts";
@@ -187,7 +187,7 @@ export class Keys {
     const isHex = this.isHex || text === null;
     const lease = leaseOf(found);
     const facts = [
-      bytesText(value.length),
+      sizeText(value.length),
       `version ${found.version}`,
       `written at revision ${found.mod_revision}`,
       `created at ${found.create_revision}`,
@@ -224,7 +224,7 @@ export class Keys {
         h(
           "p",
           { class: "cut" },
-          `These are the first ${bytesText(limit)} of ${bytesText(value.length)}. `,
+          `These are the first ${sizeText(limit)} of ${sizeText(value.length)}. `,
           !this.isLong &&
             h(
               "button",
@@ -249,7 +249,7 @@ export class Keys {
       h("button", { type: "button", disabled: isTooLarge, onclick: () => this.editor.edit(found) }, "Edit…"),
       h("button", { type: "button", onclick: () => this.editor.delete(found) }, "Delete…"),
       isTooLarge &&
-        h("span", { class: "quiet" }, `Use quorate put for values above ${bytesText(editableBytesMax)}.`),
+        h("span", { class: "quiet" }, `Use quorate put for values above ${sizeText(editableBytesMax)}.`),
     );
   }
 

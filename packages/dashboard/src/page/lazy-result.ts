@@ -2,7 +2,7 @@
  * Data that are loaded from the member on demand, with their state: loading, loaded or failed.
  */
 
-import { messageOf } from "./api.ts";
+import { errorMessage } from "@quorate/foundation";
 import { type Child, h } from "./dom.ts";
 import { levelSign } from "./formatting.ts";
 
@@ -38,7 +38,7 @@ export class LazyResult<Result> {
     try {
       result = await request();
     } catch (error) {
-      failure = messageOf(error);
+      failure = errorMessage(error);
     }
     if (generation !== this.generation) return;
     this.result = result;

@@ -2,9 +2,10 @@
  * The entry point of the dashboard page: the header, the login form and the navigation between sections.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { judge, nameOf, spanText } from "../assessment.ts";
 import { Actions } from "./actions.ts";
-import { Api, messageOf } from "./api.ts";
+import { Api } from "./api.ts";
 import { Coordination } from "./coordination.ts";
 import { type Child, draw, h, type View, valueOf } from "./dom.ts";
 import { Feed, staleAfterMs } from "./feed.ts";
@@ -277,7 +278,7 @@ class Page {
       this.feed.refresh();
       if (this.place !== "overview") this.parts[this.place].open();
     } catch (error) {
-      login.failure = messageOf(error);
+      login.failure = errorMessage(error);
     }
     login.isWaiting = false;
     this.redraw();

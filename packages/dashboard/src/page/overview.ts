@@ -4,7 +4,6 @@
 
 import { isLagging } from "@quorate/doctor";
 import {
-  bytesText,
   type Headroom,
   isIsolated,
   judge,
@@ -14,6 +13,7 @@ import {
   linkState,
   listText,
   nameOf,
+  sizeText,
   spanText,
   takesPart,
 } from "../assessment.ts";
@@ -214,7 +214,7 @@ export class Overview {
         "number",
       ),
       cell("Loop delay", view === null ? "–" : spanText(view.delayMs), "number"),
-      cell("Store", view === null ? "–" : bytesText(view.dbInUseBytes), "number"),
+      cell("Store", view === null ? "–" : sizeText(view.dbInUseBytes), "number"),
       h(
         "td",
         { class: "act" },

@@ -6,7 +6,7 @@
  */
 
 import { ClientError } from "@quorate/client";
-import { pause } from "@quorate/foundation";
+import { pause, toError } from "@quorate/foundation";
 import type { Backend, Staleness } from "../backends/backend.ts";
 import type { ServiceInstance } from "../instance.ts";
 import type { Context } from "../settings.ts";
@@ -196,7 +196,7 @@ export class ServiceList {
     try {
       await consumer(instances);
     } catch (cause) {
-      const error = cause instanceof Error ? cause : new Error(String(cause));
+      const error = toError(cause);
       this.context.emit({ type: "callback-failed", callback: `subscriber of ${this.service}`, error });
     }
   }

@@ -11,7 +11,7 @@ import {
   Registration as RegistrationMessage,
   RegistryCheck,
 } from "@quorate/etcd-api";
-import { pause } from "@quorate/foundation";
+import { pause, toError } from "@quorate/foundation";
 import type { OptionNames } from "@quorate/foundation/options";
 import type { Health } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
@@ -351,7 +351,7 @@ export class Registration implements AsyncDisposable {
     try {
       await run();
     } catch (cause) {
-      const error = cause instanceof Error ? cause : new Error(String(cause));
+      const error = toError(cause);
       this.context.emit({ type: "callback-failed", callback, error });
     }
   }

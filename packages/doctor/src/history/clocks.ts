@@ -3,6 +3,7 @@
  * travel time cancels out, as in NTP.
  */
 
+import { median } from "@quorate/foundation";
 import type { LogEvent } from "../event.ts";
 import type { ReadMember } from "../log-reader.ts";
 import { type Pair, pairsOf } from "./causal-order.ts";
@@ -54,7 +55,8 @@ export function compareClocks(
   }
   for (const { name } of members) if (!clocks.has(name)) clocks.set(name, exact);
   // The median clock is taken to be right.
-  const middleMs = median(Array.from(clocks.values(), ({ offsetMs, zoneMs }) => offsetMs - zoneMs));
+  // Negated twice, which takes the lower of two middle offsets.
+  const middleMs = 0 - median(Array.from(clocks.values(), ({ offsetMs, zoneMs }) => zoneMs - offsetMs));
   return new Map(
     Array.from(clocks, ([name, clock]) => [name, { ...clock, offsetMs: clock.offsetMs - middleMs }]),
   );
@@ -102,9 +104,4 @@ function delaysOf(pairs: readonly Pair[], suspects: ReadonlySet<string>): Readon
     delays.set(direction, Math.min(delayMs, delays.get(direction) ?? delayMs));
   }
   return delays;
-}
-
-function median(values: readonly number[]): number {
-  const sorted = [...values].sort((one, other) => one - other);
-  return sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
 }

@@ -3,6 +3,7 @@
  */
 
 import { appendFileSync } from "node:fs";
+import { errorStack } from "@quorate/foundation";
 import type { RunVerdict } from "@quorate/sim";
 import type { Recorder } from "@quorate/stack-sim";
 
@@ -68,7 +69,7 @@ export class SoakRecorder implements Recorder {
 
   /** Reports an exception of a workload. */
   crash(error: unknown): void {
-    const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+    const text = errorStack(error);
     this.fail({ kind: "crash", node: "", atUs: this.elapsedMs * 1000, text });
   }
 

@@ -222,7 +222,7 @@ export class Autopilot {
       await this.change(changes, { members: [...displaced, candidate] }, reason);
     }
     return {
-      incarnation: roster.birth,
+      incarnation: roster.incarnation,
       members: roster.list().map((member) => ({ id: member.id, addresses: member.addresses })),
     };
   }

@@ -8,6 +8,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
 import type { IsolationMark } from "@quorate/storage";
 import { TransportError } from "@quorate/transport";
@@ -249,8 +250,7 @@ export async function inquireNobody(): Promise<Inquired> {
 }
 
 function failMark(error: unknown): never {
-  const text = error instanceof Error ? error.message : String(error);
-  throw indeterminateError("failed", `the isolation marker could not be updated: ${text}`, {
+  throw indeterminateError("failed", `the isolation marker could not be updated: ${errorMessage(error)}`, {
     cause: error,
   });
 }

@@ -7,6 +7,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import type { ConfState, NodeId } from "@quorate/raft";
 import type { MemberClock } from "../clock.ts";
 import { decodeText, FormatError } from "../format.ts";
@@ -178,9 +179,7 @@ function parseObject(bytes: Uint8Array, what: string): Readonly<Record<string, u
   try {
     value = JSON.parse(decodeText(bytes));
   } catch (error) {
-    throw new FormatError(
-      `${what} cannot be read: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    throw new FormatError(`${what} cannot be read: ${errorMessage(error)}`);
   }
   if (typeof value !== "object" || value === null) throw new FormatError(`${what} is not an object`);
   return value as Readonly<Record<string, unknown>>;

@@ -3,6 +3,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import { type NodeId, none, Role } from "@quorate/raft";
 import { TransportError, type TransportHandlers } from "@quorate/transport";
 import { decodeText } from "../format.ts";
@@ -381,7 +382,7 @@ export class PeerServer {
       answer = JSON.parse(decodeText(reply)) as AdminResponse;
     } catch (error) {
       const who = peer === node.lead ? "the leader" : `member ${peer}`;
-      const text = `${who} did not respond: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `${who} did not respond: ${errorMessage(error)}`;
       if (error instanceof TransportError && !error.indefinite)
         throw definiteError(peer === node.lead ? "no-leader" : "unreachable", text);
       throw indeterminateError("timeout", text);

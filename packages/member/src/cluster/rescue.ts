@@ -172,7 +172,7 @@ function describe<Result>({ storage }: MemberLog, replica: Replica<Result>): Sur
     commit,
     uncommitted: lastIndex - commit,
     members: replica.roster.list(),
-    clusterIncarnation: replica.roster.birth,
+    clusterIncarnation: replica.roster.incarnation,
   };
 }
 

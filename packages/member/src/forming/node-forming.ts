@@ -150,7 +150,7 @@ async function storedIncarnation(host: Host, logDir: string, identity: Identity)
     if (snapshot.metadata.index === 0) return null;
     const roster = new Roster();
     roster.decode((await readHead(log, snapshot)).roster);
-    return roster.birth;
+    return roster.incarnation;
   } finally {
     await log.close();
   }

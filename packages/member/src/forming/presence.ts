@@ -102,7 +102,7 @@ export function describeMembership(engine: Engine, question: StatusQuestion): Me
     ...(known && { requester: { name: known.name, addresses: known.addresses, acknowledged } }),
     node: { id, addresses: advertised ?? [] },
     founding: founders.some((founder) => founder.id === question.id)
-      ? { founders, incarnation: roster.birth }
+      ? { founders, incarnation: roster.incarnation }
       : null,
     isRemoved: roster.isRemoved(question.id),
     contacts: contacts.slice(0, addressesPolledMax),

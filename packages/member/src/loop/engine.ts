@@ -2,6 +2,7 @@
  * The engine: the main loop of one member. The README has a diagram.
  */
 
+import { errorMessage, toError } from "@quorate/foundation";
 import {
   appendThread,
   applyThread,
@@ -118,7 +119,7 @@ export class Engine implements LoopContext {
     this.tracer = deps.tracer;
 
     const { replica, log, clock } = deps;
-    const incarnation = replica.applied > 0 ? replica.roster.birth : deps.incarnation;
+    const incarnation = replica.applied > 0 ? replica.roster.incarnation : deps.incarnation;
     this.incarnationGuard = new IncarnationGuard(incarnation, (peer, other) =>
       this.noteOtherIncarnation(peer, other),
     );
@@ -183,8 +184,7 @@ export class Engine implements LoopContext {
   fail(what: string, cause: unknown): void {
     if (this.state === "ended") return;
     this.state = "ended";
-    const text = cause instanceof Error ? cause.message : String(cause);
-    const message = `${what}: ${text}`;
+    const message = `${what}: ${errorMessage(cause)}`;
     this.emit({ kind: "failed", message, cause });
     this.end(() => indeterminateError("failed", `this member failed: ${message}`));
     this.deps.onFailure(new Error(message, { cause }));
@@ -251,7 +251,7 @@ export class Engine implements LoopContext {
           try {
             resolve(run());
           } catch (error) {
-            reject(error instanceof Error ? error : new Error(String(error)));
+            reject(toError(error));
           }
         },
         reject,

@@ -9,7 +9,7 @@
  * prove that it can never be committed.
  */
 
-import { RisingMap } from "@quorate/foundation";
+import { errorMessage, RisingMap } from "@quorate/foundation";
 import { type ConfChangeV2, type NodeId, none, Role } from "@quorate/raft";
 import { TransportError } from "@quorate/transport";
 import { definiteError, indeterminateError, MemberError } from "../member-error.ts";
@@ -340,7 +340,7 @@ export class Proposals {
 }
 
 function forwardError(error: unknown): MemberError {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorMessage(error);
   if (error instanceof TransportError && !error.indefinite) return definiteError("no-leader", text);
   return new MemberError("timeout", false, text);
 }

@@ -7,9 +7,10 @@
  * and a *full* one is taken only when a follower needs it. The core never sees a light snapshot.
  */
 
+import { toError } from "@quorate/foundation";
 import type { HardState, Snapshot, Storage } from "@quorate/raft";
 import { nativeSnapshotsVersion } from "@quorate/transport";
-import { ownTurn } from "../clock.ts";
+import { nextIteration } from "../clock.ts";
 import { concatenate, encodeHead, readerOf } from "../replica/replica-head.ts";
 import { restoreReplica } from "../replica/state-loading.ts";
 import type { SnapshotReader } from "../replica/state-machine.ts";
@@ -239,7 +240,7 @@ export class Snapshotter {
       await this.cutLog(index);
       return null;
     } catch (cause) {
-      const error = cause instanceof Error ? cause : new Error(String(cause));
+      const error = toError(cause);
       loop.emit({ kind: "snapshot-failed", index, message: error.message });
       // A full disk is only this snapshot's failure; of everything else the extent is not known.
       if (cause instanceof Abandoned) return error;
@@ -283,7 +284,7 @@ export class Snapshotter {
       turnLeft -= bytes;
       if (turnLeft > 0 && bytes > 0) return;
       turnLeft = turnBytes;
-      await ownTurn(clock);
+      await nextIteration(clock);
     };
   }
 
@@ -308,7 +309,7 @@ export class Snapshotter {
     const replacing = this.replace(snapshot, hardState);
     this.working = replacing.then(
       () => null,
-      (error: unknown) => (error instanceof Error ? error : new Error(String(error))),
+      (error: unknown) => toError(error),
     );
     try {
       await replacing;

@@ -56,7 +56,7 @@ export async function readLocalData(
     })),
     stateHealth,
     state,
-    incarnation: damage.incarnation ?? (latest === undefined ? null : roster.birth),
+    incarnation: damage.incarnation ?? (latest === undefined ? null : roster.incarnation),
     peers: new Map(members.map(({ id, addresses }) => [id, addresses])),
     roster,
   };

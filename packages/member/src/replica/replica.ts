@@ -6,6 +6,7 @@
  */
 
 import { ByteWriter, encodeText } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import { type ConfState, type Entry, EntryType, emptyConfState, type NodeId } from "@quorate/raft";
 import { ByteReader, decodeText } from "../format.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
@@ -309,7 +310,7 @@ export class Replica<Result> {
     try {
       answers = machine.applySome?.(commands) ?? machine.apply(commands);
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = errorMessage(error);
       if (isOwnTrouble(error)) throw new StateMachineError(text, { cause: error });
       throw new StateMachineError(
         `the state machine threw while it applied entries ${commands[0]?.index}–${commands.at(-1)?.index}: ${text}; apply must report an invalid command as a result. The command is in the log and is replayed at every start: change apply to return a result for it, then restart all members; checkCommand keeps such commands out of the log`,
@@ -335,7 +336,7 @@ export class Replica<Result> {
       this.machine.checkCommand?.(command);
       return null;
     } catch (cause) {
-      const text = cause instanceof Error ? cause.message : String(cause);
+      const text = errorMessage(cause);
       return definiteError("invalid", `the state machine rejected the command: ${text}`, { cause });
     }
   }

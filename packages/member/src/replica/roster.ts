@@ -6,6 +6,7 @@
  */
 
 import { encodeText } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import type { ConfState, NodeId } from "@quorate/raft";
 import { decodeText, FormatError } from "../format.ts";
 import { voterListId } from "../identity.ts";
@@ -135,7 +136,7 @@ export class Roster {
    * The cluster incarnation, which distinguishes this cluster from others that started with the same members; 0 if
    * none.
    */
-  get birth(): number {
+  get incarnation(): number {
     return this.incarnationNumber;
   }
 
@@ -148,8 +149,8 @@ export class Roster {
    * Starts a new incarnation from a survivor, so that messages of the former members are rejected. `former`: the
    * cluster that it leaves, if it gets a new one.
    */
-  beginAnew(birth: number, former: bigint | null): void {
-    this.incarnationNumber = birth;
+  beginAnew(incarnation: number, former: bigint | null): void {
+    this.incarnationNumber = incarnation;
     if (former !== null) this.former = [...this.former.filter((id) => id !== former), former];
   }
 
@@ -158,10 +159,10 @@ export class Roster {
     config: ConfState,
     members: readonly NewMember[],
     { index, term }: { readonly index: number; readonly term: number },
-    birth = 0,
+    incarnation = 0,
     origin = "",
   ): void {
-    this.incarnationNumber = birth;
+    this.incarnationNumber = incarnation;
     this.origin = origin;
     for (const member of members) this.learn(member);
     if (members.some(({ placement }) => placement !== undefined))
@@ -302,10 +303,10 @@ export class Roster {
   }
 
   encode(): Uint8Array {
-    const { birth, origin, former, autopilot } = this;
+    const { incarnation, origin, former, autopilot } = this;
     const state: RosterState = {
       ...(autopilot === null ? { format: 2 } : { format: 3, autopilot }),
-      ...(birth === 0 ? {} : { birth }),
+      ...(incarnation === 0 ? {} : { birth: incarnation }),
       ...(origin === "" ? {} : { origin }),
       ...(former.length === 0 ? {} : { formerClusters: former.map((id) => id.toString(16)) }),
       members: this.list(),
@@ -371,8 +372,6 @@ function parse(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(decodeText(bytes));
   } catch (error) {
-    throw new FormatError(
-      `${what} cannot be read: ${error instanceof Error ? error.message : String(error)}`,
-    );
+    throw new FormatError(`${what} cannot be read: ${errorMessage(error)}`);
   }
 }

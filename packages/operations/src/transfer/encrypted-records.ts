@@ -33,9 +33,9 @@ export function encryptRecords(
   records: readonly ExportRecord[],
 ): Promise<readonly ExportRecord[]> {
   const isSecret = ({ key }: ExportRecord): boolean => prefixes.some((prefix) => startsWith(key, prefix));
-  const seal = async (values: readonly KeyedValue[]): Promise<readonly Uint8Array[]> =>
+  const encrypt = async (values: readonly KeyedValue[]): Promise<readonly Uint8Array[]> =>
     (await client.rpc(encryptionService.methods.seal, SealRequest.create({ values }))).values;
-  return replaceValues(records, isSecret, seal, true);
+  return replaceValues(records, isSecret, encrypt, true);
 }
 
 /** Decrypts the values that are encrypted in an export. */
@@ -45,14 +45,14 @@ export function decryptRecords(
 ): Promise<readonly ExportRecord[]> {
   const open = async (values: readonly KeyedValue[]): Promise<readonly Uint8Array[]> =>
     (await client.rpc(encryptionService.methods.open, OpenRequest.create({ values }))).values;
-  return replaceValues(records, ({ isSealed }) => isSealed === true, open, false);
+  return replaceValues(records, ({ isEncrypted }) => isEncrypted === true, open, false);
 }
 
 async function replaceValues(
   records: readonly ExportRecord[],
   isConcerned: (record: ExportRecord) => boolean,
   replace: (values: readonly KeyedValue[]) => Promise<readonly Uint8Array[]>,
-  isSealed: boolean,
+  isEncrypted: boolean,
 ): Promise<readonly ExportRecord[]> {
   const replaced = new Map<ExportRecord, ExportRecord>();
   for (const batch of splitBatches(records.filter(isConcerned))) {
@@ -60,7 +60,7 @@ async function replaceValues(
     for (const [at, record] of batch.entries()) {
       const value = values[at];
       if (value === undefined) throw new Error("the member returned fewer values than it was sent");
-      replaced.set(record, { ...record, value, isSealed });
+      replaced.set(record, { ...record, value, isEncrypted });
     }
   }
   return replaced.size === 0 ? records : records.map((record) => replaced.get(record) ?? record);

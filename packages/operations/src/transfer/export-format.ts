@@ -20,7 +20,7 @@ import { OperationError } from "../operation-error.ts";
 
 const formatName = "quorate-export";
 const formatVersion = 1;
-const versionWithSealed = 2;
+const versionWithEncrypted = 2;
 
 /** The first line. */
 export type ExportHeader = {
@@ -29,7 +29,7 @@ export type ExportHeader = {
   readonly prefix: Uint8Array;
   readonly keys: number;
   /** Whether values may be encrypted. Default false. */
-  readonly hasSealed?: boolean;
+  readonly hasEncrypted?: boolean;
 };
 
 /** A key with its value. */
@@ -42,7 +42,7 @@ export type ExportRecord = {
   /** 0 for none. */
   readonly lease: bigint;
   /** Whether the value is encrypted. Default false. */
-  readonly isSealed?: boolean;
+  readonly isEncrypted?: boolean;
 };
 
 /** A line. */
@@ -60,15 +60,15 @@ export function formatLine(line: ExportLine): string {
 function toPlain(line: ExportLine): object {
   switch (line.kind) {
     case "header": {
-      const { revision, clusterId, prefix, keys, hasSealed = false } = line.header;
-      const identity = { format: formatName, version: hasSealed ? versionWithSealed : formatVersion };
+      const { revision, clusterId, prefix, keys, hasEncrypted = false } = line.header;
+      const identity = { format: formatName, version: hasEncrypted ? versionWithEncrypted : formatVersion };
       return { ...identity, revision, clusterId: clusterId.toString(16), prefix: toBase64(prefix), keys };
     }
     case "lease":
       return { lease: line.id.toString(16), ttl: line.ttlSeconds };
     case "record": {
-      const { key, value, createRevision, modRevision, version, lease, isSealed = false } = line.record;
-      const shown = isSealed ? { sealed: toBase64(value) } : { value: toBase64(value) };
+      const { key, value, createRevision, modRevision, version, lease, isEncrypted = false } = line.record;
+      const shown = isEncrypted ? { sealed: toBase64(value) } : { value: toBase64(value) };
       const plain = { key: toBase64(key), ...shown, createRevision, modRevision, version };
       return lease === 0n ? plain : { ...plain, lease: lease.toString(16) };
     }
@@ -119,17 +119,20 @@ export function parseLine(text: string): ExportLine {
   }
   if (!("sealed" in plain)) return { kind: "record", record: read(schemas.record, plain) };
   const { sealed, ...rest } = read(schemas.encrypted, plain);
-  return { kind: "record", record: { ...rest, value: sealed, isSealed: true } };
+  return { kind: "record", record: { ...rest, value: sealed, isEncrypted: true } };
 }
 
 function readHeader(plain: object): ExportHeader {
   const { version } = read(schemas.format, plain);
-  if (version !== formatVersion && version !== versionWithSealed)
+  if (version !== formatVersion && version !== versionWithEncrypted)
     throw new OperationError(
       "invalid-input",
-      `the format has version ${version}, but the newest supported version is ${versionWithSealed}`,
+      `the format has version ${version}, but the newest supported version is ${versionWithEncrypted}`,
     );
-  return { ...read(schemas.header, plain), ...(version === versionWithSealed ? { hasSealed: true } : {}) };
+  return {
+    ...read(schemas.header, plain),
+    ...(version === versionWithEncrypted ? { hasEncrypted: true } : {}),
+  };
 }
 
 function read<Output>(schema: v.GenericSchema<unknown, Output>, plain: object): Output {

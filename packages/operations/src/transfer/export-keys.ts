@@ -66,7 +66,7 @@ async function writeLines(
   const hash = createHash("sha256");
   const seenLeases = new Set<bigint>();
   const prefixes = options.plaintext === true ? [] : await encryptedPrefixes(client);
-  const hasSealed = prefixes.length > 0;
+  const hasEncrypted = prefixes.length > 0;
   const secondsOf = serializable ? staleLeaseSeconds(client) : (id: bigint) => grantedSeconds(client, id);
   let keys = 0;
   let revision: number | null = null;
@@ -83,7 +83,7 @@ async function writeLines(
         revision = page.revision;
         lines.push({
           kind: "header",
-          header: { revision, clusterId: page.clusterId, prefix, keys: page.count, hasSealed },
+          header: { revision, clusterId: page.clusterId, prefix, keys: page.count, hasEncrypted },
         });
       }
       for (const record of await encryptRecords(client, prefixes, page.kvs)) {

@@ -2,6 +2,7 @@
  * Reads a range of keys at one revision, in pages of about {@link pageBytes}, whatever the size of the values.
  */
 
+import { successorOf } from "@quorate/bytes";
 import type { WireRange } from "@quorate/client";
 import { type KeyValue, kvService, RangeRequest } from "@quorate/etcd-api";
 import type { RpcClient } from "../operation.ts";
@@ -52,7 +53,7 @@ export async function* readKeyPages(
     yield { kvs, revision: pinned, count, clusterId: header?.clusterId ?? 0n };
     const last = kvs.at(-1);
     if (!more || last === undefined) return;
-    key = keyBehind(last.key);
+    key = successorOf(last.key);
     limit = nextLimit(kvs);
   }
 }
@@ -61,13 +62,6 @@ function nextLimit(kvs: readonly KeyValue[]): number {
   const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 1);
   const fitting = Math.floor((kvs.length * pageBytes) / bytes);
   return Math.max(1, Math.min(limitMax, fitting, kvs.length * 8));
-}
-
-/** The smallest key after this one. */
-function keyBehind(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
-  return next;
 }
 
 function explainCompaction(cause: unknown, revision: number, isFirstPage: boolean): never {

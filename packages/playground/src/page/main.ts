@@ -3,6 +3,7 @@
  */
 
 import { type Child, draw, h, type View } from "@quorate/dashboard/dom";
+import { errorMessage } from "@quorate/foundation";
 import { checkerTitles, describeVerdict, swarmPlan } from "@quorate/sim";
 import { button, memberControls, timeControls } from "./controls.ts";
 import { firstScenario, readLink, scenarioBytesMax, writeLink } from "./link.ts";
@@ -99,9 +100,7 @@ async function share(): Promise<void> {
 }
 
 function attempt(work: Promise<void>): void {
-  work.catch((error: unknown) =>
-    player.set({ notice: error instanceof Error ? error.message : String(error) }),
-  );
+  work.catch((error: unknown) => player.set({ notice: errorMessage(error) }));
 }
 
 // --- rendering

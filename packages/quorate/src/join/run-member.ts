@@ -14,6 +14,7 @@ import {
   untilCurrent,
 } from "@quorate/daemon";
 import { startEmbeddedServer } from "@quorate/daemon/embedded";
+import { errorMessage } from "@quorate/foundation";
 import { clusterIdOf } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
 import { loggerFor, type Server, type ServerLog } from "@quorate/server";
@@ -79,7 +80,7 @@ try {
   await checkDataDirectory();
   while ((await runServer()) && !stopping.signal.aborted) events.forgetServer();
 } catch (error) {
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   outbox.send({ kind: "failed", reason: failureReasonOf(events.failureCause ?? error), message });
 }
 outbox.flush();

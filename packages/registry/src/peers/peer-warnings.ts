@@ -2,7 +2,7 @@
  * Reports peers that need an operator: one that is heard but exchanges no records, and one whose clock is far ahead.
  */
 
-import type { Clock } from "@quorate/foundation";
+import { type Clock, errorMessage } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { RegistryEventSink } from "../event.ts";
 import type { RegistryRecord } from "../records/instance.ts";
@@ -47,7 +47,7 @@ export class PeerWarnings {
     emit({
       kind: "exchange-failed",
       member,
-      message: error instanceof Error ? error.message : String(error),
+      message: errorMessage(error),
     });
   }
 

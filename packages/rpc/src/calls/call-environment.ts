@@ -3,7 +3,7 @@
  */
 
 import type { DecodeLimits } from "@quorate/etcd-api";
-import type { Clock } from "@quorate/foundation";
+import { type Clock, errorMessage } from "@quorate/foundation";
 import type { RpcLimits } from "../rpc-limits.ts";
 import type { ByteBudget } from "./byte-budget.ts";
 import type { CallContext } from "./call.ts";
@@ -92,7 +92,7 @@ export function statusOf(environment: CallEnvironment, path: string, error: unkn
   const known = environment.toRpcError(error);
   if (known !== null && known.code !== RpcCode.unknown) return known;
   environment.report(path, error);
-  return known ?? new RpcError(RpcCode.unknown, error instanceof Error ? error.message : String(error));
+  return known ?? new RpcError(RpcCode.unknown, errorMessage(error));
 }
 
 /** The status of a call whose deadline has passed. */

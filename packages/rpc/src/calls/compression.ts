@@ -4,6 +4,7 @@
  */
 
 import { gunzipSync, inflateSync } from "node:zlib";
+import { errorMessage } from "@quorate/foundation";
 import { RpcCode, RpcError } from "./rpc-error.ts";
 
 /** The supported request encodings, as a `grpc-accept-encoding` value. */
@@ -47,7 +48,7 @@ function inflate(name: string, action: () => Buffer, bytesMax: number): Uint8Arr
         `grpc: received message after decompression larger than max (more than ${bytesMax} vs. ${bytesMax})`,
       );
     }
-    const what = error instanceof Error ? error.message : String(error);
+    const what = errorMessage(error);
     throw new RpcError(
       RpcCode.internal,
       `grpc: failed to decompress the received message: not ${name}: ${what}`,

@@ -4,6 +4,7 @@
 
 import { constants, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
+import { errorMessage } from "@quorate/foundation";
 import { type PasswordJob, type PasswordJobResult, runPasswordJob } from "./password-job.ts";
 
 /** A message to the password thread. */
@@ -31,7 +32,7 @@ parentPort?.on("message", ({ id, job }: PasswordTask) => {
   try {
     response = { id, result: runPasswordJob(job) };
   } catch (error) {
-    response = { id, error: error instanceof Error ? error.message : String(error) };
+    response = { id, error: errorMessage(error) };
   }
   parentPort?.postMessage(response, []);
 });

@@ -6,6 +6,7 @@
  */
 
 import { join } from "node:path";
+import { errorMessage } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { type SnapshotSummary, snapshotBlobs } from "@quorate/store-member/node";
 import type { BackupDraft, BackupFiles } from "./backup-files.ts";
@@ -118,7 +119,7 @@ export class Backups {
     } catch (error) {
       if (this.stopping.signal.aborted) return;
       const retryMs = Math.min(retryMsMax, intervalMs);
-      const message = error instanceof Error ? error.message : String(error);
+      const message = errorMessage(error);
       onEvent({ kind: "backup-failed", dir, message, retryMs });
       this.schedule(retryMs);
     }

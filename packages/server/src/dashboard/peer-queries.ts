@@ -5,6 +5,7 @@
 
 import type { HistoryView, MemberView } from "@quorate/dashboard";
 import type { Reading } from "@quorate/doctor";
+import { errorMessage } from "@quorate/foundation";
 import { definiteError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 
@@ -112,7 +113,7 @@ export class PeerQueries {
 
 /** Describes a failed query, without the member's numeric ID. */
 function reasonOf(error: unknown): string {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorMessage(error);
   return text.replace(/^member \d+ did not (?:answer|respond): /, "").replace(/ to member \d+/, "");
 }
 

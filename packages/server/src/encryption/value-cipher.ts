@@ -40,7 +40,7 @@ const valuesPerSalt = 2 ** 24;
 const saltsMax = 4096;
 
 type OwnKey = { readonly name: EncryptionKeyName; readonly secret: Uint8Array };
-type SealingKey = { readonly salt: Uint8Array; readonly derived: KeyObject; left: number };
+type WriteKey = { readonly salt: Uint8Array; readonly derived: KeyObject; left: number };
 
 /**
  * Encrypts and decrypts values with a member's keys. A removed key still decrypts values in flight until the process
@@ -51,7 +51,7 @@ export class ValueCipher implements ValueKeys {
   former: readonly EncryptionKeyName[] = [];
   private readonly fillRandom: FillRandom;
   private readonly keys = new Map<string, OwnKey>();
-  private readonly sealing = new Map<string, SealingKey>();
+  private readonly writeKeys = new Map<string, WriteKey>();
   /** By key and salt. */
   private readonly derived = new Map<string, KeyObject>();
 
@@ -78,27 +78,27 @@ export class ValueCipher implements ValueKeys {
   }
 
   seal(id: string, storeKey: Uint8Array, value: Uint8Array): Uint8Array {
-    const { salt, derived } = this.sealingKey(id);
-    const sealed = new Uint8Array(headBytes + value.length + tagBytes);
-    sealed[0] = form;
-    sealed.set(salt, 1);
-    const nonce = this.fillRandom(sealed.subarray(1 + saltBytes, headBytes));
+    const { salt, derived } = this.writeKey(id);
+    const encrypted = new Uint8Array(headBytes + value.length + tagBytes);
+    encrypted[0] = form;
+    encrypted.set(salt, 1);
+    const nonce = this.fillRandom(encrypted.subarray(1 + saltBytes, headBytes));
     const cipher = createCipheriv(cipherName, derived, nonce).setAAD(storeKey);
-    sealed.set(cipher.update(value), headBytes);
+    encrypted.set(cipher.update(value), headBytes);
     cipher.final();
-    sealed.set(cipher.getAuthTag(), headBytes + value.length);
-    return sealed;
+    encrypted.set(cipher.getAuthTag(), headBytes + value.length);
+    return encrypted;
   }
 
-  open(id: string, storeKey: Uint8Array, sealed: Uint8Array): Uint8Array | null {
-    const end = sealed.length - tagBytes;
-    if (sealed[0] !== form || end < headBytes) return null;
-    const derived = this.derivedKey(id, sealed.subarray(1, 1 + saltBytes));
-    const decipher = createDecipheriv(cipherName, derived, sealed.subarray(1 + saltBytes, headBytes), {
+  open(id: string, storeKey: Uint8Array, encrypted: Uint8Array): Uint8Array | null {
+    const end = encrypted.length - tagBytes;
+    if (encrypted[0] !== form || end < headBytes) return null;
+    const derived = this.derivedKey(id, encrypted.subarray(1, 1 + saltBytes));
+    const decipher = createDecipheriv(cipherName, derived, encrypted.subarray(1 + saltBytes, headBytes), {
       authTagLength: tagBytes,
     });
-    decipher.setAAD(storeKey).setAuthTag(sealed.subarray(end));
-    const value = decipher.update(sealed.subarray(headBytes, end));
+    decipher.setAAD(storeKey).setAuthTag(encrypted.subarray(end));
+    const value = decipher.update(encrypted.subarray(headBytes, end));
     try {
       decipher.final();
     } catch {
@@ -107,12 +107,12 @@ export class ValueCipher implements ValueKeys {
     return new Uint8Array(value.buffer, value.byteOffset, value.length);
   }
 
-  private sealingKey(id: string): SealingKey {
-    let key = this.sealing.get(id);
+  private writeKey(id: string): WriteKey {
+    let key = this.writeKeys.get(id);
     if (key === undefined || key.left === 0) {
       const salt = this.fillRandom(new Uint8Array(saltBytes));
       key = { salt, derived: this.derivedKey(id, salt), left: valuesPerSalt };
-      this.sealing.set(id, key);
+      this.writeKeys.set(id, key);
     }
     key.left--;
     return key;

@@ -3,6 +3,7 @@
  * clients.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { type HttpRequest, type HttpResponse, respondText, respondWrongMethod } from "@quorate/rpc";
 
 /** The member state that health checks read. A failed read throws an Error with a readable message. */
@@ -139,5 +140,5 @@ function isIn(names: readonly string[], name: string): boolean {
 }
 
 function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return errorMessage(error);
 }

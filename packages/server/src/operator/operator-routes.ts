@@ -18,6 +18,7 @@
  * cannot trigger a change: the request needs a JSON body and must pass the origin check.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { type MemberClock, MemberError } from "@quorate/member";
 import {
   closeAfter,
@@ -324,6 +325,6 @@ function respondError(request: HttpRequest, response: HttpResponse, error: unkno
     return;
   }
   const status = error instanceof RpcError ? httpStatusOf(error.code) : 500;
-  const message = error instanceof Error ? error.message : String(error);
+  const message = errorMessage(error);
   respondJson(response, status, { error: message, code: "refused", reasons: [], remedy: "" });
 }

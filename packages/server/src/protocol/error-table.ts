@@ -9,6 +9,7 @@
  * The `request timed out…` family and `server stopped` are used when the outcome is unknown.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { MemberError, type MemberErrorCode } from "@quorate/member";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import { type RejectionCode, StoreError } from "@quorate/store";
@@ -244,5 +245,5 @@ export function toRpcError(error: unknown): RpcError {
   if (error instanceof Error && error.name === "TimeoutError")
     return new RpcError(deadlineExceeded, "context deadline exceeded");
   // Unmapped errors are code 2 with their text, as in etcd.
-  return new RpcError(unknown, error instanceof Error ? error.message : String(error), { cause: error });
+  return new RpcError(unknown, errorMessage(error), { cause: error });
 }

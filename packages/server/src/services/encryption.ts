@@ -3,7 +3,7 @@
  */
 
 import { encryptionService } from "@quorate/etcd-api";
-import { type MemberClock, ownTurn } from "@quorate/member";
+import { type MemberClock, nextIteration } from "@quorate/member";
 import type { Router } from "@quorate/rpc";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import { StoreError } from "@quorate/store";
@@ -54,6 +54,7 @@ async function mapInSteps<Item>(
   convert: (item: Item) => Uint8Array,
 ): Promise<readonly Uint8Array[]> {
   const converted: Uint8Array[] = [];
-  for (const item of items) if (converted.push(convert(item)) % valuesPerStep === 0) await ownTurn(clock);
+  for (const item of items)
+    if (converted.push(convert(item)) % valuesPerStep === 0) await nextIteration(clock);
   return converted;
 }

@@ -25,7 +25,7 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
-import { ownTurn } from "@quorate/member";
+import { nextIteration } from "@quorate/member";
 import type { CallContext, ResponseSink, Router, RpcError } from "@quorate/rpc";
 import type { WatchBatch } from "@quorate/store";
 import type { OpenWatch } from "@quorate/store-member";
@@ -268,7 +268,7 @@ class WatchStream {
       if (this.isFull) {
         await this.sink.drained();
         // Many streams may be drained in one iteration of the event loop.
-        await ownTurn(clock);
+        await nextIteration(clock);
         this.isFull = false;
         fromMs = clock.now();
         continue;
@@ -279,7 +279,7 @@ class WatchStream {
         fromMs = clock.now();
       } else if (clock.now() - fromMs > stepMsMax) {
         // Catching up is expensive, so only one stream continues per event-loop iteration.
-        await ownTurn(clock);
+        await nextIteration(clock);
         fromMs = clock.now();
       }
     }

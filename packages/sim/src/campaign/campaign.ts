@@ -2,6 +2,7 @@
  * A campaign: one run per seed, until a run fails or the seeds are exhausted.
  */
 
+import { errorStack } from "@quorate/foundation";
 import type { Verdict } from "../invariants/verdict.ts";
 import type { RunMeasurement } from "../measure/measurement.ts";
 import { RunMeter } from "../measure/run-meter.ts";
@@ -87,7 +88,7 @@ async function judge(simulation: Run, takeStrays: () => readonly string[]): Prom
   } catch (error) {
     thrown = error;
   }
-  const text = thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown);
+  const text = errorStack(thrown);
   return simulation.report(crash(simulation, text));
 }
 

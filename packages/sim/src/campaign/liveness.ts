@@ -24,7 +24,7 @@ const tryMs = 3000;
 /** What comes before the first election: processes start, read their logs and find each other. */
 const startMs = 2000;
 /** The members of a new cluster must bootstrap first, and may have to retry a peer that died meanwhile. */
-const birthMs = 13_000;
+const bootstrapMs = 13_000;
 /** So many elections may be in vain. */
 const electionsMax = 4;
 /** Over slow links each takes two round trips more, and all who time out within one split the vote: so many are added. */
@@ -91,7 +91,7 @@ export class LivenessPhase {
       world.witness.see(0, { kind: "liveness-impossible" });
       return false;
     }
-    if (this.core.some(({ hasBegun }) => !hasBegun)) this.electWithinMs += birthMs;
+    if (this.core.some(({ hasBegun }) => !hasBegun)) this.electWithinMs += bootstrapMs;
     const { minUs, meanUs } = world.plan.healedLatency ?? healedLatencyDefault;
     for (const one of this.core) {
       for (const other of this.core)
@@ -276,7 +276,7 @@ export class LivenessPhase {
     const probe = this.probes.get(machine.id);
     if (!this.members.includes(machine)) {
       if (probe === undefined) again();
-      else this.noteAnswer(machine, probe);
+      else this.recordResponse(machine, probe);
       return;
     }
     if (process === null || process.running === null) {
@@ -291,10 +291,10 @@ export class LivenessPhase {
     const asked = world.subject.probe(process.running, machine.name, world.time.nowUs, tryMs);
     process.gate
       .orDeath(asked, () => new Error("it died"))
-      .then((ok) => (ok ? this.noteAnswer(machine, number) : again()), again);
+      .then((ok) => (ok ? this.recordResponse(machine, number) : again()), again);
   }
 
-  private noteAnswer({ id }: Machine, probe: number): void {
+  private recordResponse({ id }: Machine, probe: number): void {
     this.world.witness.see(id, { kind: "probe-answered", probe });
     this.answered.add(id);
   }

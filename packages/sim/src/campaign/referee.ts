@@ -2,6 +2,7 @@
  * The referee passes every observation to the checkers, then to the ghost state, and records the first failure.
  */
 
+import { errorStack } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import { type Checker, type MakeChecker, type SharedMemory, wantsToSee } from "../invariants/checker.ts";
 import type { Verdict } from "../invariants/verdict.ts";
@@ -67,7 +68,7 @@ export class Referee {
       }
     } catch (error) {
       // Observations come from inside of members, who must not have to bear it.
-      const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+      const text = errorStack(error);
       const { id } = asked[at]?.checker ?? this.blamed(memories);
       this.find(id, observation, `the checker itself failed: ${text}`);
       return;

@@ -3,6 +3,7 @@
  * called process dies. If the link is blocked, it notices nothing and times out.
  */
 
+import { toError } from "@quorate/foundation";
 import type { StoreMember } from "@quorate/store-member";
 import type { RandomStream } from "@quorate/testkit/random";
 import { Priority } from "@quorate/testkit/virtual-time";
@@ -151,7 +152,7 @@ class OpenCall<Value> {
         },
         (error: unknown) => {
           withdraw();
-          this.fail(error instanceof Error ? error : new Error(String(error)));
+          this.fail(toError(error));
         },
       );
     });

@@ -2,6 +2,7 @@
  * Checks the exports of a machine, workload or plugin module that is named on the command line. Errors show what to write.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { isMachine } from "@quorate/member";
 import type { SimulationPlugin } from "./plugin.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
@@ -48,10 +49,7 @@ export function readMachineModule(exported: Fields, path: string): SimulatedMach
   try {
     machine = (create as () => unknown)();
   } catch (error) {
-    return fail(
-      `create() threw: ${error instanceof Error ? error.message : String(error)}`,
-      "fix that error",
-    );
+    return fail(`create() threw: ${errorMessage(error)}`, "fix that error");
   }
   checkFields(machine, machineMethods, "what create() returns", path);
   const { durable = null } = machine as { readonly durable?: unknown };

@@ -6,6 +6,7 @@
  * immediately restored into a new machine.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import {
   type Command,
   decodeEntry,
@@ -131,7 +132,7 @@ export class TestedMachine {
     try {
       return this.stray.run(callback);
     } catch (error) {
-      const message = error instanceof Error ? error.message : String(error);
+      const message = errorMessage(error);
       this.see({ kind: "machine-threw", what, index, message });
       throw error;
     }

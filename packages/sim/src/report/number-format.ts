@@ -20,19 +20,6 @@ export function timeText(ms: number | null): string {
   return `${(ms / 3_600_000).toFixed(1)} h`;
 }
 
-/** `812 B`, `3.4 kB`, `12 MB`. */
-export function bytesText(bytes: number): string {
-  if (bytes < 1000) return `${bytes.toFixed(0)} B`;
-  for (const [unit, size] of [
-    ["kB", 1e3],
-    ["MB", 1e6],
-    ["GB", 1e9],
-  ] as const) {
-    if (bytes < size * 1000) return `${(bytes / size).toFixed(bytes < size * 10 ? 1 : 0)} ${unit}`;
-  }
-  return `${(bytes / 1e12).toFixed(1)} TB`;
-}
-
 /** A share such as `3.2 %`; a dash if the whole is zero. */
 export function percentText(part: number, whole: number): string {
   if (whole === 0) return "–";

@@ -2,10 +2,11 @@
  * `report.html`: the human-readable report. It is one self-contained file that works from disk or from a server.
  */
 
+import { bytesText } from "@quorate/foundation";
 import { type Outage, type RunMeasurement, recoveriesMs } from "../measure/measurement.ts";
 import { type CoverageCounts, expectedMarks } from "../observe/coverage.ts";
 import { isPairMark, memberEvents, memberStates, pairMark, pairName } from "../plan/pairs.ts";
-import { bytesText, countText, percentText, timeText } from "./number-format.ts";
+import { countText, percentText, timeText } from "./number-format.ts";
 import { recoveryPicture } from "./recovery-picture.ts";
 import {
   type GroupCount,

@@ -3,6 +3,7 @@
  * runs the production member and store.
  */
 
+import { toError } from "@quorate/foundation";
 import {
   clusterIdOf,
   type LogPlace,
@@ -343,7 +344,7 @@ export class Machine {
   /** It ended by itself: the process exits, and something starts it again if that can help. */
   private ended(process: Process, cause: unknown): void {
     if (this.process !== process) return;
-    const error = cause instanceof Error ? cause : new Error(String(cause));
+    const error = toError(cause);
     const isCharged = this.disk.errors > this.errorsAtStart || this.world.atlas.isCharged(this.id);
     this.world.time.after(0, Priority.fault, () => {
       if (this.process !== process) return;

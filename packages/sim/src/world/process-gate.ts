@@ -3,6 +3,8 @@
  * process is paused.
  */
 
+import { toError } from "@quorate/foundation";
+
 /** What a stopped process takes up first when it goes on: as an event loop does, timers, then sockets, then the rest. */
 type EventSource = "timers" | "arrivals" | "turns";
 
@@ -57,7 +59,7 @@ export class ProcessGate {
         },
         (error: unknown) => {
           withdraw();
-          reject(error instanceof Error ? error : new Error(String(error)));
+          reject(toError(error));
         },
       );
     });

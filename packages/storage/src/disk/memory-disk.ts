@@ -6,6 +6,7 @@
  * Only the names of files can be lost: creating, renaming or removing a directory is durable at once.
  */
 
+import { toError } from "@quorate/foundation";
 import {
   type Disk,
   DiskError,
@@ -348,7 +349,7 @@ export class MemoryDisk implements Disk, OperationTarget {
         value = effect(null);
       } catch (error) {
         this.schedule(operation, () => {
-          if (life === this.life) reject(asError(error));
+          if (life === this.life) reject(toError(error));
         });
         return;
       }
@@ -374,7 +375,7 @@ export class MemoryDisk implements Disk, OperationTarget {
           if (fault.kind !== "lie") after?.complete();
           resolve(value);
         } catch (error) {
-          reject(asError(error));
+          reject(toError(error));
         }
       };
       const outcome = fault.kind === "error" || fault.kind === "stall" ? null : attempt(() => effect(fault));
@@ -468,10 +469,6 @@ function keepNames(
 function isAbout(one: NameChange, other: NameChange): boolean {
   const names = [one.gone, one.come].filter((name) => name !== null);
   return one.inode === other.inode || names.some((name) => name === other.gone || name === other.come);
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error));
 }
 
 /** Runs an effect now, and returns a function that later returns its result or throws its error. */

@@ -6,7 +6,7 @@ import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
-import { nodeVersionProblem } from "@quorate/foundation";
+import { errorMessage, nodeVersionProblem } from "@quorate/foundation";
 import {
   DiskError,
   type DiskFault,
@@ -141,7 +141,7 @@ export class NodeDisk implements HostDisk {
       throw new DiskError(
         busy ? "locked" : "io",
         path,
-        busy ? "in use by another process" : messageOf(error),
+        busy ? "in use by another process" : errorMessage(error),
         error,
       );
     }
@@ -353,15 +353,11 @@ const faultOf: Readonly<Record<string, DiskFault>> = {
 };
 
 function diskError(path: string, error: unknown): DiskError {
-  return new DiskError(faultOf[codeOf(error)] ?? "io", path, messageOf(error), error);
+  return new DiskError(faultOf[codeOf(error)] ?? "io", path, errorMessage(error), error);
 }
 
 function codeOf(error: unknown): string {
   return error instanceof Error && "code" in error ? String(error.code) : "";
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 async function isDirectory(path: string): Promise<boolean> {

@@ -17,9 +17,9 @@ import {
   decodeSnapshotTrailer,
   encodeSnapshotHeader,
   encodeSnapshotTrailer,
+  finishBlock,
   type SnapshotHeader,
   type SnapshotTrailer,
-  sealBlock,
   snapshotHeaderBytes,
   snapshotTrailerBytes,
 } from "./snapshot-format.ts";
@@ -115,7 +115,7 @@ export class SnapshotFileWriter {
       this.filled += part;
       taken += part;
       if (this.filled < blockBytes) continue;
-      this.sealBlock();
+      this.finishBlock();
       if (this.gathered === writtenBlocks) await this.flush();
     }
     await this.flush();
@@ -124,7 +124,7 @@ export class SnapshotFileWriter {
   /** Writes what is left and the trailer, and makes the file durable; it stays open. */
   async seal(): Promise<SnapshotTrailer> {
     const { totalBytes } = this;
-    if (this.filled > 0) this.sealBlock();
+    if (this.filled > 0) this.finishBlock();
     await this.flush();
     await this.syncing;
     this.syncing = null;
@@ -152,10 +152,10 @@ export class SnapshotFileWriter {
   }
 
   /** Ends the block that is being filled. */
-  private sealBlock(): void {
+  private finishBlock(): void {
     const from = this.gathered * wholeBlockBytes;
     const bytes = this.group.subarray(from, from + blockHeadBytes + this.filled);
-    this.checksum = addToChecksum(this.checksum, sealBlock(bytes, this.blocks));
+    this.checksum = addToChecksum(this.checksum, finishBlock(bytes, this.blocks));
     this.gathered++;
     this.blocks++;
     this.lastBytes = bytes.length;

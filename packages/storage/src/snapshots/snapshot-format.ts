@@ -145,7 +145,7 @@ export function contentEnd(totalBytes: number): number {
 }
 
 /** Puts the checksum in front of a block (head and content in one buffer); returns it. */
-export function sealBlock(bytes: Uint8Array, block: number): number {
+export function finishBlock(bytes: Uint8Array, block: number): number {
   const crc = crc32(bytes, blockHeadBytes, bytes.length, seedWith(0, block));
   viewOf(bytes).setUint32(0, crc, true);
   return crc;

@@ -128,13 +128,13 @@ export class SnapshotStore {
       write: (chunk) => this.guard(() => writer.write(chunk)),
       commit: () =>
         this.guard(async () => {
-          const sealedMs = now();
+          const writtenMs = now();
           const { totalBytes } = await writer.seal();
           await end();
           await this.publish(path, metadata);
           this.current =
             this.current !== null && this.current.index > metadata.index ? this.current : metadata;
-          this.tell(metadata, totalBytes, false, beganMs, sealedMs);
+          this.tell(metadata, totalBytes, false, beganMs, writtenMs);
           await this.retain();
           return this.reference(metadata);
         }),
@@ -193,7 +193,7 @@ export class SnapshotStore {
       write: (bytes) => this.guard(() => writer.write(bytes)),
       finish: () =>
         this.guard(async () => {
-          const sealedMs = now();
+          const writtenMs = now();
           const trailer = await writer.seal();
           await end();
           if (trailer.totalBytes !== content.totalBytes || trailer.checksum !== content.checksum) {
@@ -205,7 +205,7 @@ export class SnapshotStore {
             });
           }
           await this.publish(path, metadata);
-          this.tell(metadata, trailer.totalBytes, true, beganMs, sealedMs);
+          this.tell(metadata, trailer.totalBytes, true, beganMs, writtenMs);
         }),
       close: () => this.guard(end),
     };
@@ -315,10 +315,10 @@ export class SnapshotStore {
     bytes: number,
     isReceived: boolean,
     beganMs: number,
-    sealedMs: number,
+    writtenMs: number,
   ): void {
     const endMs = this.options.now();
-    const times = { saveMs: endMs - beganMs, syncMs: endMs - sealedMs };
+    const times = { saveMs: endMs - beganMs, syncMs: endMs - writtenMs };
     this.options.emit({ kind: "snapshot-durable", snapshot, bytes, isReceived, ...times });
   }
 

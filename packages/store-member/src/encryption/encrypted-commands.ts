@@ -69,7 +69,7 @@ export function encryptTxn(
   const prefixes = store.encryption?.prefixes ?? [];
   if (!looksAtValues(prefixes, request) && !writesUnder(prefixes, request)) return request;
   const guards: Compare[] = [];
-  const sealCondition = (condition: Compare): Compare => {
+  const encryptCondition = (condition: Compare): Compare => {
     if (!isSecret(prefixes, condition)) return condition;
     const judgement = judged?.get(condition) ?? store.judge(condition);
     guards.push(...judgement.guards);
@@ -77,19 +77,19 @@ export function encryptTxn(
     const result = judgement.holds ? CompareResult.notEqual : CompareResult.equal;
     return { ...condition, target: CompareTarget.version, result, number: -1, value: new Uint8Array(0) };
   };
-  const sealOperation = (operation: Operation): Operation => {
+  const encryptOperation = (operation: Operation): Operation => {
     if (operation.kind === "put") return encryptPut(store, keys, operation);
-    if (operation.kind === "txn") return sealAll(operation);
+    if (operation.kind === "txn") return encryptAll(operation);
     return isSortedByValue(operation) ? withoutOrderOfValues(operation) : operation;
   };
-  const sealAll = ({ kind, compare, success, failure }: TxnRequest): TxnRequest => ({
+  const encryptAll = ({ kind, compare, success, failure }: TxnRequest): TxnRequest => ({
     kind,
-    compare: compare.map(sealCondition),
-    success: success.map(sealOperation),
-    failure: failure.map(sealOperation),
+    compare: compare.map(encryptCondition),
+    success: success.map(encryptOperation),
+    failure: failure.map(encryptOperation),
   });
-  const sealed = sealAll(request);
-  return guards.length === 0 ? sealed : { ...sealed, guards };
+  const encrypted = encryptAll(request);
+  return guards.length === 0 ? encrypted : { ...encrypted, guards };
 }
 
 /** Decrypts the response to a transaction from {@link encryptTxn} and gives it the form that the request asked for. */

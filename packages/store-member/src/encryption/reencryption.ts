@@ -111,7 +111,7 @@ export class Reencryption {
     const refresh = async (key: Uint8Array): Promise<void> => {
       for (let tries = 0; tries < keptTriesMax && clock.now() < deadlineMs; tries++) {
         const stale = store.staleVersion(key);
-        if (stale === null || !(await this.reseal([stale], deadlineMs - clock.now())).ok) return;
+        if (stale === null || !(await this.reencrypt([stale], deadlineMs - clock.now())).ok) return;
       }
     };
     await Promise.all(
@@ -156,7 +156,7 @@ export class Reencryption {
       for (const [id, count] of portion.counts) counts.set(id, (counts.get(id) ?? 0) + count);
       failure ??= portion.failure;
       if (portion.versions.length > 0) {
-        const rejection = await this.resealPortion(portion.versions);
+        const rejection = await this.reencryptPortion(portion.versions);
         failure ??= rejection;
       }
       from = portion.next;
@@ -171,9 +171,9 @@ export class Reencryption {
   }
 
   /** Resolves with what keeps these versions stale, or null. @throws MemberError for what passes, such as a lost quorum */
-  private async resealPortion(versions: readonly KeyValue[]): Promise<Error | null> {
+  private async reencryptPortion(versions: readonly KeyValue[]): Promise<Error | null> {
     try {
-      const outcome = await this.reseal(versions);
+      const outcome = await this.reencrypt(versions);
       if (outcome.ok) this.resealed += versions.length;
       return !outcome.ok && outcome.code === "corrupt" ? new Error("the CORRUPT alarm is raised") : null;
     } catch (error) {
@@ -182,7 +182,7 @@ export class Reencryption {
     }
   }
 
-  private reseal(versions: readonly KeyValue[], timeoutMs?: number): Promise<Outcome> {
+  private reencrypt(versions: readonly KeyValue[], timeoutMs?: number): Promise<Outcome> {
     const { store, keys, propose } = this.deps;
     const { id } = activeKey(store.encryption as EncryptionState);
     const values = versions.map(({ key, modRevision, value }) => ({

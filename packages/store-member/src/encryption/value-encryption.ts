@@ -150,7 +150,7 @@ export class ValueEncryption {
 
   /** Gives back what {@link seal} has encrypted, for the same key. @throws StoreError `encryption-key`, `corrupt` */
   open(key: Uint8Array, value: Uint8Array): Uint8Array {
-    const sealed = {
+    const encrypted = {
       key,
       value,
       createRevision: 0,
@@ -159,7 +159,7 @@ export class ValueEncryption {
       lease: 0n,
       sealed: true,
     } as const;
-    return makeDecryptor(this.deps.keys)(sealed).value;
+    return makeDecryptor(this.deps.keys)(encrypted).value;
   }
 
   /** This member's response to a peer's query about a key. */
@@ -181,7 +181,7 @@ export class ValueEncryption {
   async execute(
     command: Command,
     options: StoreCallOptions,
-    propose: (sealed: Command, options: StoreCallOptions) => Promise<Outcome>,
+    propose: (encrypted: Command, options: StoreCallOptions) => Promise<Outcome>,
   ): Promise<Outcome> {
     const { store, clock } = this.deps;
     const deadlineMs = clock.now() + (options.timeoutMs ?? this.requestTimeoutMs);
@@ -201,7 +201,7 @@ export class ValueEncryption {
       const isQuick =
         conditions.length <= quickConditionsMax && conditions.every(({ rangeEnd }) => rangeEnd.length === 0);
       const judged = isQuick ? undefined : await this.deps.read(() => store.startJudging(conditions), left);
-      const outcome = await propose(this.sealed(command, judged), left);
+      const outcome = await propose(this.encrypted(command, judged), left);
       if (outcome.ok || outcome.code !== "encryption-outdated") {
         const opened = await doInTurns(clock, store.openedInSteps(outcome));
         if (command.kind !== "txn" || !opened.ok) return opened;
@@ -214,7 +214,7 @@ export class ValueEncryption {
     }
   }
 
-  private sealed(command: Command, judged?: ReadonlyMap<Compare, Judgement>): Command {
+  private encrypted(command: Command, judged?: ReadonlyMap<Compare, Judgement>): Command {
     const { store, keys } = this.deps;
     if (command.kind === "put") return encryptPut(store, keys, command);
     return command.kind === "txn" ? encryptTxn(store, keys, command, judged) : command;

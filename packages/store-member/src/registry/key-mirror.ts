@@ -5,7 +5,7 @@
  * or without a leader, would treat the consistent ones as always available.
  */
 
-import { definiteError, type MemberClock, ownTurn } from "@quorate/member";
+import { definiteError, type MemberClock, nextIteration } from "@quorate/member";
 import { EventType, type KeyValue, prefixEnd, rangeRequest, successorOf } from "@quorate/store";
 import type { StoreMember } from "../store-member.ts";
 import type { OpenWatch } from "../watch-pump.ts";
@@ -77,7 +77,7 @@ export class KeyMirror {
     const { revision } = store;
     const range = { key: this.prefix, rangeEnd: prefixEnd(this.prefix) ?? Uint8Array.of(0) };
     const missing = new Set(this.known);
-    for (let key = range.key; ; await ownTurn(this.clock)) {
+    for (let key = range.key; ; await nextIteration(this.clock)) {
       if (this.isStopped) return false;
       const request = rangeRequest({ ...range, key, revision, limit: pageKeysMax });
       const page = store.range(request, { bytesMax: pageBytesMax, ignoresAlarm: true });

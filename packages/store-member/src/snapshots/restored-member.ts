@@ -3,6 +3,7 @@
  */
 
 import { decodeText, encodeText } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import { definiteError, type PeerSpec } from "@quorate/member";
 import type { StartSettings } from "@quorate/member/node";
 import { type Disk, DiskError, joinPath, NodeDisk } from "@quorate/storage";
@@ -73,7 +74,7 @@ export async function readRestoredOn(disk: Disk, dataDir: string): Promise<Resto
     if (found !== format) throw new Error(`it has format ${String(found)}, known is ${format}`);
     return { id, clusterId: BigInt(`0x${clusterId}`), peers, origin, join: false };
   } catch (cause) {
-    const why = cause instanceof Error ? cause.message : String(cause);
+    const why = errorMessage(cause);
     throw definiteError("refused", `${path} cannot be read (${why}): restore the snapshot again`, { cause });
   }
 }

@@ -124,7 +124,7 @@ export class LmdbBackend implements Backend {
 
   /** @deprecated The store no longer calls it. */
   keyBehind(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
-    return this.file.view.keyBehind(low, high, entries);
+    return this.file.view.keyAtOffset(low, high, entries);
   }
 
   commit(changes: Changes, done: (error: Error | null) => void): void {

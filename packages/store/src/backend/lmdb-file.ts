@@ -3,6 +3,7 @@
  */
 
 import { readU32be } from "@quorate/bytes";
+import { errorMessage, toError } from "@quorate/foundation";
 import { open, type RootDatabase } from "lmdb";
 import { StoreError } from "../store-error.ts";
 import { type BackendSizes, type Changes, type PinnedView, pinnedView } from "./backend.ts";
@@ -265,7 +266,7 @@ function ignore(): void {}
  * iteration.
  */
 function reportFailure(failure: unknown, end: (error: Error) => void): void {
-  const general = failure instanceof Error ? failure : new Error(String(failure));
+  const general = toError(failure);
   const cause = (general as Error & { readonly commitError?: Promise<unknown> }).commitError;
   cause?.catch((specific: unknown) => {
     end(specific instanceof Error ? specific : general);
@@ -318,7 +319,7 @@ export type FailedFile = {
 /** Explains an LMDB failure; `whenFull` is the remedy if the disk is full. */
 export function explainLmdbFailure(error: unknown, file: FailedFile, whenFull: string): string {
   const code = error instanceof Error && "code" in error ? error.code : undefined;
-  const text = error instanceof Error ? error.message : String(error);
+  const text = errorMessage(error);
   if (code === mapFullCode) {
     return `${file.path} has outgrown the address space of this process: raise its limit (ulimit -v) or, if it has none, add memory; then start the member again`;
   }

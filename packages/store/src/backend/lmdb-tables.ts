@@ -255,7 +255,7 @@ export class TableView implements BackendView {
   }
 
   /** The key that `entries` others of `[low, high)` lie before, where a space of long keys is one. Skips without reading. */
-  keyBehind(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
+  keyAtOffset(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
     if (isVoid(low, high)) return null;
     const options = { ...bounds(low, high, false), ...this.options, offset: entries, limit: 1 };
     const [key] = this.tables.state.getKeys(options);

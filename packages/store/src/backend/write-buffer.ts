@@ -7,7 +7,7 @@
  * form a commit of their own, and subsequent writes go to a later one.
  *
  * A command that is applied over several event-loop iterations writes to a *draft*, a separate layer that only that
- * command sees. When the command finishes, the draft replaces `active`, which becomes `sealed`: still readable, and
+ * command sees. When the command finishes, the draft replaces `active`, which becomes `immutable`: still readable, and
  * committed together with the new `active`.
  */
 
@@ -50,7 +50,7 @@ export class WriteBuffer implements BackendView {
   private readonly pool = new ChunkPool();
   private active = new Layer(new ByteArena(this.pool));
   /** Written before `active` and not in a commit yet, the newest first. */
-  private sealed: readonly Layer[] = [];
+  private immutable: readonly Layer[] = [];
   /** Commits queued behind the one in progress, oldest first. */
   private closed: readonly Content[] = [];
   /** The layers being committed, newest first. */
@@ -103,7 +103,7 @@ export class WriteBuffer implements BackendView {
 
   /** Entries that the commit contains to which what is written now belongs. */
   get openEntries(): number {
-    return this.sealed.reduce((sum, { size }) => sum + size, this.active.size);
+    return this.immutable.reduce((sum, { size }) => sum + size, this.active.size);
   }
 
   /** The buffer's estimated heap usage, including the part being committed. */
@@ -137,10 +137,10 @@ export class WriteBuffer implements BackendView {
 
   /** Everything written since the last call is one commit, whenever that begins. */
   close(): void {
-    const layers = [this.active, ...this.sealed];
+    const layers = [this.active, ...this.immutable];
     this.closed = [...this.closed, { layers, records: this.openEntries, bytes: this.activeBytes }];
     this.active = new Layer(new ByteArena(this.pool));
-    this.sealed = [];
+    this.immutable = [];
     this.activeBytes = 0;
     this.look();
   }
@@ -208,7 +208,7 @@ export class WriteBuffer implements BackendView {
   /** Discards everything that is not in the backend. A commit in progress may still complete. */
   discard(): void {
     this.active = new Layer(new ByteArena(this.pool));
-    this.sealed = [];
+    this.immutable = [];
     this.closed = [];
     this.frozen = [];
     this.draft = null;
@@ -238,7 +238,7 @@ export class WriteBuffer implements BackendView {
   /** The draft is part of the state now. */
   takeDraft(): void {
     if (this.draft === null) return;
-    if (this.active.size > 0) this.sealed = [this.active, ...this.sealed];
+    if (this.active.size > 0) this.immutable = [this.active, ...this.immutable];
     this.active = this.draft;
     this.activeBytes += this.draftBytes;
     this.draft = null;
@@ -262,7 +262,7 @@ export class WriteBuffer implements BackendView {
 
   /** All layers behind `active`, the newest first. */
   private get older(): readonly Layer[] {
-    return [...this.sealed, ...this.closed.toReversed().flatMap(({ layers }) => layers), ...this.frozen];
+    return [...this.immutable, ...this.closed.toReversed().flatMap(({ layers }) => layers), ...this.frozen];
   }
 
   private write(key: Uint8Array, value: Uint8Array | null): void {

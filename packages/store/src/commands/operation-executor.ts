@@ -52,10 +52,10 @@ const rowBytes = 256;
 type Returned = { bytes: number; largest: number; isCut: boolean };
 
 /**
- * The branches taken by a transaction and its nested ones, in evaluation order; `at` is the next. `hasMetSealed`: a
+ * The branches taken by a transaction and its nested ones, in evaluation order; `at` is the next. `hasReadEncrypted`: a
  * condition read an encrypted value that cannot be decrypted here, so `turns` is meaningless.
  */
-type Path = { readonly turns: boolean[]; at: number; hasMetSealed: boolean };
+type Path = { readonly turns: boolean[]; at: number; hasReadEncrypted: boolean };
 
 /** What is written to, and what holds for encrypted values there. */
 type Target = {
@@ -176,14 +176,14 @@ export class OperationExecutor {
 
   /** Executes a transaction; if there is much to do, in portions. */
   *txnInSteps(request: TxnRequest, pace: Pace): Steps<Result<TxnResponse>> {
-    const path: Path = { turns: [], at: 0, hasMetSealed: false };
+    const path: Path = { turns: [], at: 0, hasReadEncrypted: false };
     for (const guard of request.guards ?? []) {
       const isMet =
         guard.rangeEnd.length === 0 ? this.holds(guard, path) : yield* this.allHold(guard, path, pace);
       if (!isMet) return refused("encryption-outdated");
     }
     yield* this.choose(request, path, pace);
-    if (path.hasMetSealed) return refused("encryption-outdated");
+    if (path.hasReadEncrypted) return refused("encryption-outdated");
     const code = this.branchRefusal(request, path);
     if (code !== null) return refused(code);
     if (pace !== unbroken && pace.isLong(this.costOf(request))) yield;
@@ -375,7 +375,7 @@ export class OperationExecutor {
   private legible({ target }: Compare, kv: KeyValue, path: Path): KeyValue {
     if (kv.sealed !== true || target !== CompareTarget.value) return kv;
     if (this.open !== null) return this.open(kv);
-    path.hasMetSealed = true;
+    path.hasReadEncrypted = true;
     return kv;
   }
 
@@ -393,7 +393,7 @@ export class OperationExecutor {
       ...{ ...isNone, key: one, rangeEnd: noBytes },
       ...{ target: CompareTarget.mod, number: modRevision },
     });
-    const path: Path = { turns: [], at: 0, hasMetSealed: false };
+    const path: Path = { turns: [], at: 0, hasReadEncrypted: false };
     if (rangeEnd.length === 0) {
       const kv = this.keys.reader.current(key);
       if (kv === null) return { holds: false, guards: [isNone] };

@@ -30,7 +30,7 @@ export type ValueKeys = {
    */
   seal(id: string, storeKey: Uint8Array, value: Uint8Array): Uint8Array;
   /** Decrypts a value; null if it was not encrypted with this key, or not for this `storeKey`. */
-  open(id: string, storeKey: Uint8Array, sealed: Uint8Array): Uint8Array | null;
+  open(id: string, storeKey: Uint8Array, encrypted: Uint8Array): Uint8Array | null;
 };
 
 /** Decrypts the value of a key version; a version that is not encrypted is returned unchanged. */
@@ -50,8 +50,8 @@ export function encryptValue(
 }
 
 /** The ID of the key that decrypts a value. Never fails: malformed bytes yield an ID that no member has. */
-export function encryptionKeyId(sealed: Uint8Array): string {
-  return String.fromCharCode(...sealed.subarray(1, 1 + (sealed[0] ?? 0)));
+export function encryptionKeyId(encrypted: Uint8Array): string {
+  return String.fromCharCode(...encrypted.subarray(1, 1 + (encrypted[0] ?? 0)));
 }
 
 /**
@@ -61,11 +61,11 @@ export function encryptionKeyId(sealed: Uint8Array): string {
 export function makeDecryptor(keys: ValueKeys): Decryptor {
   return (kv) => {
     if (kv.sealed !== true) return kv;
-    const { key, value: sealed, createRevision, modRevision, version, lease } = kv;
-    const id = encryptionKeyId(sealed);
+    const { key, value: encrypted, createRevision, modRevision, version, lease } = kv;
+    const id = encryptionKeyId(encrypted);
     const isIt = (name: EncryptionKeyName): boolean => name.id === id;
     if (!keys.names.some(isIt) && !keys.former.some(isIt)) throw keyMissing(id, false);
-    const value = keys.open(id, key, sealed.subarray(1 + (sealed[0] ?? 0)));
+    const value = keys.open(id, key, encrypted.subarray(1 + (encrypted[0] ?? 0)));
     if (value === null) {
       const name = printableText(key);
       throw new StoreError(

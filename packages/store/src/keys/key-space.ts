@@ -127,7 +127,7 @@ export class KeySpace implements ReadableKeys {
    * Replaces the ciphertext of a stored version. This is invisible: it is not a change, and the version keeps its
    * identity. A version that compaction has made invisible is left alone.
    */
-  reseal(key: Uint8Array, modRevision: number, value: Uint8Array): void {
+  reencrypt(key: Uint8Array, modRevision: number, value: Uint8Array): void {
     const sequence = this.reader.sequenceOf(key, modRevision, this.compactRevision);
     if (sequence !== 0) this.versions.log.replaceValue(sequence, value);
   }

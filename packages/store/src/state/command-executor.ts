@@ -111,7 +111,7 @@ export class CommandExecutor {
       case "encryption-set":
         return this.setEncryption(command);
       case "reseal":
-        return this.reseal(command);
+        return this.reencrypt(command);
       case "auth-authenticate":
         return this.authenticate(command, index);
       default:
@@ -215,12 +215,12 @@ export class CommandExecutor {
     return done({ kind: "encryption", revision: this.keys.revision });
   }
 
-  private reseal(command: ReencryptCommand): Outcome {
+  private reencrypt(command: ReencryptCommand): Outcome {
     const { encryption } = this.meta;
     const isCurrent = ({ value }: { readonly value: Uint8Array }): boolean =>
       encryption !== null && encryptionKeyId(value) === activeKey(encryption).id;
     if (encryption === null || !command.values.every(isCurrent)) return refused("encryption-outdated");
-    for (const { key, modRevision, value } of command.values) this.keys.reseal(key, modRevision, value);
+    for (const { key, modRevision, value } of command.values) this.keys.reencrypt(key, modRevision, value);
     this.meta.encryption = { ...encryption, resealings: encryption.resealings + 1 };
     this.record(command);
     return done({ kind: "encryption", revision: this.keys.revision });

@@ -2,6 +2,7 @@
  * Restores a snapshot into a free generation.
  */
 
+import { toError } from "@quorate/foundation";
 import { type Backend, changesOf } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import type { StorageTuning } from "../keys/storage-tuning.ts";
@@ -150,7 +151,7 @@ export class GenerationWriter {
       }
     } catch (error) {
       // The disk is not at fault, so `finish` reports it.
-      this.damage = error instanceof Error ? error : new Error(String(error));
+      this.damage = toError(error);
     }
     done(this.failure);
   }

@@ -2,6 +2,7 @@
  * Opens the current generation of the state.
  */
 
+import { toError } from "@quorate/foundation";
 import { AuthState } from "../auth/auth-state.ts";
 import { Authorizer } from "../auth/authorizer.ts";
 import type { Backend } from "../backend/backend.ts";
@@ -82,7 +83,7 @@ export function migrateTuned(
       if (failure !== null) throw failure;
       step = steps.next();
     } catch (error) {
-      done(error instanceof Error ? error : new Error(String(error)));
+      done(toError(error));
       return;
     }
     if (step.done === true) done(null);

@@ -3,6 +3,7 @@
  * continuations run to completion.
  */
 
+import { toError } from "@quorate/foundation";
 import { CompositeSignals } from "./composite-signals.ts";
 
 /** The order of entries scheduled for the same time: lower values run first. */
@@ -105,7 +106,7 @@ export class VirtualTime {
           if (outcome === null) laterMacrotask(slice);
           else resolve(outcome);
         } catch (error) {
-          const cause = error instanceof Error ? error : new Error(String(error));
+          const cause = toError(error);
           if (this.isDraining) rethrowFromTick(cause, reject);
           reject(cause);
         }

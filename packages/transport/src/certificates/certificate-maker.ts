@@ -16,6 +16,7 @@ import {
 import { mkdir, readFile, rename, writeFile } from "node:fs/promises";
 import { isIP } from "node:net";
 import { dirname } from "node:path";
+import { errorMessage } from "@quorate/foundation";
 import { DerTag, writeDer as der, pemOf } from "./der.ts";
 
 /** What a certificate may be shown as. */
@@ -229,8 +230,7 @@ export async function keepSelfSigned(
     await replace(keyFile, privateKey.export({ type: "pkcs8", format: "pem" }).toString(), 0o600);
     await replace(certFile, cert, 0o644);
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error);
-    throw new Error(`cannot create a certificate at ${certFile}: ${text}`, { cause: error });
+    throw new Error(`cannot create a certificate at ${certFile}: ${errorMessage(error)}`, { cause: error });
   }
 }
 

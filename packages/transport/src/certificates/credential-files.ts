@@ -9,6 +9,7 @@
 import { createHash, createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { normalizePem } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import { keepSelfSigned, type SelfSigned } from "./certificate-maker.ts";
 import { subjectOf } from "./certificate-rejection.ts";
 import { blocksOf, isDer } from "./der.ts";
@@ -92,7 +93,7 @@ export class CredentialFiles {
     if (selfSigned !== null) await keepSelfSigned(certFile, keyFile, selfSigned, user.wallNow());
     const files = new CredentialFiles(paths, user);
     await files.readAll().catch((cause: unknown) => {
-      throw Object.assign(new Error(messageOf(cause), { cause }), { code: "certificate" });
+      throw Object.assign(new Error(errorMessage(cause), { cause }), { code: "certificate" });
     });
     return files;
   }
@@ -144,7 +145,7 @@ export class CredentialFiles {
     } catch (error) {
       this.failed = this.digest;
       if (!this.isClosed && !(isShared && failed === this.digest))
-        this.user.failed(`${messageOf(error)}; the old files stay in use`);
+        this.user.failed(`${errorMessage(error)}; the old files stay in use`);
       return false;
     }
   }
@@ -285,16 +286,14 @@ async function readWith<T>(file: string, parse: (contents: Buffer) => T): Promis
   try {
     contents = Buffer.from(normalizePem(await contentsOf(file)));
   } catch (error) {
-    const text = `${file} cannot be read: ${messageOf(error)}; check that it exists and that this user may read it`;
+    const text = `${file} cannot be read: ${errorMessage(error)}; check that it exists and that this user may read it`;
     throw new Error(text, { cause: error });
   }
   try {
     return parse(contents);
   } catch (error) {
-    throw new Error(`${file} cannot be used: ${messageOf(error)}; it must be PEM or DER`, { cause: error });
+    throw new Error(`${file} cannot be used: ${errorMessage(error)}; it must be PEM or DER`, {
+      cause: error,
+    });
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

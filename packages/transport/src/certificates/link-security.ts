@@ -20,7 +20,7 @@ export type LinkSecurity = {
   /** Resolves when the credentials are current. Await it before a handshake. Never rejects. */
   look(): Promise<void>;
   /** Why a peer that has connected is rejected; null if it is accepted. */
-  refusalOfClient(socket: TLSSocket): CertificateRejection | null;
+  checkClientCertificate(socket: TLSSocket): CertificateRejection | null;
   /** Why a peer that was dialed is rejected; null if it is accepted. */
   refusalOfServer(socket: TLSSocket, host: string | null): string | null;
   isNameAllowed(socket: TLSSocket | null): boolean;

@@ -53,7 +53,7 @@ export class SharedSecret implements LinkSecurity {
     return isHandshake ? `the peer has another shared secret, or none (${code})` : error.message;
   }
 
-  refusalOfClient(): null {
+  checkClientCertificate(): null {
     return null;
   }
 

@@ -13,7 +13,7 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from "node:tls";
-import type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
+import { type CancelTimer, type Clock, errorMessage, type WallClock } from "@quorate/foundation";
 import type { TransportEventSink } from "../event.ts";
 import { TransportError } from "../transport-error.ts";
 import { certificateFields, isForHost } from "./certificate-fields.ts";
@@ -130,7 +130,7 @@ export class TlsIdentity implements LinkSecurity {
   }
 
   /** Why a connecting peer's certificate is rejected, or null if it is accepted. Its name is checked separately. */
-  refusalOfClient(socket: TLSSocket): CertificateRejection | null {
+  checkClientCertificate(socket: TLSSocket): CertificateRejection | null {
     if (!this.requireClientCert) return null;
     return rejectedCertificate(socket, "client", this.current.credentials.revocations);
   }
@@ -189,7 +189,7 @@ export class TlsIdentity implements LinkSecurity {
         wallNow,
       });
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = errorMessage(error);
       throw Object.assign(new TransportError("config", text, false), { cause: error });
     }
   }

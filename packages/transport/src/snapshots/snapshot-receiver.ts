@@ -2,6 +2,7 @@
  * Receives snapshots, each on a dedicated connection, and writes them to the member's sink.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { type Message, MessageType, type NodeId } from "@quorate/raft";
 import type { Connection } from "../connections/connection.ts";
 import type { Environment } from "../connections/environment.ts";
@@ -88,7 +89,7 @@ export class SnapshotReceivers {
   }
 
   private fail(receiver: SnapshotReceiver, error: unknown): void {
-    const text = error instanceof Error ? error.message : String(error);
+    const text = errorMessage(error);
     const { peer } = receiver.connection.identity;
     this.environment.emit({ kind: "snapshot-failed", peer, direction: "in", text });
     receiver.refuse(text);

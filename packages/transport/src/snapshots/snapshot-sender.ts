@@ -3,6 +3,7 @@
  */
 
 import { varintBytesMax } from "@quorate/bytes";
+import { errorMessage } from "@quorate/foundation";
 import type { Message, NodeId } from "@quorate/raft";
 import { backoffMs } from "../connections/back-off.ts";
 import type { Connection } from "../connections/connection.ts";
@@ -79,7 +80,7 @@ export class SnapshotSender {
     try {
       failure = await this.transfer();
     } catch (error) {
-      failure = error instanceof Error ? error.message : String(error);
+      failure = errorMessage(error);
     }
     this.current?.close("local", "the transfer has finished");
     if (this.cancelled) return;

@@ -203,7 +203,7 @@ class PendingConnection {
 
   /** Judges the certificate after the handshake, and begins to read if it is good. */
   verify(socket: TLSSocket): void {
-    const refusal = this.environment.tls?.refusalOfClient(socket) ?? null;
+    const refusal = this.environment.tls?.checkClientCertificate(socket) ?? null;
     if (refusal === null) {
       this.listen(socket);
       return;

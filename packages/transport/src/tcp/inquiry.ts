@@ -4,7 +4,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { Clock, WallClock } from "@quorate/foundation";
+import { type Clock, errorMessage, type WallClock } from "@quorate/foundation";
 import { parseAddress } from "../address.ts";
 import type { LinkSecurity } from "../certificates/link-security.ts";
 import { loadSecurity } from "../certificates/load-security.ts";
@@ -174,7 +174,7 @@ export class InquiryHandler {
       if (answer.length > replyBytesMax) return refused(`a response of ${answer.length} bytes is too large`);
       return { ok: true, bytes: answer };
     } catch (error) {
-      return refused(error instanceof Error ? error.message : String(error));
+      return refused(errorMessage(error));
     } finally {
       this.served--;
     }

@@ -2,6 +2,7 @@
  * Runs health checks over the network, for the registry and for the command line.
  */
 
+import { errorMessage } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import type { MemberClock } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
@@ -195,7 +196,7 @@ function parsePlace(target: string): Place {
 function messageOf(error: unknown): string {
   // Several addresses were tried.
   if (error instanceof AggregateError) return error.errors.map(messageOf).join("; ");
-  return error instanceof Error ? error.message : String(error);
+  return errorMessage(error);
 }
 
 /** Sanitizes text for display: an instance can send control characters, which terminals would execute. */

@@ -141,11 +141,11 @@ export class KeyOperator {
       Buffer,
       Buffer,
     ];
-    const sealed = await round.attempt(
+    const encrypted = await round.attempt(
       client.rpc(seal, SealRequest.create({ values: [{ key, value: plain }] })),
     );
-    if (sealed.kind !== "ok") return;
-    const value = Buffer.from(sealed.value.values[0] ?? []);
+    if (encrypted.kind !== "ok") return;
+    const value = Buffer.from(encrypted.value.values[0] ?? []);
     if (value.includes(plain)) round.fail("XE5", "an encrypted value for an export contains its plaintext");
     const opened = await round.attempt(client.rpc(open, OpenRequest.create({ values: [{ key, value }] })));
     if (opened.kind === "ok" && !plain.equals(opened.value.values[0] ?? new Uint8Array(0)))
