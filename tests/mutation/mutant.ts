@@ -4,7 +4,10 @@
  */
 
 import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
+
+/** The root of the repository. */
+export const root = resolve(import.meta.dirname, "../..");
 
 /** One bug. */
 export type Mutant = {
@@ -14,17 +17,13 @@ export type Mutant = {
   readonly file: string;
   readonly search: string;
   readonly replace: string;
-  /** Ids of invariants, any of which is a good answer; `crash` where the code's own assertions may be faster. */
+  /** The invariants that should detect it, or `crash`. For the reader: any failure kills it. */
   readonly expected: readonly string[];
-  /** Seeds to be tried; by default as many as the budget allows, from the first on. */
-  readonly seeds: { readonly from: number; readonly count: number } | null;
-  /** The flavour of its plans: `stack` or `coordination` for whole-stack runs, or a flavour of core-only runs; null lets each seed draw one. */
-  readonly flavour: string | null;
-  /** How the bug comes to show, or why it cannot. */
+  /** The effect of the bug. */
   readonly note: string;
 };
 
-/** A file of a mutant makes no sense, or no longer fits the code. */
+/** A mutant's file is invalid, or does not match the code. */
 export class MutantError extends Error {
   constructor(message: string) {
     super(message);
@@ -33,7 +32,7 @@ export class MutantError extends Error {
 }
 
 /** Reads all `*.json` of a directory, in order of ids. @throws MutantError */
-export function loadMutants(directory: string): readonly Mutant[] {
+export function loadMutants(directory = join(import.meta.dirname, "mutants")): readonly Mutant[] {
   const mutants = readdirSync(directory)
     .filter((name) => name.endsWith(".json"))
     .map((name) => parseMutant(name, readFileSync(join(directory, name), "utf8")))
@@ -44,7 +43,7 @@ export function loadMutants(directory: string): readonly Mutant[] {
   return mutants;
 }
 
-/** Reads one; `name` is for the errors. @throws MutantError */
+/** Parses a mutant; errors mention the file's `name`. @throws MutantError */
 export function parseMutant(name: string, text: string): Mutant {
   let value: unknown;
   try {
@@ -65,13 +64,11 @@ export function parseMutant(name: string, text: string): Mutant {
     search: textOf(name, value, "search"),
     replace: textOf(name, value, "replace"),
     expected: expected.map(String),
-    seeds: seedsOf(name, value["seeds"]),
-    flavour: value["flavour"] === undefined ? null : textOf(name, value, "flavour"),
     note: textOf(name, value, "note"),
   };
 }
 
-/** Puts the bug into the text of its file. @throws MutantError unless its place is found, once */
+/** Returns the mutated text of the file. @throws MutantError unless the search text occurs exactly once */
 export function mutate({ id, file, search, replace }: Mutant, text: string): string {
   const places = text.split(search).length - 1;
   if (places !== 1)
@@ -82,18 +79,19 @@ export function mutate({ id, file, search, replace }: Mutant, text: string): str
   return text.replace(search, () => replace);
 }
 
+/** The flag that makes a Node process load the mutant, and limits its CPU time. @throws MutantError */
+export function mutantFlag(mutant: Mutant, cpuSecondsMax?: number): string {
+  mutate(mutant, readFileSync(join(root, mutant.file), "utf8"));
+  const url = new URL("./preload.ts", import.meta.url);
+  url.searchParams.set("mutant", JSON.stringify(mutant));
+  if (cpuSecondsMax !== undefined) url.searchParams.set("seconds", String(cpuSecondsMax));
+  return `--import=${url.href}`;
+}
+
 function textOf(name: string, value: Readonly<Record<string, unknown>>, key: string): string {
   const text = value[key];
   if (typeof text !== "string") throw new MutantError(`${name}: "${key}" is not a string`);
   return text;
-}
-
-function seedsOf(name: string, value: unknown): Mutant["seeds"] {
-  if (value === undefined) return null;
-  const { from, count } = isRecord(value) ? value : {};
-  if (typeof from !== "number" || typeof count !== "number")
-    throw new MutantError(`${name}: "seeds" needs the numbers "from" and "count"`);
-  return { from, count };
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {

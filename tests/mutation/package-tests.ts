@@ -4,14 +4,14 @@
  * Coverage is measured by V8 in one run of each test file, and cached until the package's code or tests change.
  */
 
-import { type ChildProcess, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, globSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { createInterface } from "node:readline";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { type Mutant, mutate } from "./mutant.ts";
-import type { ScratchCopy } from "./scratch-copy.ts";
+import { type Mutant, mutantFlag, root } from "./mutant.ts";
 
 /** `[start, end)` in characters. */
 type Stretch = readonly [start: number, end: number];
@@ -20,89 +20,80 @@ type TestFile = {
   /** From the root, as all paths here. */
   readonly path: string;
   readonly tookMs: number;
-  /** By source file: what was run of it. */
+  /** The executed ranges of each source file. */
   readonly touched: Readonly<Record<string, readonly Stretch[]>>;
 };
 
-/** What the tests say about a bug. */
+/** The result of the tests on a mutant. */
 export type TestVerdict = {
   /** The first test that failed; null: none did. */
   readonly killedBy: string | null;
-  /** Test files that touch its place. */
+  /** The number of test files that cover the mutated code. */
   readonly files: number;
 };
 
-/** What came of one process. */
+/** The result of one test process. */
 type TestRun = { readonly failed: string | null; readonly tookMs: number };
 
-/** They wait for the real clock, other programs or a browser. */
+/** Tests that import these wait for the real clock, other programs or a browser. */
 const outsidePattern = /"node:(?:child_process|net|http|worker_threads)"/;
 const firstFiles = 5;
-/** A test file that takes longer is not asked. */
+/** A test file that takes longer is skipped. */
 const slowMs = 30_000;
-/** A run may take so many times as long as without a bug, and as much more: others may need the machine as well. */
+/** The time limit is this multiple of the tests' usual duration, plus a margin. */
 const patience = 8;
 const patienceMs = 15_000;
 
-/** The tests of one package in a scratch copy that has them. */
+/** The tests of one package. */
 export class PackageTests {
-  private readonly scratch: ScratchCopy;
   private readonly files: readonly TestFile[];
 
-  private constructor(scratch: ScratchCopy, files: readonly TestFile[]) {
-    this.scratch = scratch;
+  private constructor(files: readonly TestFile[]) {
     this.files = files;
   }
 
-  /** Runs each test file once, unless that is remembered. One that fails without a bug touches nothing. */
-  static async measured(scratch: ScratchCopy, name: string): Promise<PackageTests> {
-    const { directory } = scratch;
+  /** Runs each test file once, unless its coverage is cached. A file that fails on the unchanged code is ignored. */
+  static async measured(name: string): Promise<PackageTests> {
     const folder = `packages/${name}`;
-    const all = globSync(`${folder}/{src,test}/**/*.ts`, { cwd: directory }).toSorted();
+    const all = globSync(`${folder}/{src,test}/**/*.ts`, { cwd: root }).toSorted();
     const hash = createHash("sha256");
-    for (const path of all) hash.update(path).update(readFileSync(join(directory, path)));
+    for (const path of all) hash.update(path).update(readFileSync(join(root, path)));
     const memory = join(tmpdir(), `quorate-touched-${hash.digest("hex").slice(0, 16)}.json`);
     const files = existsSync(memory) ? (JSON.parse(readFileSync(memory, "utf8")) as TestFile[]) : [];
     const known = new Set(files.map(({ path }) => path));
     for (const path of all) {
-      if (!path.endsWith(".test.ts") || known.has(path) || reachesOutside(join(directory, path))) continue;
+      if (!path.endsWith(".test.ts") || known.has(path) || reachesOutside(join(root, path))) continue;
       const counts = mkdtempSync(join(tmpdir(), "quorate-counts-"));
-      const { failed, tookMs } = await runTests(scratch, [path], slowMs, counts);
-      const touched = failed === null ? readCounts(counts, directory, `${folder}/src/`) : {};
+      const { failed, tookMs } = await runTests([path], slowMs, [], counts);
+      const touched = failed === null ? readCounts(counts, `${folder}/src/`) : {};
       rmSync(counts, { recursive: true });
       files.push({ path, tookMs, touched });
-      // After each: whoever is interrupted goes on there.
+      // An interrupted measurement resumes here.
       writeFileSync(memory, JSON.stringify(files));
     }
-    return new PackageTests(scratch, files);
+    return new PackageTests(files);
   }
 
-  /** Lets the tests look for a bug. @throws MutantError */
+  /** Runs the covering tests on a mutant. @throws MutantError */
   async judge(mutant: Mutant): Promise<TestVerdict> {
     const { file } = mutant;
-    const place = placeOf(mutant, readFileSync(join(this.scratch.directory, file), "utf8"));
+    const place = placeOf(mutant, readFileSync(join(root, file), "utf8"));
     const touching = this.files
       .filter(({ touched }) => touched[file]?.some(([start, end]) => start <= place && place < end) === true)
       .toSorted((one, other) => one.tookMs - other.tookMs);
-    if (touching.length === 0) return { killedBy: null, files: 0 };
-    const restore = this.scratch.change(file, (text) => mutate(mutant, text));
-    try {
-      // Most bugs are found by the first few: to load the others would take longer than to run these.
-      for (const portion of [touching.slice(0, firstFiles), touching.slice(firstFiles)]) {
-        if (portion.length === 0) break;
-        const usualMs = portion.reduce((sum, { tookMs }) => sum + tookMs, 0);
-        const paths = portion.map(({ path }) => path);
-        const { failed } = await runTests(this.scratch, paths, patience * usualMs + patienceMs);
-        if (failed !== null) return { killedBy: failed, files: touching.length };
-      }
-      return { killedBy: null, files: touching.length };
-    } finally {
-      restore();
+    // The first few files kill most mutants, in less time than it takes to load the others.
+    for (const portion of [touching.slice(0, firstFiles), touching.slice(firstFiles)]) {
+      if (portion.length === 0) break;
+      const usualMs = portion.reduce((sum, { tookMs }) => sum + tookMs, 0);
+      const paths = portion.map(({ path }) => path);
+      const { failed } = await runTests(paths, patience * usualMs + patienceMs, [mutantFlag(mutant)]);
+      if (failed !== null) return { killedBy: failed, files: touching.length };
     }
+    return { killedBy: null, files: touching.length };
   }
 }
 
-/** Where a bug begins: what it has in common with the original does not count. */
+/** The offset of the first character that a mutant changes. */
 function placeOf({ search, replace }: Mutant, source: string): number {
   let common = 0;
   while (common < search.length - 1 && search[common] === replace[common]) common++;
@@ -120,25 +111,29 @@ function reachesOutside(path: string): boolean {
 
 /** Runs test files in one process, one after the other, and ends it at the first test that fails. */
 function runTests(
-  { directory }: ScratchCopy,
   paths: readonly string[],
   limitMs: number,
+  nodeFlags: readonly string[],
   counts?: string,
 ): Promise<TestRun> {
-  const main = join(directory, "tests.mjs");
-  writeFileSync(main, moduleOf(paths.map((path) => pathToFileURL(join(directory, path)).href)));
+  const main = moduleOf(paths.map((path) => pathToFileURL(join(root, path)).href));
   const beganMs = performance.now();
-  const child = spawn(process.execPath, ["--test-reporter=tap", main], {
-    cwd: directory,
-    stdio: ["ignore", "pipe", "ignore"],
-    env: {
-      ...process.env,
-      // What was compiled before is not counted exactly.
-      ...(counts === undefined
-        ? { NODE_COMPILE_CACHE: join(directory, "compiled") }
-        : { NODE_DISABLE_COMPILE_CACHE: "1", NODE_V8_COVERAGE: counts }),
+  const child = spawn(
+    process.execPath,
+    ["--test-reporter=tap", ...nodeFlags, "--input-type=module", "--eval", main],
+    {
+      cwd: root,
+      stdio: ["ignore", "pipe", "ignore"],
+      env: {
+        ...process.env,
+        NODE_TEST_CONTEXT: undefined,
+        // Cached code has no block counters.
+        ...(counts === undefined
+          ? { NODE_COMPILE_CACHE: join(tmpdir(), "node-compile-cache") }
+          : { NODE_DISABLE_COMPILE_CACHE: "1", NODE_V8_COVERAGE: counts }),
+      },
     },
-  });
+  );
   return new Promise((resolve) => {
     let failed: string | null = null;
     const end = (text: string): void => {
@@ -146,7 +141,7 @@ function runTests(
       child.kill("SIGKILL");
     };
     const timer = setTimeout(() => end("(the tests do not finish)"), limitMs);
-    watchLines(child, (line) => {
+    createInterface(child.stdout).on("line", (line) => {
       const name = /^\s*not ok \d+ - (.*)$/.exec(line)?.[1];
       if (name !== undefined) end(name);
     });
@@ -155,15 +150,6 @@ function runTests(
       if (code !== 0) failed ??= "(the tests cannot run)";
       resolve({ failed, tookMs: performance.now() - beganMs });
     });
-  });
-}
-
-function watchLines({ stdout }: ChildProcess, look: (line: string) => void): void {
-  let rest = "";
-  stdout?.setEncoding("utf8").on("data", (text: string) => {
-    const lines = (rest + text).split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) look(line);
   });
 }
 
@@ -189,21 +175,21 @@ type Report = {
   }[];
 };
 
-/** What the engine counted, of the source files whose paths begin with `prefix`. */
-function readCounts(folder: string, directory: string, prefix: string): TestFile["touched"] {
+/** Reads V8's coverage of the source files whose paths begin with `prefix`. */
+function readCounts(folder: string, prefix: string): TestFile["touched"] {
   const touched: Record<string, readonly Stretch[]> = {};
   for (const name of readdirSync(folder)) {
     const { result } = JSON.parse(readFileSync(join(folder, name), "utf8")) as Report;
     for (const { url, functions } of result) {
       if (!url.startsWith("file:")) continue;
-      const path = fileURLToPath(url).slice(directory.length + 1);
+      const path = fileURLToPath(url).slice(root.length + 1);
       if (path.startsWith(prefix)) touched[path] = stretchesOf(functions.flatMap(({ ranges }) => ranges));
     }
   }
   return touched;
 }
 
-/** Ranges lie within each other, and the innermost is right. */
+/** Ranges are nested, and the innermost count applies. */
 function stretchesOf(ranges: readonly Counted[]): readonly Stretch[] {
   const end = Math.max(0, ...ranges.map(({ endOffset }) => endOffset));
   const wasRun = new Uint8Array(end + 1);

@@ -25,7 +25,7 @@ import {
 import { API } from "typescript/unstable/sync";
 import type { Mutant } from "./mutant.ts";
 
-/** What takes the place of `[start, end)` of a file. */
+/** A replacement for `[start, end)` of a file. */
 type Change = {
   readonly file: string;
   readonly start: number;
@@ -36,10 +36,10 @@ type Change = {
 
 const root = resolve(import.meta.dirname, "../..");
 const project = join(root, "tsconfig.small-changes.json");
-/** Ids of these are above those of the known bugs. */
+/** Generated mutants are numbered above the hand-written ones. */
 const firstId = 1001;
 
-/** The other side of an operator. */
+/** The replacement for each operator. */
 const operators: Readonly<Record<string, string>> = {
   "<": "<=",
   "<=": "<",
@@ -52,7 +52,7 @@ const operators: Readonly<Record<string, string>> = {
   "+": "-",
 };
 
-/** Calls that tell something, or that check what is always so. */
+/** Calls that log or assert. */
 const telling =
   /^(?:(?:if \()?[\w.]*\bemit\b|invariant|assertUse|super|definiteError|indeterminateError|refuse|corrupt|broken)\b/;
 
@@ -112,7 +112,7 @@ function changesAt(source: SourceFile, node: Node): readonly Omit<Change, "file"
   return [];
 }
 
-/** The compiler over one package, in which a file may be another for a moment. */
+/** The compiler over one package, in which one file can be replaced temporarily. */
 class Compiler {
   private readonly api: API;
   private readonly changed = new Map<string, string>();
@@ -164,7 +164,7 @@ class Compiler {
   }
 }
 
-/** As a mutant, whose text must occur once in its file: as many lines around it as that takes. */
+/** Converts a change to a mutant, adding surrounding lines until its search text is unique. */
 function mutantOf({ file, start, end, text, title }: Change, source: string, id: number): Mutant {
   let from = source.lastIndexOf("\n", start - 1) + 1;
   let to = lineEnd(source, end);
@@ -180,10 +180,7 @@ function mutantOf({ file, start, end, text, title }: Change, source: string, id:
     file,
     search: source.slice(from, to),
     replace: source.slice(from, start) + text + source.slice(end, to),
-    // Besides any invariant of safety.
-    expected: ["crash", "V1", "V2", "V3", "V4"],
-    seeds: null,
-    flavour: null,
+    expected: [],
     note: "",
   };
 }

@@ -21,7 +21,7 @@ import { reportFailure } from "./failure-report.ts";
 import { coverageReport, uncoveredListing } from "./line-coverage/coverage-report.ts";
 import { countsLines, replayFlags, type SimOptions } from "./sim-options.ts";
 import { print, SimSession } from "./sim-session.ts";
-import { type PoolCoverage, type PoolRun, runOnWorkers } from "./worker-pool.ts";
+import { type PoolCoverage, type PoolOptions, type PoolRun, runOnWorkers } from "./worker-pool.ts";
 
 const jobsMax = 8;
 const redrawMs = 250;
@@ -43,14 +43,31 @@ export async function runCampaign(task: SimTask): Promise<number> {
   }
 }
 
+/** Yields a campaign's runs in seed order. Unless a flavour is given, some are directed at the situations that were rarest so far. */
+export async function* campaignRuns(
+  task: SimTask,
+  firstSeed: number,
+  pool: Omit<PoolOptions, "options" | "makePlan" | "flavourAt">,
+): AsyncGenerator<PoolRun> {
+  const { options, experiment } = task;
+  const { makePlan } = makeCampaignOptions(task);
+  const memory =
+    (options.flavour ?? "core") === "core" && options.faults ? new PairMemory(experiment.pairs) : null;
+  // The memory directs every fourth run. Those must not be the whole-stack runs.
+  const shift = makePlan(firstSeed).workload.kind === "stack" ? 1 : 0;
+  const flavourAt = (place: number) => memory?.flavourAt(place - shift) ?? null;
+  for await (const run of runOnWorkers({ ...pool, options, makePlan, flavourAt })) {
+    memory?.take(run);
+    yield run;
+  }
+}
+
 class CampaignCommand {
   private readonly task: SimTask;
   private readonly session: SimSession;
   private readonly campaign: CampaignOptions;
   private readonly source: SeedSource;
   private readonly jobs: number;
-  /** Null if the flavour was given explicitly. */
-  private readonly memory: PairMemory | null;
   /** Null if lines are not counted. */
   private readonly coverage: PoolCoverage | null;
   /** While true, the progress line shows the shrinking. */
@@ -62,10 +79,7 @@ class CampaignCommand {
     this.campaign = makeCampaignOptions(task);
     this.source = seedSource(task.options, () => session.passedMs);
     this.jobs = jobsOf(task.options, this.source);
-    const { flavour, faults } = task.options;
     this.coverage = countsLines(task.options) ? { lines: new Map(), missingWorkers: 0 } : null;
-    this.memory =
-      (flavour === undefined || flavour === "core") && faults ? new PairMemory(task.experiment.pairs) : null;
   }
 
   async run(): Promise<number> {
@@ -87,16 +101,11 @@ class CampaignCommand {
 
   /** A single seed runs in this process, where a debugger can attach, unless lines are counted. Several run in workers. */
   private runs(): AsyncIterable<PoolRun> {
-    const { campaign, jobs, session, memory, coverage } = this;
+    const { campaign, jobs, session, coverage } = this;
     const { options } = this.task;
     const { all: seeds, first } = this.source;
-    // The memory directs every fourth run. Those must not be the whole-stack runs.
-    const shift = campaign.makePlan(first).workload.kind === "stack" ? 1 : 0;
     if (options.seed === undefined || coverage !== null)
-      return runOnWorkers({
-        ...{ jobs, options, seeds, coverage, makePlan: campaign.makePlan, signal: session.signal },
-        flavourAt: (place) => memory?.flavourAt(place - shift) ?? null,
-      });
+      return campaignRuns(this.task, first, { jobs, seeds, coverage, signal: session.signal });
     return (async function* one() {
       for (const seed of seeds) yield { ...(await runSeed(seed, campaign)), hasDied: false };
     })();
@@ -107,7 +116,6 @@ class CampaignCommand {
     const { tally, recordStore } = this.session;
     const { verdict } = run.report;
     const isFailed = verdict.kind !== "pass";
-    this.memory?.take(run);
     const directed = pairFlavourOf(run.plan.name);
     const flags = replayFlags(directed === null ? options : { ...options, flavour: directed });
     const replay = `quorate sim --seed ${run.seed}${flags}`;
@@ -219,6 +227,7 @@ function seedSource({ seed, seeds, minutes }: SimOptions, passedMs: () => number
   };
 }
 
-function* rising(first: number, goesOn: (next: number) => boolean): Generator<number> {
+/** Counts up from `first` while `goesOn` holds. */
+export function* rising(first: number, goesOn: (next: number) => boolean): Generator<number> {
   for (let next = first; goesOn(next); next++) yield next;
 }

@@ -4,6 +4,7 @@
  * It uses its parent's IPC channel, and exits when that closes. It ignores Ctrl-C, which the parent handles.
  */
 
+import { flushCompileCache } from "node:module";
 import { type CampaignOptions, type CampaignRun, RunRecordStore, recordOf, runSeed } from "@quorate/sim";
 import { loadExperiment, makeCampaignOptions, UnhandledRejections } from "./experiment.ts";
 import type { LineCoverage } from "./line-coverage/source-lines.ts";
@@ -21,7 +22,7 @@ export type SeedTask = { readonly seed: number; readonly flavour: string | null 
 /** Messages from a worker: that it is ready, the result of each run, its line coverage, or a fatal error that no seed caused. */
 export type FromWorker =
   | { readonly kind: "ready" }
-  | { readonly kind: "run"; readonly run: CampaignRun }
+  | { readonly kind: "run"; readonly run: CampaignRun; readonly cpuSeconds: number }
   | { readonly kind: "coverage"; readonly coverage: LineCoverage }
   | { readonly kind: "failed"; readonly text: string };
 
@@ -48,6 +49,8 @@ async function take(message: ToWorker): Promise<void> {
       await import("@quorate/stack-sim");
       await (await loadRecorder()).endLoading();
     }
+    // Node would write the cache on exit, but workers are killed.
+    flushCompileCache();
     send({ kind: "ready" });
     return;
   }
@@ -59,11 +62,11 @@ async function take(message: ToWorker): Promise<void> {
   tasks.push(...message.seeds);
   if (isBusy || campaign === null) return;
   isBusy = true;
-  for (let task = tasks.shift(); task !== undefined; task = tasks.shift())
-    send({
-      kind: "run",
-      run: withoutTimeline(await runSeed(task.seed, campaign, task.flavour ?? undefined)),
-    });
+  for (let task = tasks.shift(); task !== undefined; task = tasks.shift()) {
+    const run = withoutTimeline(await runSeed(task.seed, campaign, task.flavour ?? undefined));
+    const { user, system } = process.cpuUsage();
+    send({ kind: "run", run, cpuSeconds: (user + system) / 1e6 });
+  }
   isBusy = false;
 }
 

@@ -5,6 +5,8 @@
  */
 
 import { type ChildProcess, fork } from "node:child_process";
+import { getCompileCacheDir } from "node:module";
+import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type CampaignRun, type Plan, unreportedRunsMax } from "@quorate/sim";
 import { failure } from "../command-error.ts";
@@ -29,7 +31,11 @@ const lastOutputMax = 2000;
 const pollIntervalMs = 500;
 
 /** A run, and whether it crashed its worker. */
-export type PoolRun = CampaignRun & { readonly hasDied: boolean };
+export type PoolRun = CampaignRun & {
+  readonly hasDied: boolean;
+  /** The CPU time that its worker has used since it started, if the worker reported it. */
+  readonly cpuSeconds?: number;
+};
 
 /** What a pool needs. */
 export type PoolOptions = {
@@ -44,6 +50,8 @@ export type PoolOptions = {
   readonly signal: AbortSignal;
   /** Null if lines are not counted. */
   readonly coverage: PoolCoverage | null;
+  /** Additional flags of Node for the workers. */
+  readonly nodeFlags?: readonly string[];
 };
 
 /** Receives the lines that the workers executed, and the number of workers that ended without reporting theirs. */
@@ -168,10 +176,21 @@ class WorkerPool {
 
   private hire(): void {
     const isCounting = this.given.coverage !== null;
+    const { nodeFlags = [] } = this.given;
+    const cache = getCompileCacheDir();
     const child = fork(program, [], {
-      execArgv: [...workerNodeFlags, ...(isCounting ? coverageNodeFlags : []), ...process.execArgv],
-      // Cached code has no block counters.
-      env: { ...process.env, ...(isCounting ? { NODE_DISABLE_COMPILE_CACHE: "1" } : {}) },
+      execArgv: [
+        ...workerNodeFlags,
+        ...(isCounting ? coverageNodeFlags : []),
+        ...nodeFlags,
+        ...process.execArgv,
+      ],
+      env: {
+        ...(cache === undefined ? {} : { NODE_COMPILE_CACHE: dirname(cache) }),
+        ...process.env,
+        // Cached code has no block counters.
+        ...(isCounting ? { NODE_DISABLE_COMPILE_CACHE: "1" } : {}),
+      },
       serialization: "advanced",
       stdio: ["ignore", "inherit", "pipe", "ipc"],
     });
@@ -205,7 +224,11 @@ class WorkerPool {
       case "run":
         worker.assigned.shift();
         worker.busyMs = 0;
-        this.finished.set(message.run.seed, { ...message.run, hasDied: false });
+        this.finished.set(message.run.seed, {
+          ...message.run,
+          hasDied: false,
+          cpuSeconds: message.cpuSeconds,
+        });
         break;
       case "coverage":
         break;
