@@ -1,4 +1,4 @@
-/** The package needs nothing of Node: it runs where there are only texts and typed arrays, as in any browser. */
+/** The package needs only strings and typed arrays, so it runs in any browser. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -13,7 +13,7 @@ const program = `
   globalThis.outcome = JSON.stringify([reader.varint(), reader.exactText(), reader.rest().length, crc32(bytes)]);
 `;
 
-test("without Node's globals everything comes back, and checksums are the same", async () => {
+test("without Node's globals records round-trip, and checksums are the same", async () => {
   const { outputFiles } = await build({
     stdin: { contents: program, resolveDir: import.meta.dirname, loader: "ts" },
     bundle: true,

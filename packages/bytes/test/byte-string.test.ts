@@ -32,7 +32,7 @@ test("byte strings are ordered as the platform orders them", () => {
   );
 });
 
-test("between a byte string and its successor there is none", () => {
+test("no byte string sorts between a byte string and its successor", () => {
   fc.assert(
     fc.property(key, key, (bytes, other) => {
       const next = successorOf(bytes);
@@ -43,13 +43,13 @@ test("between a byte string and its successor there is none", () => {
   );
 });
 
-test("the end of a prefix leaves a Buffer as it is", () => {
+test("computing a prefix's range end does not mutate a Buffer", () => {
   const prefix = Buffer.from("a/");
   assert.deepEqual(prefixEnd(prefix), new Uint8Array(Buffer.from("a0")));
   assert.equal(prefix.toString(), "a/");
 });
 
-test("the end of a prefix parts what begins with it from what comes behind", () => {
+test("a prefix's range end separates the keys with that prefix from all later keys", () => {
   fc.assert(
     fc.property(key, key, (prefix, other) => {
       const end = prefixEnd(prefix);
@@ -64,7 +64,7 @@ test("the end of a prefix parts what begins with it from what comes behind", () 
   );
 });
 
-test("a text's bytes are the platform's", () => {
+test("UTF-8 encoding matches the platform's", () => {
   fc.assert(
     fc.property(anyText, (text) => {
       assert.deepEqual(encodeText(text), new TextEncoder().encode(text));
@@ -72,7 +72,7 @@ test("a text's bytes are the platform's", () => {
   );
 });
 
-test("what is cut from a slab is empty, as long as asked, and nobody else's", () => {
+test("slab allocations are zeroed, have the requested length, and do not overlap", () => {
   const slab = new Slab();
   const cuts = [1, 64, 65, 4096, 4097, ...Array<number>(40).fill(3000)].map((length) => {
     const cut = slab.cut(length);

@@ -4,11 +4,11 @@ import { crc32 as native } from "node:zlib";
 import fc from "fast-check";
 import { crc32, crc32c, encodeText } from "../src/index.ts";
 
-test("the check value of CRC-32", () => {
+test("CRC-32 matches the standard check value", () => {
   assert.equal(crc32(encodeText("123456789")), 0xcbf43926);
 });
 
-test("CRC-32 agrees with the native one, for any part and whatever stands before", () => {
+test("CRC-32 matches the native implementation for any slice and initial value", () => {
   // Long ones are the native one's; those between are what is compared.
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), fc.nat(0xffff_ffff), (bytes, cut, before) => {
@@ -19,14 +19,14 @@ test("CRC-32 agrees with the native one, for any part and whatever stands before
   );
 });
 
-test("CRC-32C of the check string and of RFC 3720's examples", () => {
+test("CRC-32C matches the standard check value and RFC 3720's examples", () => {
   assert.equal(crc32c(encodeText("123456789")), 0xe3069283);
   assert.equal(crc32c(new Uint8Array(32)), 0x8a9136aa);
   assert.equal(crc32c(new Uint8Array(32).fill(0xff)), 0x62a8ab43);
   assert.equal(crc32c(Uint8Array.from({ length: 32 }, (_, at) => at)), 0x46dd794e);
 });
 
-test("checksums go on where they were left", () => {
+test("checksums can be computed incrementally", () => {
   const long = Uint8Array.from({ length: 200_000 }, (_, at) => (at * 31) & 0xff);
   for (const checksum of [crc32, crc32c]) {
     fc.assert(

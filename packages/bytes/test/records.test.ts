@@ -1,4 +1,4 @@
-/** What the writer wrote, the reader gives back; and of anything else it says that it is corrupt, and nothing worse. */
+/** The reader returns what the writer wrote, and reports any other input as corrupt. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -112,7 +112,7 @@ function write(fields: readonly Field[], writer: ByteWriter = new ByteWriter()):
   return writer;
 }
 
-test("every record comes back, wherever it stands", () => {
+test("every record round-trips at any offset", () => {
   fc.assert(
     fc.property(record, fc.nat(20), fc.nat(20), (fields, before, behind) => {
       const bytes = write(fields).copy();
@@ -133,7 +133,7 @@ test("every record comes back, wherever it stands", () => {
   );
 });
 
-test("one writer serves many records, and all ways to take them give the same", () => {
+test("a writer can be reused, and all its output methods give the same bytes", () => {
   const writer = new ByteWriter({ capacityBytes: 1 });
   fc.assert(
     fc.property(record, (fields) => {
@@ -149,7 +149,7 @@ test("one writer serves many records, and all ways to take them give the same", 
   );
 });
 
-test("units that are handed over share memory, and nobody writes over another", () => {
+test("buffers taken from a writer share memory without overwriting each other", () => {
   const writer = new ByteWriter();
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 40_000 }), { maxLength: 8 }), (units) => {
@@ -163,7 +163,7 @@ test("units that are handed over share memory, and nobody writes over another", 
   );
 });
 
-test("long byte strings are lent by a writer that may, and the pieces are what a copy would be", () => {
+test("a zero-copy writer references long byte strings, and its chunks equal the copied output", () => {
   const lengths = fc.constantFrom(0, 10, lentBytesMin - 1, lentBytesMin, 3 * lentBytesMin);
   const lending = new ByteWriter({ mayLend: true });
   fc.assert(
@@ -183,7 +183,7 @@ test("long byte strings are lent by a writer that may, and the pieces are what a
   );
 });
 
-test("heads are put before a long byte string without copying it, and nothing is written over what somebody has", () => {
+test("headers are prepended to a long byte string without copying it or overwriting bytes in use", () => {
   const bytes = withHeadRoom(lentBytesMin).fill(7);
   const head = Uint8Array.of(1, 2, 3);
   const once = putBefore(head, bytes);
@@ -206,7 +206,7 @@ test("heads are put before a long byte string without copying it, and nothing is
   assert.ok(Buffer.concat([Uint8Array.of(10, 11), head, bytes]).equals(again));
 });
 
-test("a part of a byte string is written as a copy of it would be", () => {
+test("writing a slice of a byte string equals writing a copy of that slice", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(200), fc.nat(200), (bytes, one, other) => {
       const [from = 0, to = 0] = [one, other].map((at) => Math.min(at, bytes.length)).sort((a, b) => a - b);
@@ -216,7 +216,7 @@ test("a part of a byte string is written as a copy of it would be", () => {
   );
 });
 
-test("numbers of all sizes take the fewest bytes, and what is no such number is a programmer's error", () => {
+test("varints use the fewest bytes, and writing an invalid number throws", () => {
   const sizes = [
     0,
     127,
@@ -240,7 +240,7 @@ test("numbers of all sizes take the fewest bytes, and what is no such number is 
     assert.throws(() => new ByteWriter().varint(value), RangeError);
 });
 
-test("a number has one form: longer ones and those above 53 bits are corrupt", () => {
+test("overlong varints and those above 53 bits are reported as corrupt", () => {
   const wrong = [
     [0x80, 0],
     [0x81, 0x80, 0],
@@ -251,7 +251,7 @@ test("a number has one form: longer ones and those above 53 bits are corrupt", (
     assert.throws(() => new ByteReader(Uint8Array.from(bytes)).varint(), Corrupt, bytes.join(" "));
 });
 
-test("bytes that end too early, or are none of a record's, are corrupt and nothing else", () => {
+test("truncated or arbitrary input fails only with a corruption error", () => {
   const attempt = (fields: readonly Field[], bytes: Uint8Array): void => {
     const reader = new ByteReader(bytes);
     try {
@@ -277,7 +277,7 @@ test("bytes that end too early, or are none of a record's, are corrupt and nothi
   assert.throws(() => new ByteReader(huge).block(), Corrupt);
 });
 
-test("a text for people is bounded and fits a log line; an exact one is what was written, or corrupt", () => {
+test("display text is bounded and safe to log, and exact text round-trips or is reported as corrupt", () => {
   const bytes = new ByteWriter().text("\u{feff}a\nb\u{7}ü").copy();
   assert.equal(new ByteReader(bytes).text(20), "a?b?ü");
   assert.equal(new ByteReader(bytes).exactText(), "\u{feff}a\nb\u{7}ü");
@@ -287,7 +287,7 @@ test("a text for people is bounded and fits a log line; an exact one is what was
   assert.throws(() => new ByteReader(none).exactText(), Corrupt);
 });
 
-test("byte strings are views; short ones that are to be kept are copies, and do not keep the rest alive", () => {
+test("byte strings are read as views, but short retained ones are copied to free the buffer", () => {
   const bytes = new ByteWriter().block(new Uint8Array(64)).block(new Uint8Array(65)).copy();
   const reader = new ByteReader(bytes);
   assert.deepEqual(

@@ -1,6 +1,4 @@
-/**
- * Each kind of trouble, as members' logs show it: who is at fault, whoever complains.
- */
+/** Each kind of problem as it appears in logs. The doctor blames the faulty member, whichever member reports it. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +7,7 @@ import { calm, cluster, etcd, examineLogs, found, killedLeader, type Logs, quora
 const silent = { silentMs: 1000 };
 
 const cases: readonly (readonly [what: string, logs: Logs, expected: readonly string[]])[] = [
-  ["a calm cluster", cluster({}), []],
+  ["a healthy cluster", cluster({}), []],
   ["a killed leader", killedLeader, ["warning killed: a"]],
   [
     "a killed leader, in logs that end with the election of its successor",
@@ -28,7 +26,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning killed: a"],
   ],
   [
-    "two leaders in one term: who voted twice is at fault",
+    "two leaders in one term: the member that voted twice is at fault",
     {
       "a.log": quorate("a", calm.a),
       "b.log": quorate("b", [...calm.b, [5, 0, "starting"], [6, 1, "votes for c", { candidateTerm: 1 }]]),
@@ -61,7 +59,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning election-storm: b c"],
   ],
   [
-    "one member does not hear the leader, which hears it",
+    "a one-way link failure from the leader to one member",
     cluster({
       a: [[12, 1, "ignores that b calls for votes: a leader is heard", { candidateTerm: 2 }]],
       b: [
@@ -72,7 +70,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning one-way-link: b"],
   ],
   [
-    "no connection to a follower comes about, whose own ones work: nobody misses anybody, but one has no leader",
+    "a leaderless follower that can dial its peers but cannot be dialed",
     cluster({
       a: [10, 10.2, 10.5, 70].flatMap((at) => [
         [at, 1, "cannot connect to b", { cause: "timeout", error: "no connection within 200 ms" }] as const,
@@ -83,7 +81,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning one-way-link: a b"],
   ],
   [
-    "no connection to a member that is down: that it is down, and no link",
+    "an unreachable member as down, not as a link failure",
     cluster({
       a: [
         [9, 1, "b does not answer", silent],
@@ -94,7 +92,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning killed: b"],
   ],
   [
-    "one member is cut off from the others",
+    "a partitioned member",
     cluster({
       a: [[11, 1, "c does not answer", silent]],
       b: [[11, 1, "c does not answer", silent]],
@@ -107,7 +105,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning cut-off: c"],
   ],
   [
-    "a leader with a slow disk loses its leadership",
+    "a leader that loses leadership because of a slow disk",
     cluster({
       a: [
         [10, 1, "the disk does not answer", { forMs: 1200 }],
@@ -121,7 +119,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning slow-disk: a"],
   ],
   [
-    "a process that stood still: nobody else is at fault",
+    "a stalled process, without blaming its peers",
     cluster({
       a: [[11, 1, "b does not answer", silent]],
       b: [
@@ -133,7 +131,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning held-up: b"],
   ],
   [
-    "a clock that two others complain of",
+    "clock skew that two peers report",
     cluster({
       a: [
         [9, 1, "the clock of c is off from this member's: check the time service of both", { offsetMs: 80 }],
@@ -148,7 +146,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning clock: c"],
   ],
   [
-    "a clock that a time server finds wrong",
+    "clock skew that a time server reports",
     cluster({
       b: [
         [
@@ -188,7 +186,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     [],
   ],
   [
-    "a member that started when the others had a leader: its late vote says nothing of its clock",
+    "no clock skew from the late vote of a member that started after the election",
     {
       "a.log": quorate("a", calm.a),
       "b.log": quorate("b", calm.b),
@@ -214,7 +212,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["critical no-quorum: b c", "warning killed: b", "warning killed: c"],
   ],
   [
-    "a member with another list of members never gets in",
+    "a member that cannot join because its member list differs",
     {
       ...cluster({}),
       "d.log": quorate("d", [
@@ -225,7 +223,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning wrong-cluster: d"],
   ],
   [
-    "a member that was given itself alone, and leads there: no second leader of the same cluster",
+    "a member configured alone as a separate cluster, not as a second leader",
     (() => {
       const list = { initialCluster: ["a=http://a:7000", "b=http://b:7000", "c=http://c:7000"] };
       const other =
@@ -245,12 +243,12 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["critical wrong-cluster: c"],
   ],
   [
-    "a removed member that goes on asking",
+    "a removed member that keeps connecting",
     cluster({ a: [[9, 1, "refused a connection of x: it was removed from the cluster. Stop it"]] }),
     ["warning removed-member: x"],
   ],
   [
-    "snapshot after snapshot",
+    "repeated snapshot transfers",
     cluster({
       a: [10, 60, 110].map((at) => [at, 1, "c lags too far for the log: it gets a snapshot"] as const),
     }),
@@ -258,11 +256,11 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
   ],
   ["a full store", cluster({ b: [[9, 1, "alarm NOSPACE for a"]] }), ["critical no-space: a"]],
   [
-    "backups that are not made",
+    "missing backups",
     cluster({ b: [[9, 1, "a backup failed: the disk of /b has 3 MiB left", { dir: "/b" }]] }),
     ["warning failed-backup: b"],
   ],
-  ["data that differ", cluster({ a: [[9, 1, "alarm CORRUPT for c"]] }), ["critical different-data: c"]],
+  ["diverged data", cluster({ a: [[9, 1, "alarm CORRUPT for c"]] }), ["critical different-data: c"]],
   [
     "an expired certificate",
     cluster({
@@ -272,7 +270,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["critical certificate: c"],
   ],
   [
-    "an expired certificate, as its owner and those who refuse it tell it",
+    "an expired certificate, from the logs of its owner and its verifiers",
     cluster({
       a: [
         [
@@ -296,7 +294,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["critical certificate: c"],
   ],
   [
-    "a member of etcd that is killed and started again: it did not stand still",
+    "a killed and restarted etcd member, not as a stall",
     {
       "m1.log": etcd([
         [0, "starting an etcd server"],
@@ -319,7 +317,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning killed: 1a"],
   ],
   [
-    "dear requests, of etcd",
+    "expensive etcd requests",
     {
       "n1.log": etcd([
         [0, "raft.node: 1a elected leader 1a at term 2"],
@@ -336,7 +334,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning dear-requests: 1a"],
   ],
   [
-    "leadership to and fro",
+    "flapping leadership",
     {
       "a.log": quorate(
         "a",
@@ -366,7 +364,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["critical lost-entries: b", "warning killed: b"],
   ],
   [
-    "everybody restarted at once",
+    "a simultaneous restart of all members",
     cluster({
       a: [
         [50, 1, "stopped"],
@@ -384,7 +382,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["warning restarted-together: a b c"],
   ],
   [
-    "members that are all stopped are down, and not killed or partitioned",
+    "members that were all stopped as down, not as killed or partitioned",
     cluster({
       a: [[50, 1, "stopped"]],
       b: [
@@ -408,7 +406,7 @@ for (const [what, logs, expected] of cases) {
   });
 }
 
-test("a process's last words have no name and no time, and are its own", () => {
+test("a fatal message without a name or timestamp is attributed to the process that wrote it", () => {
   const logs = cluster({ c: [[9, 0, "starting"]] });
   const words = "quorate: /etc/c.pem expired on Dec 20 10:00:08 2026 GMT; renew it";
   const { findings } = examineLogs({ ...logs, "c.log": [...(logs["c.log"] ?? []), words] });
@@ -428,7 +426,7 @@ test("a key from a log is quoted in the command that is suggested", () => {
   assert.equal(findings[0]?.remedy[0], "etcdctl get '/a b/$(x)`y`' --prefix --count-only -w fields");
 });
 
-test("terms tell who led and who voted for whom", () => {
+test("the term history shows each leader and each vote", () => {
   const { terms } = examineLogs(cluster({}));
   assert.deepEqual(
     terms.map(({ term, leaders, votes }) => [term, leaders, Object.fromEntries(votes)]),
@@ -436,7 +434,7 @@ test("terms tell who led and who voted for whom", () => {
   );
 });
 
-test("a member that has nothing to write runs on", () => {
+test("a member that logs nothing is assumed to be still running", () => {
   const { stretches, toMs } = examineLogs(cluster({ a: [[60, 1, "c answers"]] }));
   assert.deepEqual(
     ["a", "b", "c"].map((name) => stretches.get(name)?.at(-1)?.toMs),
@@ -444,7 +442,7 @@ test("a member that has nothing to write runs on", () => {
   );
 });
 
-test("a member that hears of a leader late is not taken to have another time", () => {
+test("a member that learns of a leader late is not assumed to have a clock offset", () => {
   const { members } = examineLogs({
     ...cluster({ a: [[15, 2, "the leader is b"]] }),
     "b.log": quorate("b", [

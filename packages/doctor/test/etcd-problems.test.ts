@@ -296,7 +296,7 @@ test("a problem is over only when the member works again", () => {
   assert.deepEqual(found(examine(start, locked, ready)), ["info data-directory: m"]);
 });
 
-test("a quota alarm is over when it was disarmed last", () => {
+test("a quota alarm is resolved if its last event is a disarm", () => {
   const raised = zap("warn", "alarm raised", { alarm: "NOSPACE" });
   const disarmed = zap("warn", "alarm disarmed", { alarm: "NOSPACE" });
   assert.deepEqual(found(examine(raised, disarmed)), ["warning no-space: m"]);
@@ -309,7 +309,7 @@ function startWith(voters: number): readonly Writer[] {
   return [start, zap("info", `1a switched to configuration voters=(${ids.join(" ")})`)];
 }
 
-test("the only member of a cluster is restored, not removed", () => {
+test("the remedy for a cluster's only member is restore, not removal", () => {
   const remedyOf = (voters: number): string =>
     examine(...startWith(voters), fatal("walpb: crc mismatch")).findings[0]?.remedy.join("\n") ?? "";
   assert.match(remedyOf(1), /^cp -a .*etcdutl snapshot restore/s);
@@ -408,7 +408,7 @@ const meanings: readonly (readonly [Writer, Partial<LogEvent>])[] = [
   ],
 ];
 
-test("lines supply the parts of their events", () => {
+test("event fields are extracted from log lines", () => {
   for (const [line, parts] of meanings)
     assert.partialDeepStrictEqual(eventsOf(line), [parts], line(0).slice(0, 200));
 });

@@ -1,6 +1,4 @@
-/**
- * The same logs as people have them: wrapped, mixed, cut, in other time zones. The doctor says the same.
- */
+/** Logs that are wrapped, merged, truncated or in other time zones give the same diagnosis. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -39,15 +37,15 @@ const forms: Readonly<Record<string, Logs>> = {
   "journald's JSON": rewritten((line) =>
     JSON.stringify({ MESSAGE: line, _HOSTNAME: "host", __REALTIME_TIMESTAMP: "1" }),
   ),
-  "columns for people": rewritten(inColumns),
-  "colours and returns": rewritten((line) => `\u001b[36m${inColumns(line)}\u001b[0m\r`),
-  "one file of all, by kubectl logs --prefix": {
+  "human-readable columns": rewritten(inColumns),
+  "colour codes and carriage returns": rewritten((line) => `\u001b[36m${inColumns(line)}\u001b[0m\r`),
+  "logs merged by kubectl logs --prefix": {
     all: Object.values(rewritten((line, member) => `[pod/quorate-${member}/quorate] ${line}`)).flat(),
   },
-  "one file of all, by docker compose": {
+  "logs merged by docker compose": {
     all: Object.values(rewritten((line, member) => `quorate-${member}-1  | ${line}`)).flat(),
   },
-  "a file that was cut, with lines of others": rewritten((line) => line),
+  "a truncated file with unrelated lines": rewritten((line) => line),
   "rotated files, the newest first": Object.fromEntries(
     Object.entries(killedLeader).flatMap(([file, lines]) => [
       [file, lines.slice(4)],
@@ -91,7 +89,7 @@ function plainEtcd(hours: number): Logs {
   };
 }
 
-test("etcd's plain text, and a log of another time zone", () => {
+test("the doctor reads etcd's plain-text format, and a log in another time zone", () => {
   for (const hours of [0, 5]) {
     const diagnosis = examineLogs(plainEtcd(hours));
     assert.deepEqual(found(diagnosis), ["warning killed: n1"]);

@@ -47,7 +47,7 @@ test("a write waits for the slowest member of the quickest majority", () => {
   assert.equal(accountWrite([member("b", 1), member("c", 1)]), null);
 });
 
-test("an election is mostly noticing, and many campaigns for few leaders are told", () => {
+test("the election time breakdown includes failure detection, and flags excess campaigns", () => {
   const account = accountElection([member("a", 1), member("b", 40), member("c", 1)]);
   assert.equal(account?.title, "Election time: 200 ms on average over 2, after the failure was detected");
   assert.deepEqual(
@@ -61,7 +61,7 @@ test("an election is mostly noticing, and many campaigns for few leaders are tol
   assert.match(account?.notes[0] ?? "", /^there were 9 campaigns for 2 leaders/);
 });
 
-test("the notes on writes are the doctor's findings", () => {
+test("the notes in the write latency breakdown are the doctor's findings", () => {
   const notesAt = (diskMs: number) =>
     accountWrite([member("a", 1), member("b", diskMs), member("c", 1)])?.notes;
   assert.deepEqual(notesAt(20), []);

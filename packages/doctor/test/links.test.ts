@@ -72,7 +72,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     [],
   ],
   [
-    "a peer comes and goes",
+    "a peer is flapping",
     whole(
       ...[20, 60, 100, 140, 180].flatMap((at): readonly EtcdLine[] => [
         lost("3c", at, "EOF"),
@@ -103,7 +103,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["high cut-off: 3c"],
   ],
   [
-    "a partitioned member that only one peer has missed so far",
+    "a partitioned member that only one peer has reported so far",
     etcdCluster({ "1a": probes("3c", errors.timeout), "3c": campaigns("3c") }),
     ["medium cut-off: 3c"],
   ],
@@ -147,7 +147,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     [],
   ],
   [
-    "a member that its peers miss, whose log begins later and shows it running",
+    "a member that its peers cannot reach, whose log begins later and shows it running",
     {
       ...etcdCluster({ "1a": [lost("3c", 10, errors.timeout)], "2b": [lost("3c", 10, errors.timeout)] }),
       "3c.log": etcd(campaigns("3c")),
@@ -181,7 +181,11 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     { "m.log": etcdMember("1a", late("120ms", [20, 20])) },
     [],
   ],
-  ["the same lines alone", excerpt(...late("120ms", [20, 20])), ["low slow-leader: m"]],
+  [
+    "heartbeats are a little late once, in an excerpt",
+    excerpt(...late("120ms", [20, 20])),
+    ["low slow-leader: m"],
+  ],
 ];
 
 for (const [what, logs, expected, text] of cases) {

@@ -60,10 +60,10 @@ const otherHash = { hash: { hash: 8, revision: "9" } };
 
 const cases: readonly (readonly [what: string, readings: readonly Reading[], expected: readonly string[]])[] =
   [
-    ["three that are well", [reading("a"), reading("b"), reading("c")], []],
-    ["one that is silent", [reading("a"), reading("b"), reading("c", silent)], ["warning down: c"]],
+    ["three healthy members", [reading("a"), reading("b"), reading("c")], []],
+    ["an unresponsive member", [reading("a"), reading("b"), reading("c", silent)], ["warning down: c"]],
     [
-      "one that is left alone",
+      "a sole surviving member",
       [
         reading("a", { ...status("a", { leader: "" }), readMs: null }),
         reading("b", silent),
@@ -78,7 +78,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["critical two-leaders: a b"],
     ],
     [
-      "one that leads a cluster of its own",
+      "a member that is the leader of a separate cluster",
       [
         reading("a", {}, 'etcd_network_known_peers{Local="a1",Remote="b1"} 1'),
         reading("b"),
@@ -87,12 +87,12 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["critical two-leaders: c"],
     ],
     [
-      "one that does not hear the leader",
+      "a member that receives nothing from the leader",
       [reading("a"), reading("b"), reading("c", { ...status("c", { leader: "", term: 9 }), readMs: null })],
       ["warning restless-member: c"],
     ],
     [
-      "one that an operator isolated, whom nobody hears",
+      "a member that an operator isolated",
       [
         reading("a", {}, 'quorate_peer_last_contact_seconds{direction="in",peer="c1"} 60'),
         reading("b"),
@@ -105,7 +105,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning isolated: c"],
     ],
     [
-      "one that does not hear the leader, which hears it: the link, and not the member",
+      "a one-way failure from the leader, blamed on the link",
       [
         reading("a", {}, 'quorate_peer_last_contact_seconds{direction="in",peer="c1"} 0.04'),
         reading("b"),
@@ -118,7 +118,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning one-way-link: c a"],
     ],
     [
-      "two that do not hear each other, and a third whom both hear",
+      "two members that reach a third but not each other",
       [
         reading("a", {}, 'quorate_peer_last_contact_seconds{direction="in",peer="b1"} 30'),
         reading(
@@ -131,7 +131,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning cut-off: a b"],
     ],
     [
-      "one whom nobody hears, and who hears nobody",
+      "a fully partitioned member",
       [
         reading("a", {}, 'quorate_peer_last_contact_seconds{direction="in",peer="b1"} 30'),
         reading(
@@ -146,7 +146,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning cut-off: b"],
     ],
     [
-      "one whose data differ; one whose hash is not known is no evidence",
+      "a member with diverged data, ignoring an unknown hash",
       [
         reading("a"),
         reading("b"),
@@ -183,7 +183,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning slow-disk: a"],
     ],
     [
-      "a clock that two complain of",
+      "clock skew that two peers report",
       [
         reading("a", {}, 'quorate_peer_clock_offset_seconds{To="c1"} 0.09'),
         reading("b", {}, 'quorate_peer_clock_offset_seconds{To="c1"} 0.09'),
@@ -192,7 +192,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning clock: c"],
     ],
     [
-      "a certificate that ends in ten days, and one that has ended",
+      "a certificate that expires in ten days, and an expired one",
       [
         reading("a", {}, `quorate_cert_expiry_timestamp_seconds{file="a.pem"} ${nowMs / 1000 + 864_000}`),
         reading("b", {}, `quorate_cert_expiry_timestamp_seconds{file="b.pem"} ${nowMs / 1000 - 1}`),
@@ -200,7 +200,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["critical certificate: b", "warning certificate: a"],
     ],
     [
-      "a link that works one way",
+      "a link that works in one direction",
       [
         reading("a", {}, 'quorate_peer_last_contact_seconds{peer="b1",direction="in"} 0.1'),
         reading("b", {}, 'quorate_peer_last_contact_seconds{peer="a1",direction="in"} 60'),
@@ -208,7 +208,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning one-way-link: b a"],
     ],
     [
-      "a follower that is far behind, and a process that stood still",
+      "a follower that is far behind, and a stalled process",
       [
         reading("a", {}, 'quorate_peer_replication_lag_entries{To="b1"} 20000'),
         reading("b", {}, "quorate_event_loop_stall_seconds 2"),
@@ -315,7 +315,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning certificate: a"],
     ],
     [
-      "a clock of etcd, by the Date header",
+      "an etcd member's clock skew, from the Date header",
       [
         reading("a", clock(-400), etcd()),
         reading("b", clock(500), etcd()),
@@ -353,7 +353,7 @@ for (const [what, readings, expected] of cases) {
   });
 }
 
-test("whoever collects metrics for the rules is told which they look at", () => {
+test("the exported list of metrics covers those that the rules read", () => {
   const asked = new Set<string>();
   const metrics = new Map<string, readonly Sample[]>();
   const samples = [{ labels: { direction: "in", peer: "b1" }, value: 0 }];
@@ -387,7 +387,7 @@ test("a cluster is healthy only if every member responded and could read", () =>
   );
 });
 
-test("a member is replaced only on the word of a majority with comparable hashes", () => {
+test("replacing a member is advised only if a majority with comparable hashes disagrees with it", () => {
   const remedyOf = (size: number, ...readings: Reading[]): string =>
     examine(readings, size, nowMs)
       .findings.flatMap(({ remedy }) => remedy)

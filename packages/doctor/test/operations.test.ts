@@ -217,7 +217,7 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
       [],
     ],
     [
-      "a frozen Quorate member accepts connections and never answers",
+      "a frozen Quorate member accepts connections and never responds",
       cluster({ a: missing("no handshake within 500 ms"), b: missing("no handshake within 500 ms") }),
       "problem",
       ["warning down: c"],

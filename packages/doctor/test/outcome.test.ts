@@ -38,8 +38,8 @@ const outageOf = (id: string, from: number, to: number): readonly EtcdLine[] => 
 const compaction: readonly EtcdLine[] = [[300, "finished scheduled compaction"]];
 
 const healthy: Readonly<Record<string, Logs>> = {
-  "a calm Quorate cluster": cluster({}),
-  "a calm etcd cluster": etcdCluster({}),
+  "an uneventful Quorate cluster": cluster({}),
+  "an uneventful etcd cluster": etcdCluster({}),
   "logs of three members that show only compactions": Object.fromEntries(
     ["x", "y", "z"].map((name, place) => [
       `${name}.log`,
@@ -80,7 +80,7 @@ for (const [what, logs] of Object.entries(healthy)) {
 }
 
 const unknown: readonly (readonly [what: string, logs: Logs, verdict: RegExp])[] = [
-  ["one calm log of three", { "m.log": etcdMember("1a", []) }, /log of 1a alone/],
+  ["an uneventful log from only one of three members", { "m.log": etcdMember("1a", []) }, /log of 1a alone/],
   [
     "logs that show no leader",
     Object.fromEntries(["a", "b", "c"].map((name) => [name, quorate(name, calm.b.slice(0, 1))])),
@@ -116,7 +116,7 @@ const unknown: readonly (readonly [what: string, logs: Logs, verdict: RegExp])[]
     /1a could not reach 3c for 6 s/,
   ],
   [
-    "elections in one log, without a word about links",
+    "elections in one log, with no line about links",
     { "m.log": etcd([5, 6, 7, 8].map((term) => [term, `1a became candidate at term ${term}`])) },
     /1a has no leader and reaches no quorum/,
   ],
@@ -175,14 +175,14 @@ test("an error that no rule explains is shown beside a finding, the worst first"
   assert.ok(diagnosis.collect.length > 0);
 });
 
-test("a member that dies during every start is not said to be killed", () => {
+test("a member that dies during every start is not reported as killed", () => {
   const starts = [11, 16, 21].map((at) => [at, 0, "starting"] as const);
   const diagnosis = examineLogs(cluster({ c: [[10, 1, "stopped"], ...starts] }));
   assert.deepEqual(found(diagnosis), ["critical failed: c"]);
   assert.match(diagnosis.findings[0]?.cause ?? "", /damaged database file/);
 });
 
-test("a cluster that was created anew in the same logs has no double votes", () => {
+test("a cluster that was recreated in the same logs has no double votes", () => {
   const again = (id: string): readonly EtcdLine[] => [
     [100, "received signal; shutting down"],
     [500, "starting an etcd server"],
@@ -207,7 +207,7 @@ test("a member that restarts long after the election is not put in another time 
   assert.deepEqual([members.map(({ clock }) => clock.offsetMs), findings], [[0, 0], []]);
 });
 
-test("problem: a cluster that is shut down, and nothing about its last moments", () => {
+test("problem: a cluster shutdown is reported without the quorum loss that it caused", () => {
   const logs = etcdCluster({
     "1a": [
       ...outageOf("3c", 20.1, 99).slice(0, 2),

@@ -1,6 +1,4 @@
-/**
- * Excerpts as people paste them into a report: a few lines of one member, often cut, wrapped or without their prefix.
- */
+/** Excerpts as people paste them into a report: a few lines of one member, often truncated, wrapped or without their prefix. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -184,7 +182,7 @@ test("one slow request, or requests that failed, name no cause", () => {
   assert.equal(examine(...failed).outcome, "unknown");
 });
 
-test("a member that keeps rejecting an unknown peer shows that line", () => {
+test("the report quotes the log line of a member that keeps rejecting an unknown peer", () => {
   const { verdict } = examine(zap("warn", "failed to find remote peer in cluster"));
   assert.match(verdict, /failed to find remote peer/);
 });

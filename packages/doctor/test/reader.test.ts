@@ -86,7 +86,7 @@ test("a crash is one event, whatever follows it", () => {
   );
 });
 
-test("a journal counts for what it says about the member, and not for other programs", () => {
+test("systemd journal lines about the member are used, and those of other programs are ignored", () => {
   const journal = (line: string): readonly string[] =>
     kinds(`Dec 20 10:00:01 host k3s[1]: ${zap}`, `Dec 20 10:00:02 host ${line}`).slice(1);
   assert.deepEqual(journal("sshd[2]: error: connection closed"), []);
@@ -107,7 +107,7 @@ test("a journal counts for what it says about the member, and not for other prog
   assert.deepEqual(names({ m: ["hello"] }), []);
 });
 
-test("mixed timestamps are one time axis", () => {
+test("timestamps in mixed formats are placed on one timeline", () => {
   const logs = read({
     m: [
       `Dec 20 12:00:00 host etcd[1]: ${plain}`,
@@ -128,7 +128,7 @@ const role = (at: number, id: string, term = 2): EtcdLine => [at, `${id} became 
 const life = (at: number, name: string, id: string): readonly string[] =>
   etcd([[at, "starting an etcd server", { name }], role(at + 1, id), slow(at + 5)]);
 
-test("IDs tell members apart, whatever the files are called", () => {
+test("members are distinguished by ID, whatever the file names", () => {
   assert.deepEqual(names({ "e.log": life(0, "a", "aa"), "e.log.1": life(10, "b", "bb") }), ["a", "b"]);
   assert.deepEqual(names({ x: life(0, "a", "aa"), y: etcd([role(20, "aa")]) }), ["a"]);
   assert.deepEqual(names({ m: [...life(0, "a", "aa"), ...life(10, "a", "bb")] }), ["a", "a-aa"]);
@@ -188,7 +188,7 @@ test("a peer without a log gets its name from the initial cluster", () => {
   assert.deepEqual([events.at(-1)?.peer, ids.get("b")], ["b", "bb"]);
 });
 
-test("repeats are folded whatever their ports, and keep their first, their latest and other errors", () => {
+test("repeated lines are merged across ports, keeping the first, the latest and distinct errors", () => {
   const rejected = (at: number, error = "tls: bad certificate"): EtcdLine => [
     at / 10,
     "rejected connection",
@@ -205,7 +205,7 @@ test("repeats are folded whatever their ports, and keep their first, their lates
   );
 });
 
-test("over the budget, the oldest span is dropped as a whole, except for fatal errors", () => {
+test("over the memory budget, the oldest span is dropped as a whole, except for fatal errors", () => {
   const restarts = Array.from({ length: 200 }, (_, at): EtcdLine[] => [
     [10 * at, "starting local member", { "local-member-id": "aa" }],
     at === 3

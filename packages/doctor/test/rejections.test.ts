@@ -93,15 +93,27 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     { ...a(...rejectsC), ...b(...rejectsC), ...c(...rejectedByBoth) },
     /^critical high \[c\] the certificate of c is signed by an unknown CA$/,
   ],
-  ["the same from a verifier's log", a(...rejectsC), /^critical medium \[3c\] .* unknown CA$/],
-  ["the same from the owner's log", c(...rejectedByBoth), /^critical high \[c\] .* unknown CA$/],
+  [
+    "another CA's certificate, from a verifier's log",
+    a(...rejectsC),
+    /^critical medium \[3c\] .* unknown CA$/,
+  ],
+  [
+    "another CA's certificate, from the owner's log",
+    c(...rejectedByBoth),
+    /^critical high \[c\] .* unknown CA$/,
+  ],
   [
     "a wrong CA file",
     { ...a(...rejectedByC), ...b(...rejectedByC), ...c(...rejectsBoth) },
     /^critical high \[c\] c rejects the certificates of a and b/,
   ],
-  ["the same from the log of a rejected member", a(...rejectedByC), /^critical medium \[3c\] 3c rejects/],
-  ["the same from the verifier's log", c(...rejectsBoth), /^critical medium \[c\] c rejects/],
+  [
+    "a wrong CA file, from the log of a rejected member",
+    a(...rejectedByC),
+    /^critical medium \[3c\] 3c rejects/,
+  ],
+  ["a wrong CA file, from the verifier's log", c(...rejectsBoth), /^critical medium \[c\] c rejects/],
   [
     "a member with a CA of its own",
     { ...a(...rejectsC), ...b(...rejectsC), ...c(...rejectsBoth) },
@@ -126,7 +138,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical high \[c\] .* wrong key usage$/,
   ],
   [
-    "a peer's address names it",
+    "a rejected peer that is identified by its address",
     a(
       [2, "added member", { "added-peer-id": ids.c, "added-peer-peer-urls": ["https://10.0.0.3:2380"] }],
       rejected(4, "peer", expired),
@@ -190,20 +202,20 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     { ...a(...foreignC), ...b(...foreignC), ...c(...foreignBoth) },
     /^warning high \[c\] c belongs to another cluster.*c2 at c, c1 at/,
   ],
-  ["the same from the majority's side", a(...foreignC), /^warning medium \[3c\] /],
-  ["the same from the member's own log", c(...foreignBoth), /^warning medium \[c\] /],
+  ["another cluster token, from the majority's side", a(...foreignC), /^warning medium \[3c\] /],
+  ["another cluster token, from the member's own log", c(...foreignBoth), /^warning medium \[c\] /],
   [
-    "the same from an excerpt that sees one peer under two IDs",
+    "another cluster token, from an excerpt that sees one peer under two IDs",
     excerpt(...[1, 2, 3, 4, 5].flatMap(() => foreignC)),
     /^warning low \[3c\] /,
   ],
   [
-    "an excerpt that cannot show the side",
+    "a cluster ID mismatch, in an excerpt that cannot show which side is wrong",
     plain("E | rafthttp: request cluster ID mismatch (got c1 want c2)"),
     /^warning medium \[\] .*c2 at m, c1 at/,
   ],
   [
-    "a member that leads a cluster of its own",
+    "a member that is the leader of a separate cluster",
     {
       ...a(dialed(9, ids.c, "c1", "c2")),
       ...c(
@@ -222,13 +234,13 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical medium \[\] the members belong to 3 different clusters/,
   ],
   [
-    "one rejected request cannot show it either",
+    "one rejected request, which cannot show which side is wrong",
     excerpt(dialed(4, ids.c, "c1", "c2")),
     /^warning medium \[\] /,
   ],
   ["a mismatch that was repaired", a(...foreignC, active(30, "c")), /^warning medium \[3c\] .*resolved/],
   [
-    "a longer list after a member was added",
+    "a longer member list after a member was added",
     { ...a(), ...b(), "c.log": etcd(start(9, "c", "a=http://a:1,b=http://b:1,c=http://c:1,d=http://d:1")) },
   ],
   [
@@ -258,28 +270,32 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     "an ordinary removal",
     { ...a(removal(9), rejectsRemoved(9.1)), ...b(removal(9)), ...c(follows(1, "c", "a"), exit(9.1)) },
   ],
-  ["the same from the member's own log", c(follows(1, "c", "a"), exit(9.1))],
+  ["another cluster token, from the member's own log", c(follows(1, "c", "a"), exit(9.1))],
   [
-    "the same from an excerpt that shows the removal",
+    "an ordinary removal, from an excerpt",
     excerpt([9, "removed member", { "local-member-id": ids.c, "removed-remote-peer-id": ids.c }], exit(9.1)),
   ],
   [
     "a replacement, in an excerpt that begins after the removal",
     excerpt(rejectsRemoved(9), [20, "added member", { "added-peer-id": "4d" }]),
   ],
-  ["an exit alone", excerpt(exit(9)), /^warning low \[m\] m exited because it was removed/],
+  [
+    "a removed member's exit line alone",
+    excerpt(exit(9)),
+    /^warning low \[m\] m exited because it was removed/,
+  ],
   [
     "a removed member that is started again",
     c(follows(1, "c", "a"), exit(9), ...start(20, "c"), removal(20.1), exit(20.2)),
     /^warning high \[c\] .*started again with its old data$/,
   ],
   [
-    "the same from another member's log",
+    "a restarted removed member, from another member's log",
     a(removal(9), rejectsRemoved(9.1), rejectsRemoved(20)),
     /^warning high \[3c\] .*still connects/,
   ],
   [
-    "the same in capnslog",
+    "a restarted removed member, in capnslog",
     plain(
       "I | etcdserver: restarting member 3c in cluster c1 at commit index 9",
       "E | etcdserver: the member has been permanently removed from the cluster",
@@ -288,7 +304,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
   ],
 
   [
-    "Quorate: a rejected certificate is its owner's",
+    "Quorate: a rejected certificate is blamed on its owner",
     {
       "c.log": quorate(
         "c",
@@ -309,7 +325,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical high \[c\] the certificate of c is revoked$/,
   ],
   [
-    "Quorate: a member that leads alone still hears the cluster that it left",
+    "Quorate: a lone leader that is still contacted by the cluster that it left",
     {
       "c.log": quorate("c", [
         [0, 0, "", { event: "starting", initialCluster: ["c=http://c:1"] }],
@@ -357,7 +373,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^warning high \[c\] .*started again/,
   ],
   [
-    "Quorate: the same from another member's log",
+    "Quorate: a removed member, from another member's log",
     {
       "a.log": quorate("a", [
         [5, 2, "", { event: "member-removed", peer: "c", peerId: "3c" }],
@@ -423,13 +439,13 @@ test("a failed start has one finding", () => {
     assert.equal(examineLogs(c(fatal(1, error))).findings.length, 1, error);
 });
 
-test("the fatal line with which a removed member ends is no second problem", () => {
+test("a removed member's fatal exit line is not reported as a second problem", () => {
   const last: EtcdLine = [1.1, "listener failed", { level: "fatal", error: "server is stopping" }];
   const { findings, unexplained } = examineLogs(c(exit(1), last));
   assert.deepEqual([findings.map(({ rule }) => rule), unexplained], [["removed-member"], []]);
 });
 
-test("kubeadm renews the certificates that it manages", () => {
+test("the remedy for certificates that kubeadm manages is to renew them with kubeadm", () => {
   const running: EtcdLine = [
     0,
     "Running: ",

@@ -95,7 +95,7 @@ const texts: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-test("each TLS error has its kind, its side and its date", () => {
+test("each TLS error is parsed into its kind, side and date", () => {
   for (const [expected, examples] of Object.entries(texts)) {
     for (const text of examples) {
       const error = tlsErrorOf(text);
@@ -108,7 +108,7 @@ test("each TLS error has its kind, its side and its date", () => {
   }
 });
 
-test("the remedy fits the product", () => {
+test("a TLS remedy is specific to etcd or Quorate", () => {
   const remedy = (product: "etcd" | "quorate", isKubeadm: boolean): string =>
     tlsAdviceOf({ kind: "expired", date: "" }, { owner: "a", role: "peer", product, isKubeadm }).remedy.join(
       "\n",

@@ -11,7 +11,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.tuple(fc.constant("take oldest"), fc.nat(1)) },
 );
 
-test("a rising map has what a Map has, in the order of the numbers", () => {
+test("RisingMap: matches a Map, and iterates in key order", () => {
   const holds = (steps: [string, number][]): void => {
     const map = new RisingMap<{ at: number }>();
     const model = new Map<number, { at: number }>();
@@ -39,7 +39,7 @@ test("a rising map has what a Map has, in the order of the numbers", () => {
   fc.assert(fc.property(fc.array(step, { maxLength: 300, size: "max" }), holds), { numRuns: 100, seed: 1 });
 });
 
-test("a rising map that was large is empty and of use afterwards, and may change while it is gone through", () => {
+test("RisingMap: is reusable after growing and emptying, and may be modified during iteration", () => {
   const map = new RisingMap<{ key: number }>();
   for (let key = 1; key <= 5000; key++) map.set(key, { key });
   for (const { key } of map.values()) assert.deepEqual(map.take(key), { key });

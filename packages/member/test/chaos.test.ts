@@ -9,7 +9,7 @@ const seeds = Number(process.env["QUORATE_SEEDS"] ?? 2);
 const firstSeed = Number(process.env["QUORATE_FIRST_SEED"] ?? 1);
 const runMs = 10_000;
 
-test(`${seeds} runs of chaos lose, double and reorder nothing, and read nothing stale`, async () => {
+test(`${seeds} chaos runs have no lost, duplicated or reordered write and no stale read`, async () => {
   let acknowledged = 0;
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const report = await new Chaos(seed).run(runMs).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 /**
- * Chaos over machines that keep themselves on disk: members die while commits are on their way, snapshots are being made
- * or taken, and the log is being cut. QUORATE_SEEDS and QUORATE_FIRST_SEED choose the seeds of longer campaigns.
+ * Chaos tests of durable state machines: members crash during commits, snapshots and log compaction. QUORATE_SEEDS
+ * and QUORATE_FIRST_SEED choose the seeds of longer campaigns.
  */
 
 import assert from "node:assert/strict";
@@ -12,7 +12,7 @@ const seeds = Number(process.env["QUORATE_SEEDS"] ?? 2);
 const firstSeed = Number(process.env["QUORATE_FIRST_SEED"] ?? 1);
 const runMs = 10_000;
 
-test(`${seeds} runs of chaos over machines with their own disks lose, double and reorder nothing`, async () => {
+test(`${seeds} chaos runs with durable state machines lose, duplicate and reorder nothing`, async () => {
   let acknowledged = 0;
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const report = await new Chaos(seed, { hasStateDisks: true }).run(runMs).catch((error: unknown) => {

@@ -1,4 +1,4 @@
-/** The playground without a browser: tours show what they say, and a plan is all that a run depends on. */
+/** The playground without a browser: tours show what they describe, and a plan is all that a run depends on. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -21,7 +21,7 @@ const stories: Record<string, RegExp> = {
 const guide = readFileSync(new URL("../../../docs/what-happens-when.md", import.meta.url), "utf8");
 
 for (const { name, title, plan, captions } of tours) {
-  test(`the tour ${name} shows what it says, and has its section of the manual`, async () => {
+  test(`the tour ${name} runs as described, and has a section in the manual`, async () => {
     const run = new Run(plan);
     await run.reach(captions.at(-1)?.atUs ?? 0);
     assert.match(run.recording.lines.map(({ text }) => text).join("; "), stories[name] ?? assert.fail(name));
@@ -42,7 +42,7 @@ async function meddledWith(): Promise<Run> {
   return run;
 }
 
-test("what was done by hand is a plan that gives the same run, with nobody looking on", async () => {
+test("manual actions are recorded as a plan that replays the same run without the UI", async () => {
   const run = await meddledWith();
   const { hash, verdict } = await runPlan(run.plan, { checkers: allCheckers });
   assert.deepEqual([run.recording.hashAt(run.reachedUs), run.verdict], [hash.toString(16), verdict]);
@@ -52,7 +52,7 @@ test("what was done by hand is a plan that gives the same run, with nobody looki
   );
 });
 
-test("a fork has the same past, and nothing of what was done later", async () => {
+test("a forked run keeps earlier actions and drops later ones", async () => {
   const run = await meddledWith();
   const fork = run.forkAt(1_000_000);
   await fork.reach(1_800_000);
@@ -63,7 +63,7 @@ test("a fork has the same past, and nothing of what was done later", async () =>
   );
 });
 
-test("the page is one file of less than a megabyte that names nothing of Node's", async () => {
+test("the playground page is one file under a megabyte, with no reference to Node's modules", async () => {
   const { html } = await playgroundPage();
   assert.ok(Buffer.byteLength(html) < 1_000_000);
   assert.doesNotMatch(html, /"node:/);

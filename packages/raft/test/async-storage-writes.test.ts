@@ -114,7 +114,7 @@ describe("asynchronous storage writes (thesis §10.2.1)", () => {
     }
   });
 
-  test("there is no advance()", () => {
+  test("advance() is not allowed", () => {
     assert.throws(() => follower().node.advance(), /no advance/);
   });
 
@@ -126,7 +126,7 @@ describe("asynchronous storage writes (thesis §10.2.1)", () => {
   });
 });
 
-describe("writes that were overtaken", () => {
+describe("superseded storage writes", () => {
   test("a response of a lower term does not make entries stable: they may have been replaced on their way", () => {
     const member = follower();
     member.node.step(append(1, 2, 1, 1, [2]));
@@ -140,7 +140,7 @@ describe("writes that were overtaken", () => {
     assert.equal(member.node["raft"].log.unstable.entries.length, 0);
   });
 
-  test("a response for an entry that is another one by now is ignored", () => {
+  test("a response for an entry that has since been replaced is ignored", () => {
     const member = follower();
     member.node.step(append(1, 2, 1, 1, [2, 2]));
     member.process();
@@ -169,7 +169,7 @@ describe("writes that were overtaken", () => {
     );
   });
 
-  test("A → B → A: the first write's response must not vouch for the third write", () => {
+  test("A → B → A: the first write's response must not confirm the third write", () => {
     const member = follower();
     // Leader 1 writes entry 2 of term 2; leader 3 replaces it; a later leader has the first one after all.
     member.node.step(append(1, 2, 1, 1, [2]));
@@ -189,7 +189,7 @@ describe("writes that were overtaken", () => {
     assert.equal(member.node["raft"].log.unstable.entries.length, 0);
   });
 
-  test("a snapshot's response of a lower term counts all the same", () => {
+  test("a response to a snapshot write counts even with a lower term", () => {
     const member = follower();
     const confState = {
       voters: [1, 2, 3],

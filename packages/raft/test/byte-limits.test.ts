@@ -23,15 +23,15 @@ describe("messageBytesMax: one append carries as many entries as fit, at least o
     return appends.map(({ entries }) => entries.length);
   }
 
-  test("everything in one message when it fits", () => {
+  test("sends one message if all entries fit", () => {
     assert.deepEqual(catchUp(10_000, [100, 100, 100, 100]), [4]);
   });
 
-  test("split at the limit", () => {
+  test("splits entries at the limit", () => {
     assert.deepEqual(catchUp(250, [100, 100, 100, 100, 100]), [2, 2, 1]);
   });
 
-  test("an oversized entry goes alone", () => {
+  test("an oversized entry is sent alone", () => {
     assert.deepEqual(catchUp(250, [10, 5000, 10, 10]), [1, 1, 2]);
   });
 
@@ -48,7 +48,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     return { cluster, leader };
   }
 
-  test("refuses what would go beyond, and changes nothing", () => {
+  test("rejects a proposal over the limit, and changes nothing", () => {
     const { cluster, leader } = loaded(100);
     assert.equal(cluster.propose(1, "x".repeat(60)).ok, true);
     const { lastIndex } = leader.node.status();
@@ -58,7 +58,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     assert.equal(cluster.propose(1, "x".repeat(40)).ok, true);
   });
 
-  test("one oversized proposal passes when nothing waits, or it could never be made", () => {
+  test("accepts one oversized proposal when nothing is uncommitted", () => {
     const { cluster } = loaded(100);
     assert.equal(cluster.propose(1, "x".repeat(500)).ok, true);
     assertRefused(cluster.propose(1, "x"), "too-much-uncommitted");
@@ -70,7 +70,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     assert.equal(cluster.propose(1, "").ok, true);
   });
 
-  test("a batch is taken as a whole or not at all", () => {
+  test("a batch is accepted as a whole or not at all", () => {
     const { leader } = loaded(100);
     leader.node.propose(text("x".repeat(50)));
     const { lastIndex } = leader.node.status();
@@ -81,7 +81,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     assert.equal(leader.node.status().lastIndex, lastIndex);
   });
 
-  test("what is applied makes room", () => {
+  test("applying entries frees capacity", () => {
     const { cluster } = loaded(100);
     cluster.propose(1, "x".repeat(100));
     cluster.heal();
@@ -89,7 +89,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     assert.equal(cluster.propose(1, "x".repeat(100)).ok, true);
   });
 
-  test("counted anew in each term", () => {
+  test("the count resets in each term", () => {
     const { cluster, leader } = loaded(100);
     cluster.propose(1, "x".repeat(100));
     leader.node.resign();
@@ -100,7 +100,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     assertRefused(cluster.propose(2, "x"), "too-much-uncommitted");
   });
 
-  test("a refused membership change leaves no trace: the next one is not held up", () => {
+  test("a rejected membership change does not block the next one", () => {
     const { cluster, leader } = loaded(100);
     cluster.propose(1, "x".repeat(100));
     assertRefused(leader.node.proposeConfChange(changeOf("l4")), "too-much-uncommitted");
@@ -112,7 +112,7 @@ describe("uncommittedBytesMax: what a leader may have appended and not yet commi
     assert.deepEqual(leader.confState.learners, [4]);
   });
 
-  test("the refusal of a forwarded proposal is the leader's, in its event", () => {
+  test("the leader emits an event when it rejects a forwarded proposal", () => {
     const { cluster, leader } = loaded(100);
     cluster.heal();
     cluster.filter = ({ type }) => type !== MessageType.MsgAppResp;
@@ -136,7 +136,7 @@ describe("applyBytesMax: what is handed out for application and not yet reported
   for (const isAsync of [false, true]) {
     const mode = isAsync ? "asynchronous" : "synchronous";
 
-    test(`${mode}: pages of at most that many bytes, at least one entry each, in order`, () => {
+    test(`${mode}: returns pages within the limit, at least one entry each, in order`, () => {
       const member = waiting(250, [100, 100, 100, 100, 1000, 10, 10], isAsync);
       member.drain();
       const pages = member.readies

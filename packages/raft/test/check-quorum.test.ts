@@ -7,7 +7,7 @@ import { Member, makeDisk } from "./member.ts";
 const settings = { preVote: true, checkQuorum: true, electionTicks: 10 };
 
 describe("a leader steps down without a quorum (thesis §6.2)", () => {
-  test("§6.2: it leads on while a majority answers, and the term stays", () => {
+  test("§6.2: it stays leader in the same term while a majority responds", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.isolate(3);
@@ -15,7 +15,7 @@ describe("a leader steps down without a quorum (thesis §6.2)", () => {
     assert.deepEqual([cluster.leader()?.id, cluster.get(1).node.status().term], [1, 2]);
   });
 
-  test("§6.2: cut off, it steps down within two election timeouts, at the same term", () => {
+  test("§6.2: when partitioned, it steps down within two election timeouts, at the same term", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     cluster.isolate(1);
@@ -25,7 +25,7 @@ describe("a leader steps down without a quorum (thesis §6.2)", () => {
     assert.equal(leader.eventsOf("stepped-down").at(-1)?.cause, "quorum-inactive");
   });
 
-  test("§6.2: to be heard is not enough, it must hear: one-way links end its leadership", () => {
+  test("§6.2: it steps down if it can send but not receive", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     cluster.cut(2, 1);
@@ -46,7 +46,7 @@ describe("a leader steps down without a quorum (thesis §6.2)", () => {
     assert.equal(leader.node.status().role, Role.follower);
   });
 
-  test("§6.2: who was elected late has a whole election timeout to hear from a quorum", () => {
+  test("§6.2: a leader that was elected late has a whole election timeout to hear from a quorum", () => {
     const cluster = new Cluster({ settings: { ...settings, preVote: false } });
     const { node } = cluster.get(1);
     node.campaign();
@@ -68,7 +68,7 @@ describe("a leader steps down without a quorum (thesis §6.2)", () => {
     assert.equal(leader.node.status().role, Role.follower);
   });
 
-  test("§6.2: in a joint configuration both halves must answer", () => {
+  test("§6.2: in a joint configuration both halves must respond", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], learners: [4, 5], settings });
     const leader = cluster.elect(1);
     cluster.change(1, changeOf("v4 v5 r2 r3", 2));
@@ -86,7 +86,7 @@ describe("a leader steps down without a quorum (thesis §6.2)", () => {
     assert.equal(leader.node.status().role, Role.leader);
   });
 
-  test("without checkQuorum a cut-off leader leads on: why it is on by default", () => {
+  test("without checkQuorum a partitioned leader does not step down", () => {
     const cluster = new Cluster({ settings: { ...settings, checkQuorum: false } });
     const leader = cluster.elect(1);
     cluster.isolate(1);
@@ -94,14 +94,14 @@ describe("a leader steps down without a quorum (thesis §6.2)", () => {
     assert.equal(leader.node.status().role, Role.leader);
   });
 
-  test("a singleton never steps down", () => {
+  test("a sole voter never steps down", () => {
     const cluster = new Cluster({ voters: [1], settings });
     const leader = cluster.elect(1);
     cluster.tick(50);
     assert.equal(leader.node.status().role, Role.leader);
   });
 
-  test("a leader that is unfit resigns: a follower at its term, and others take over", () => {
+  test("a leader that resigns becomes a follower in the same term, and another takes over", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     assert.equal(leader.node.resign().ok, true);
@@ -129,7 +129,7 @@ describe("followers that hear a leader ignore candidates (thesis §4.2.3)", () =
       }
     });
 
-    test(`§4.2.3: message type ${type} is heard again once the leader was silent for electionTicks`, () => {
+    test(`§4.2.3: message type ${type} is handled again once the leader was silent for electionTicks`, () => {
       const cluster = new Cluster({ settings });
       cluster.elect(1);
       const follower = cluster.get(2);
@@ -142,7 +142,7 @@ describe("followers that hear a leader ignore candidates (thesis §4.2.3)", () =
     });
   }
 
-  test("§4.2.3: each append and heartbeat of the leader renews the promise", () => {
+  test("§4.2.3: each append and heartbeat of the leader extends the time that candidates are ignored", () => {
     for (const type of [MessageType.MsgApp, MessageType.MsgHeartbeat]) {
       const cluster = new Cluster({ settings });
       cluster.elect(1);
@@ -155,7 +155,7 @@ describe("followers that hear a leader ignore candidates (thesis §4.2.3)", () =
     }
   });
 
-  test("§4.2.3: a vote that belongs to a transfer is not held up", () => {
+  test("§4.2.3: a vote request for a leadership transfer is not ignored", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     const [reply] = cluster.get(2).receive(MessageType.MsgVote, { ...ask, context: 1 });
@@ -168,7 +168,7 @@ describe("followers that hear a leader ignore candidates (thesis §4.2.3)", () =
     assert.equal(cluster.get(2).receive(MessageType.MsgVote, ask).length, 1);
   });
 
-  test("§4.2.3: a removed member that keeps campaigning is ignored for as long as it likes", () => {
+  test("§4.2.3: a removed member that keeps campaigning is ignored indefinitely", () => {
     const cluster = new Cluster({ settings: { ...settings, preVote: false } });
     cluster.elect(1);
     cluster.filter = ({ to }) => to !== 3; // it does not even learn that it was removed
@@ -179,8 +179,8 @@ describe("followers that hear a leader ignore candidates (thesis §4.2.3)", () =
   });
 });
 
-describe("forgetting a leader that another channel found dead", () => {
-  test("a follower forgets, and may vote at once", () => {
+describe("forgetLeader", () => {
+  test("a follower forgets its leader and may vote at once", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.get(1).crash();
@@ -190,7 +190,7 @@ describe("forgetting a leader that another channel found dead", () => {
     cluster.elect(2);
   });
 
-  test("it comes back to a leader that is alive after all", () => {
+  test("a follower returns to a leader that turns out to be alive", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.get(2).node.forgetLeader();
@@ -198,7 +198,7 @@ describe("forgetting a leader that another channel found dead", () => {
     assert.equal(cluster.get(2).node.status().lead, 1);
   });
 
-  test("without a leader, and as leader or candidate, there is nothing to forget", () => {
+  test("does nothing on a leader, a candidate, or a follower without a leader", () => {
     const cluster = new Cluster({ settings });
     assert.equal(cluster.get(2).node.forgetLeader().ok, true);
     assert.equal(cluster.get(2).eventsOf("leader-forgotten").length, 0);
@@ -218,7 +218,7 @@ describe("forgetting a leader that another channel found dead", () => {
   });
 });
 
-test("a leader waits for its quorum as long as the election window says, and ignores candidates all that time", () => {
+test("a leader waits for its quorum for the adaptive election timeout, ignoring candidates meanwhile", () => {
   const member = new Member(1, makeDisk({ voters: [1, 2, 3] }), { ...settings, preVote: false });
   member.node.setElectionWindow(25, 1);
   member.node.campaign();

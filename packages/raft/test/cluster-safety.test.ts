@@ -32,7 +32,7 @@ test(`Raft figure 3, thesis §6.4: ${schedules} random schedules keep every safe
   }
 });
 
-test("a seed replays: the same campaign twice makes the same history", () => {
+test("the same seed gives the same history", () => {
   const histories = [0, 1].map(() => {
     const chaos = new Chaos(4711);
     chaos.run(steps);

@@ -1,6 +1,6 @@
 /**
- * A group of members and the network between them. Nothing happens by itself: a test says what is delivered, what is
- * lost, who ticks and who crashes.
+ * A group of members and the network between them. Nothing happens by itself: a test decides what is delivered,
+ * what is lost, who ticks and who crashes.
  */
 
 import assert from "node:assert/strict";

@@ -43,7 +43,7 @@ function plain<T extends { readonly context: Uint8Array }>(change: T) {
 }
 
 describe("membership changes in the log (Raft §6)", () => {
-  test("what is encoded is decoded again", () => {
+  test("round-trip through the codec", () => {
     fc.assert(
       fc.property(changeV1, (change) => {
         assert.deepEqual(plain(decodeConfChange(encodeConfChange(change))), plain(change));
@@ -58,7 +58,7 @@ describe("membership changes in the log (Raft §6)", () => {
     );
   });
 
-  test("any bytes are either a change or a typed error, never anything else", () => {
+  test("arbitrary bytes decode to a change or a typed error", () => {
     for (const decode of [decodeConfChange, decodeConfChangeV2]) {
       fc.assert(
         fc.property(bytes, (data) => {
@@ -73,7 +73,7 @@ describe("membership changes in the log (Raft §6)", () => {
     }
   });
 
-  test("a change that was cut off anywhere is a change or a typed error", () => {
+  test("a truncated change decodes to a change or a typed error", () => {
     const change: ConfChangeV2 = {
       transition: 2,
       changes: [
@@ -92,7 +92,7 @@ describe("membership changes in the log (Raft §6)", () => {
     }
   });
 
-  test("fixed bytes: the encoding is protobuf's and must not move", () => {
+  test("the encoding matches fixed protobuf bytes", () => {
     const hex = (data: Uint8Array): string => Buffer.from(data).toString("hex");
     assert.equal(hex(encodeConfChange({ type: 0, nodeId: 1, context: noData })), "10001801");
     assert.equal(
@@ -118,7 +118,7 @@ describe("membership changes in the log (Raft §6)", () => {
     assert.throws(() => decodeConfChangeV2(Uint8Array.of(0x08, 7)), RaftError);
   });
 
-  test("the old form means the same as the new form with one change", () => {
+  test("the legacy format is equivalent to the new format with one change", () => {
     fc.assert(
       fc.property(changeV1, (change) => {
         const { transition, changes, context } = asV2(change);

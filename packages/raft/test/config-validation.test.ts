@@ -19,7 +19,7 @@ describe("defaults", () => {
     );
   });
 
-  test("limits", () => {
+  test("size and in-flight limits have the expected values", () => {
     const { messageBytesMax, applyBytesMax, inflightMessagesMax, inflightBytesMax, electionSpreadTicks } =
       resolveConfig(base());
     assert.deepEqual(
@@ -40,7 +40,7 @@ describe("defaults", () => {
   });
 });
 
-describe("settings that cannot work are refused at construction, with the setting's name", () => {
+describe("invalid settings are rejected at construction, with the setting's name", () => {
   const bad: [Partial<RaftConfig>, RegExp][] = [
     [{ id: 0 }, /^id must/],
     [{ id: -1 }, /^id must/],
@@ -86,7 +86,7 @@ describe("settings that cannot work are refused at construction, with the settin
     );
   }
 
-  test("settings at their limits are taken", () => {
+  test("settings at their limits are accepted", () => {
     assert.doesNotThrow(
       () => new RawNode(base({ electionTicks: 2, heartbeatTicks: 1, messageBytesMax: 0, applyBytesMax: 0 })),
     );

@@ -22,8 +22,8 @@ const goodVote = "vote cfg=(1) votes=(y)\n----\nVoteWon\n";
 const goodCluster =
   "add-nodes 1\n----\nINFO never\n\nraft-state\n----\n1: StateFollower (Non-Voter) Term:0 Lead:0\n";
 
-describe("discovery", () => {
-  test("finds every kind in a checkout, and nothing else", () => {
+describe("conformance script discovery", () => {
+  test("finds every kind of script in a checkout, and nothing else", () => {
     const scripts = [
       file("checkout/confchange/testdata/simple.txt", "simple\nv1\n----\nwhatever\n"),
       file("checkout/quorum/testdata/vote.txt", goodVote),
@@ -48,14 +48,14 @@ describe("discovery", () => {
     );
   });
 
-  test("goes by the commands before it goes by the folder", () => {
+  test("classifies a script by its commands first, then by its folder", () => {
     assert.equal(classify("/a/quorum/x.txt", goodCluster), "interaction");
     assert.equal(classify("/a/quorum/x.txt", "teleport\n----\n"), "quorum");
     assert.equal(classify("/a/b/x.txt", "teleport\n----\n"), null);
     assert.equal(classify("/a/testdata/x.txt", "vote\0\n----\n"), null);
   });
 
-  test("names what cannot be used, and what to do", () => {
+  test("reports an unusable path with the remedy", () => {
     assert.throws(
       () => findScripts([join(folder, "nowhere")]),
       /nowhere: no such file or folder; check the path/,
@@ -66,8 +66,8 @@ describe("discovery", () => {
   });
 });
 
-describe("runner", () => {
-  test("goes on behind a failure, and tells faults from wrong output", () => {
+describe("conformance runner", () => {
+  test("continues after a failure, and distinguishes errors from wrong output", () => {
     const script = parseScript(
       "teleport\n----\nok\n\nraft-log 7\n----\nok\n\nlog-level loud\n----\nok\n\nlog-level none\n----\nok\n",
     );
@@ -82,7 +82,7 @@ describe("runner", () => {
     );
   });
 
-  test("silence hides everything but refusals", () => {
+  test("log-level none hides all output except errors", () => {
     const script = parseScript(
       "log-level none\n----\nok\n\nadd-nodes 1 voters=(1)\n----\nindex must be specified as > 1 due to bootstrap\n\nadd-nodes 1 voters=(1) index=2\n----\nok\n\npropose 1 x\n----\nraft proposal dropped\n",
     );
@@ -92,7 +92,7 @@ describe("runner", () => {
     );
   });
 
-  test("rewrites on demand, except where something broke", () => {
+  test("rewrites expected output on request, except after an error", () => {
     const path = file("update/vote.txt", `# kept\n${goodVote.replace("VoteWon", "?")}\nbreak\n----\nkept\n`);
     assert.equal(runFile(path, "quorum").failed, 2);
     const report = runFile(path, "quorum", { update: true });
@@ -109,7 +109,7 @@ describe("command line", () => {
       env: { ...process.env, INIT_CWD: cwd ?? folder },
     });
 
-  test("sums up alone on the last line, relative to where npm was called", () => {
+  test("prints a summary as the last line, and resolves paths from where npm was run", () => {
     const path = file("cli/quorum/vote.txt", goodVote);
     const { status, stdout } = run([relative(folder, path)]);
     assert.equal(stdout, "ok   cli/quorum/vote.txt (quorum): 1 passed, 0 failed\n1 passed, 0 failed\n");
@@ -124,7 +124,7 @@ describe("command line", () => {
     assert.equal(status, 1);
   });
 
-  test("says what is wrong with its arguments", () => {
+  test("reports invalid arguments", () => {
     const cases: readonly (readonly [args: readonly string[], message: RegExp])[] = [
       [[], /no path was given\n\nusage: npm run conformance -- /],
       [["--loud", "bad"], /unknown option --loud\n\nusage/],

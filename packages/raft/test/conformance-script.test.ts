@@ -31,7 +31,7 @@ describe("command lines", () => {
     assert.deepEqual(parseCommandLine("x a==b").args, [{ key: "a", values: ["=b"] }]);
   });
 
-  test("tell the column where they cannot be read", () => {
+  test("report the column of a syntax error", () => {
     assert.match(parseCommandLine("x a=(1,2").problem ?? "", /column 5.*closing parenthesis.*x a=\(1,2/);
     assert.match(parseCommandLine("x =1").problem ?? "", /column 3.*name/);
   });
@@ -100,7 +100,7 @@ describe("scripts", () => {
     );
   });
 
-  test("keep a command that cannot be read as a problem", () => {
+  test("record an unparsable command as a problem", () => {
     const { directives } = parseScript(lines("one a=(", "----", "x", "", "two", "----", "ok"));
     assert.deepEqual(
       directives.map(({ problem }) => problem === null),
@@ -120,7 +120,7 @@ describe("rewriting", () => {
     );
   });
 
-  test("of what was expected gives the same script", () => {
+  test("with unchanged output gives the same script", () => {
     const text = lines(
       "one",
       "----",

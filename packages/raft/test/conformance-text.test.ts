@@ -9,7 +9,7 @@ function utf8(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-describe("Go's quoting", () => {
+describe("strings are quoted as in Go", () => {
   const cases: readonly (readonly [name: string, bytes: Uint8Array, quoted: string])[] = [
     ["nothing", utf8(""), '""'],
     ["plain text", utf8("prop_1 é 日本 😀"), '"prop_1 é 日本 😀"'],
@@ -30,7 +30,7 @@ describe("Go's quoting", () => {
 });
 
 describe("membership changes as text", () => {
-  test("read and written", () => {
+  test("are parsed and formatted", () => {
     const changes = parseChanges(" v1 l2 r3 u4 ");
     assert.deepEqual(
       changes.map(({ type, nodeId }) => [type, nodeId]),
@@ -45,7 +45,7 @@ describe("membership changes as text", () => {
     assert.deepEqual(parseChanges(""), []);
   });
 
-  test("in protobuf's text form", () => {
+  test("use protobuf's text format", () => {
     const changes = parseChanges("r1 l12");
     assert.equal(
       renderProtoText({ transition: ConfChangeTransition.jointExplicit, changes, context: utf8("x") }),
@@ -57,7 +57,7 @@ describe("membership changes as text", () => {
     );
   });
 
-  test("refused in the scripts' words", () => {
+  test("are rejected with the errors that the scripts expect", () => {
     assert.throws(() => parseChanges("v"), { name: "CommandError", message: "unknown token v" });
     assert.throws(() => parseChanges("x1"), { name: "CommandError", message: "unknown input: x1" });
     assert.throws(() => parseChanges("v1  v2"), { name: "CommandError", message: "unknown token " });
@@ -69,7 +69,7 @@ describe("membership changes as text", () => {
 });
 
 describe("diffs", () => {
-  test("show changes with their surroundings", () => {
+  test("show changes with context lines", () => {
     const expected = ["1", "2", "3", "4", "5", "6", "old", "8"];
     const actual = ["1", "2", "3", "4", "5", "6", "new ", "8", "9"];
     assert.equal(
@@ -85,7 +85,7 @@ describe("diffs", () => {
     );
   });
 
-  test("hold both texts, and leave equal ones alone", () => {
+  test("contain both texts, and show no change for equal ones", () => {
     const text = fc.array(fc.constantFrom("a", "b", "c"), { maxLength: 12 });
     fc.assert(
       fc.property(text, text, (expected, actual) => {

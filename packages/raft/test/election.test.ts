@@ -38,7 +38,7 @@ describe("terms (Raft §5.1)", () => {
     });
   }
 
-  test("§5.1: a follower learns from a higher term whom to follow only if the sender leads it", () => {
+  test("§5.1: a higher-term message sets the follower's leader only if a leader sent it", () => {
     const leads: number[] = [];
     for (const type of [MessageType.MsgApp, MessageType.MsgHeartbeat, MessageType.MsgAppResp]) {
       const member = follower();
@@ -48,7 +48,7 @@ describe("terms (Raft §5.1)", () => {
     assert.deepEqual(leads, [2, 2, 0]);
   });
 
-  test("§5.1: a message of a lower term changes nothing and is not answered", () => {
+  test("§5.1: a message of a lower term changes nothing and gets no response", () => {
     const member = follower();
     member.receive(MessageType.MsgHeartbeat, { from: 2, term: 5 });
     const before = member.node.status();
@@ -81,7 +81,7 @@ describe("leader election (Raft §5.2)", () => {
     assert.deepEqual([member.node.status().role, member.node.status().term], [Role.follower, 1]);
   });
 
-  test("§5.2: without a leader it raises its term, votes for itself and asks everybody", () => {
+  test("§5.2: without a leader a member raises its term, votes for itself and requests votes", () => {
     const member = follower();
     member.node.setRandomizedElectionTicks(10);
     for (let tick = 0; tick < 9; tick++) member.node.tick();
@@ -96,7 +96,7 @@ describe("leader election (Raft §5.2)", () => {
     assert.equal(member.node.status().role, Role.candidate);
   });
 
-  test("§5.2: a candidate that wins nothing starts over in a new term after a timeout", () => {
+  test("§5.2: a candidate that does not win starts over in a new term after a timeout", () => {
     const member = follower();
     member.node.campaign();
     member.drain();
@@ -146,7 +146,7 @@ describe("leader election (Raft §5.2)", () => {
     });
   }
 
-  test("§5.2: the first answer of a voter stands; duplicates and changes of mind count for nothing", () => {
+  test("§5.2: only a voter's first response counts", () => {
     const member = new Member(1, makeDisk({ voters: [1, 2, 3, 4, 5] }), plain);
     member.node.campaign();
     member.drain();
@@ -173,7 +173,7 @@ describe("leader election (Raft §5.2)", () => {
     assert.deepEqual([member.node.status().role, member.node.status().term], [Role.candidate, 3]);
   });
 
-  test("§5.2: the own vote counts only when it is durable", () => {
+  test("§5.2: a candidate's own vote counts only when it is durable", () => {
     const member = new Member(1, makeDisk({ voters: [1] }), { ...plain, asyncStorageWrites: true });
     member.node.campaign();
     member.process();
@@ -200,7 +200,7 @@ describe("leader election (Raft §5.2)", () => {
     assert.equal(leader.node.status().role, Role.leader);
   });
 
-  test("§5.2: election timeouts are drawn anew, over the whole window, and differ between members", () => {
+  test("§5.2: election timeouts are re-randomized over the whole window, and differ between members", () => {
     const drawn = new Set<number>();
     for (let seed = 1; seed <= 200; seed++) {
       const member = follower({ seed, electionTicks: 5, electionSpreadTicks: 4 });
@@ -214,7 +214,7 @@ describe("leader election (Raft §5.2)", () => {
     assert.deepEqual(drawn, new Set([5, 6, 7, 8]));
   });
 
-  test("§5.2: the window follows setElectionWindow from the next draw on, never below electionTicks", () => {
+  test("§5.2: setElectionWindow applies from the next timeout on, never below electionTicks", () => {
     const member = follower({ electionTicks: 5 });
     member.node.setElectionWindow(1, 0);
     member.receive(MessageType.MsgHeartbeat, { from: 2, term: 2 });
@@ -244,7 +244,7 @@ describe("leader election (Raft §5.2)", () => {
 });
 
 describe("who may campaign", () => {
-  test("a learner never campaigns, however long it hears nobody", () => {
+  test("a learner never campaigns, however long it has no leader", () => {
     const member = new Member(3, makeDisk({ voters: [1, 2], learners: [3] }), plain);
     for (let tick = 0; tick < 100; tick++) member.node.tick();
     member.node.campaign();
@@ -252,7 +252,7 @@ describe("who may campaign", () => {
     assert.equal(member.eventsOf("campaign-refused").at(-1)?.cause, "not-promotable");
   });
 
-  test("a stranger never campaigns", () => {
+  test("a non-member never campaigns", () => {
     const member = new Member(9, makeDisk({ voters: [1, 2] }), plain);
     for (let tick = 0; tick < 100; tick++) member.node.tick();
     assert.equal(member.node.status().role, Role.follower);
@@ -265,7 +265,7 @@ describe("who may campaign", () => {
     assert.equal(leader.eventsOf("campaign-refused").at(-1)?.cause, "already-leader");
   });
 
-  test("a singleton elects itself at once, with pre-vote too", () => {
+  test("a sole voter elects itself at once, with pre-vote too", () => {
     for (const preVote of [false, true]) {
       const member = new Member(1, makeDisk({ voters: [1] }), { preVote });
       member.node.campaign();
@@ -292,7 +292,7 @@ describe("ticks to the next event", () => {
     assert.equal(node.role, Role.candidate);
   });
 
-  test("a message of the leader moves the follower's next event away", () => {
+  test("a message from the leader postpones the follower's next event", () => {
     const member = follower({ electionTicks: 10 });
     member.node.setRandomizedElectionTicks(13);
     member.node.tick(9);
@@ -312,7 +312,7 @@ describe("ticks to the next event", () => {
     assert.equal(node.hasReady(), true);
   });
 
-  test("for who cannot campaign there is none", () => {
+  test("a member that cannot campaign has no next event", () => {
     const member = new Member(3, makeDisk({ voters: [1, 2], learners: [3] }), plain);
     assert.equal(member.node.ticksToEvent(), Number.POSITIVE_INFINITY);
   });

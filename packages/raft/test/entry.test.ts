@@ -15,7 +15,7 @@ describe("sizes of entries", () => {
     assert.equal(varintBytes(Number.MAX_SAFE_INTEGER), 8);
   });
 
-  test("an entry: tag and number each, and the data with its length", () => {
+  test("an entry's size counts each field's tag and value, and the data with its length", () => {
     assert.equal(entryBytes(makeEntry(0, 1, 1, new Uint8Array(0))), 6);
     assert.equal(entryBytes(makeEntry(0, 1, 1, new Uint8Array(10))), 18);
     assert.equal(entryBytes(makeEntry(2, 300, 20_000, new Uint8Array(200))), 2 + 3 + 4 + 3 + 200);

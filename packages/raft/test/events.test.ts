@@ -121,8 +121,8 @@ function directed(): Iterable<Member> {
   return all.flatMap(({ members }) => [...members.values()]);
 }
 
-describe("events: every interesting moment, told once", () => {
-  test("each kind happens, and nothing happens that has no kind", () => {
+describe("Raft events", () => {
+  test("every declared kind is emitted, and no other", () => {
     const seen = new Set<Kind>();
     const note = (members: Iterable<Member>): void => {
       for (const { events } of members) for (const { kind } of events) seen.add(kind);
@@ -157,7 +157,7 @@ describe("events: every interesting moment, told once", () => {
     );
   });
 
-  test("they come in the order in which things happen", () => {
+  test("are emitted in order of occurrence", () => {
     const cluster = new Cluster({ settings: { preVote: false } });
     const leader = cluster.elect(1);
     const from = leader.events.length;
@@ -172,14 +172,14 @@ describe("events: every interesting moment, told once", () => {
     );
   });
 
-  test("they are plain data: a copy by value is equal", () => {
+  test("are plain data: a copy by value is equal", () => {
     const cluster = new Cluster();
     cluster.elect(1);
     cluster.change(1, changeOf("l4"));
     for (const { events } of cluster.up()) assert.deepEqual(structuredClone(events), events);
   });
 
-  test("without events of messages all others come as they do with them", () => {
+  test("disabling message events does not affect the other events", () => {
     const told = (messageEvents: boolean): readonly RaftEvent[] => {
       const cluster = new Cluster({ settings: { messageEvents } });
       const leader = cluster.elect(1);
@@ -197,7 +197,7 @@ describe("events: every interesting moment, told once", () => {
     );
   });
 
-  test("a sink changes nothing, and without one no event is built", () => {
+  test("a listener does not affect behaviour, and without one no event is built", () => {
     const run = (events: ((event: RaftEvent) => void) | undefined): string => {
       const storage = makeDisk({ voters: [1] });
       const node = new RawNode({
@@ -232,7 +232,7 @@ describe("events: every interesting moment, told once", () => {
     assert.ok(seen.length > 0);
   });
 
-  test("a refusal leaves a trace where there is something to see", () => {
+  test("a rejected proposal emits proposal-dropped", () => {
     const cluster = new Cluster();
     assertRefused(cluster.get(1).node.propose(text("a")), "no-leader");
     assert.equal(cluster.get(1).eventsOf("proposal-dropped").length, 1);

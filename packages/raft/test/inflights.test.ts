@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { Inflights } from "../src/progress.ts";
 
 describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
-  test("full by count", () => {
+  test("is full at the message limit", () => {
     const window = new Inflights(2, 0);
     window.add(1, 100);
     assert.equal(window.isFull(), false);
@@ -13,7 +13,7 @@ describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
     assert.throws(() => window.add(3, 1), /full/);
   });
 
-  test("full by bytes, softly: the message that crosses the limit is still taken", () => {
+  test("is full at the byte limit, but accepts the message that crosses it", () => {
     const window = new Inflights(10, 100);
     window.add(1, 99);
     assert.equal(window.isFull(), false);
@@ -36,7 +36,7 @@ describe("the window of unacknowledged appends (thesis §10.2.1)", () => {
     assert.equal(window.count, 0);
   });
 
-  test("against a plain array, around the ring and while it grows", () => {
+  test("matches a plain array as the ring buffer wraps and grows", () => {
     const step = fc.oneof(
       fc.record({ add: fc.integer({ min: 1, max: 3 }), bytes: fc.nat(50) }),
       fc.record({ free: fc.nat(40) }),

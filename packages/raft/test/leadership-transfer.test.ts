@@ -19,7 +19,7 @@ function waiting(extra = {}): { cluster: Cluster; leader: Member } {
 
 describe("leadership transfer (thesis §3.10)", () => {
   for (const asyncStorageWrites of [false, true]) {
-    test(`§3.10: to a member that is caught up, at once, async ${asyncStorageWrites}`, () => {
+    test(`§3.10: completes at once to a member that is caught up, async ${asyncStorageWrites}`, () => {
       const cluster = new Cluster({ settings: { ...settings, asyncStorageWrites } });
       const leader = cluster.elect(1);
       leader.node.transferLeadership(2);
@@ -29,7 +29,7 @@ describe("leadership transfer (thesis §3.10)", () => {
     });
   }
 
-  test("§3.10: to a member that is behind, as soon as it has caught up", () => {
+  test("§3.10: completes to a lagging member as soon as it has caught up", () => {
     const { cluster, leader } = waiting();
     assert.equal(leader.eventsOf("timeout-now-sent").length, 0);
     cluster.heal();
@@ -39,7 +39,7 @@ describe("leadership transfer (thesis §3.10)", () => {
     assert.deepEqual(cluster.get(2).appliedTexts(), ["a"]);
   });
 
-  test("§3.10: to a member that needs a snapshot first", () => {
+  test("§3.10: completes to a member that needs a snapshot first", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     cluster.isolate(2);
@@ -53,7 +53,7 @@ describe("leadership transfer (thesis §3.10)", () => {
     assert.equal(cluster.leader()?.id, 2);
   });
 
-  test("§3.10: asked for at a follower, which passes it on", () => {
+  test("§3.10: a follower forwards the request to the leader", () => {
     for (const asked of [2, 3]) {
       const cluster = new Cluster({ settings });
       cluster.elect(1);
@@ -63,7 +63,7 @@ describe("leadership transfer (thesis §3.10)", () => {
     }
   });
 
-  test("§3.10: the successor skips the pre-vote, and its votes pass the lease (§4.2.3)", () => {
+  test("§3.10: the successor skips the pre-vote, and its vote requests bypass the lease (§4.2.3)", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     const asked = cluster.get(2).receive(MessageType.MsgTimeoutNow, { from: 1, term: 2 });
@@ -92,14 +92,14 @@ describe("leadership transfer (thesis §3.10)", () => {
 });
 
 describe("while a transfer is under way", () => {
-  test("§3.10: proposals and membership changes are refused", () => {
+  test("§3.10: proposals and membership changes are rejected", () => {
     const { leader } = waiting();
     assertRefused(leader.node.propose(new Uint8Array(1)), "transferring");
     assertRefused(leader.node.proposeConfChange(changeOf("l4")), "transferring");
     assert.equal(leader.eventsOf("proposal-dropped").at(-1)?.transferee, 2);
   });
 
-  test("§3.10: reads go on", () => {
+  test("§3.10: reads are still served", () => {
     const { cluster, leader } = waiting();
     leader.node.readIndex(1);
     cluster.settle();
@@ -133,7 +133,7 @@ describe("while a transfer is under way", () => {
 });
 
 describe("transfers that fail", () => {
-  test("§3.10: after an election timeout the leader takes proposals again", () => {
+  test("§3.10: after an election timeout the leader accepts proposals again", () => {
     const { cluster, leader } = waiting();
     cluster.tick(9, [1]);
     assertRefused(cluster.propose(1, "b"), "transferring");
@@ -143,14 +143,14 @@ describe("transfers that fail", () => {
     assert.equal(leader.node.status().role, Role.leader);
   });
 
-  test("nothing is told of a transfer that nobody asked for", () => {
+  test("no transfer timeout is emitted if no transfer was requested", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     cluster.tick(3 * settings.electionTicks);
     assert.equal(leader.eventsOf("transfer-timed-out").length, 0);
   });
 
-  test("the order is lost: the leader leads on", () => {
+  test("the leader stays if MsgTimeoutNow is lost", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     cluster.filter = ({ type }) => type !== MessageType.MsgTimeoutNow;
@@ -159,7 +159,7 @@ describe("transfers that fail", () => {
     assert.deepEqual([cluster.leader()?.id, leader.node.status().transferee], [1, 0]);
   });
 
-  test("the successor cannot win: the others vote for whom they like, and nobody is stuck", () => {
+  test("the cluster still elects a leader if the successor cannot win", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.filter = ({ type }) => type !== MessageType.MsgVote;
@@ -171,7 +171,7 @@ describe("transfers that fail", () => {
     assert.notEqual(cluster.leader(), null);
   });
 
-  test("to a learner, to a stranger, without a leader: refused with the reason", () => {
+  test("a transfer to a learner or non-member, or without a leader, is rejected with the reason", () => {
     const cluster = new Cluster({ learners: [4], settings });
     assertRefused(cluster.get(1).node.transferLeadership(2), "no-leader");
     assert.equal(cluster.get(1).eventsOf("transfer-ignored").at(-1)?.cause, "no-leader");
@@ -184,7 +184,7 @@ describe("transfers that fail", () => {
     assertRefused(cluster.get(3).node.transferLeadership(2), "no-leader");
   });
 
-  test("the successor is removed or demoted meanwhile", () => {
+  test("a transfer is aborted if the successor is removed or demoted", () => {
     for (const words of ["r2", "l2"]) {
       const cluster = new Cluster({ settings });
       const leader = cluster.elect(1);
@@ -200,7 +200,7 @@ describe("transfers that fail", () => {
     }
   });
 
-  test("the leader steps down meanwhile: the transfer is forgotten", () => {
+  test("a transfer is aborted if the leader steps down", () => {
     const { cluster, leader } = waiting();
     leader.node.resign();
     assert.equal(leader.node.status().transferee, 0);
@@ -211,7 +211,7 @@ describe("transfers that fail", () => {
     assert.equal(cluster.propose(successor.id, "b").ok, true);
   });
 
-  test("an order of an older term is ignored, and one to a learner or to a candidate changes nothing", () => {
+  test("MsgTimeoutNow is ignored from an older term, and by learners and candidates", () => {
     const cluster = new Cluster({ learners: [4], settings: { ...settings, preVote: false } });
     cluster.elect(1);
     const follower = cluster.get(2);
@@ -224,7 +224,7 @@ describe("transfers that fail", () => {
     assert.equal(cluster.get(3).eventsOf("timeout-now-received").at(-1)?.role, Role.candidate);
   });
 
-  test("an automatic leave that the transfer held up is made up for when the transfer fails", () => {
+  test("leaving a joint configuration resumes when the transfer that delayed it fails", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     leader.node.proposeConfChange(changeOf("l3", 1));

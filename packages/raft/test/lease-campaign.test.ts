@@ -1,6 +1,4 @@
-/**
- * With lease reads a member does not campaign out of turn: the leader counts on it (thesis §6.4.1).
- */
+/** With lease reads a member does not campaign early: the leader counts on it (thesis §6.4.1). */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,7 +13,7 @@ function follower(): RawNode {
   return new RawNode({ id: 2, electionTicks: 10, heartbeatTicks: 1, storage, random, readMode: "lease" });
 }
 
-test("campaign() is refused while the leader may hold a lease, and allowed an election timeout later", () => {
+test("campaign() is rejected while the leader may hold a lease, and allowed an election timeout later", () => {
   const node = follower();
   node.step(makeMessage(MessageType.MsgHeartbeat, { from: 1, to: 2, term: 1 }));
   const refused = node.campaign();
@@ -29,7 +27,7 @@ test("campaign() is refused while the leader may hold a lease, and allowed an el
   assert.equal(node.role, Role.preCandidate);
 });
 
-test("a shorter election timeout than the lease's is not taken", () => {
+test("the election timeout cannot be set below the one that the lease relies on", () => {
   const node = follower();
   node.step(makeMessage(MessageType.MsgHeartbeat, { from: 1, to: 2, term: 1 }));
   node.setRandomizedElectionTicks(2);
@@ -39,6 +37,6 @@ test("a shorter election timeout than the lease's is not taken", () => {
   assert.equal(node.role, Role.preCandidate);
 });
 
-test("an election window of no numbers is refused", () => {
+test("a non-numeric election window is rejected", () => {
   assert.throws(() => follower().setElectionWindow(Number.NaN, 5), /two numbers/);
 });

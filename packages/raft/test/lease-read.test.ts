@@ -31,7 +31,7 @@ function answered(member: Member): number[] {
 }
 
 describe("lease reads (thesis §6.4.1)", () => {
-  test("§6.4.1: under a lease a read is answered at once, without a message", () => {
+  test("§6.4.1: under a lease a read is served at once, without a message", () => {
     const { leader } = leased();
     leader.node.readIndex(1);
     assert.deepEqual(leader.drain(), []);
@@ -46,7 +46,7 @@ describe("lease reads (thesis §6.4.1)", () => {
     assert.equal(cluster.delivered.filter(({ type }) => type === MessageType.MsgReadIndex).length, 1);
   });
 
-  test("§6.4.1: a new leader has no lease until a quorum answered a round of its own", () => {
+  test("§6.4.1: a new leader has no lease until a quorum acknowledges its heartbeat", () => {
     const { cluster, leader } = elected();
     assert.equal(leader.node.hasLease(), false);
     leader.node.readIndex(1);
@@ -56,7 +56,7 @@ describe("lease reads (thesis §6.4.1)", () => {
     assert.deepEqual(answered(leader), [1]);
   });
 
-  test("§6.4.1: the lease counts from the sending of the round, less the margin", () => {
+  test("§6.4.1: the lease runs from when the heartbeat was sent, minus the margin", () => {
     const { cluster, leader } = leased();
     cluster.isolate(1);
     for (let tick = 1; tick < settings.electionTicks - settings.leaseMarginTicks; tick++) {
@@ -70,7 +70,7 @@ describe("lease reads (thesis §6.4.1)", () => {
     assert.deepEqual(answered(leader), []);
   });
 
-  test("§6.4.1: an answer that took long renews the lease from when its round was sent, not from now", () => {
+  test("§6.4.1: a late response renews the lease from when its heartbeat was sent", () => {
     const { leader } = elected();
     leader.node.tick();
     const round = leader.drain()[0]?.context ?? 0;
@@ -82,14 +82,14 @@ describe("lease reads (thesis §6.4.1)", () => {
     assert.equal(leader.node.hasLease(), false, "seven ticks since the round was sent");
   });
 
-  test("§6.4.1: the answers of a minority renew nothing", () => {
+  test("§6.4.1: responses from a minority do not renew the lease", () => {
     const { cluster, leader } = elected({ voters: [1, 2, 3, 4, 5], settings });
     cluster.partition([1, 2], [3, 4, 5]);
     cluster.tick(5, [1]);
     assert.equal(leader.node.hasLease(), false);
   });
 
-  test("§6.4.1: a read may insist on a round, at the leader and from a follower", () => {
+  test("§6.4.1: a read may require a heartbeat round, at the leader and from a follower", () => {
     const { cluster, leader } = leased();
     cluster.isolate(3);
     leader.node.readIndex(1, "safe");
@@ -106,7 +106,7 @@ describe("lease reads (thesis §6.4.1)", () => {
     );
   });
 
-  test("§6.4.1: without lease reads there is no lease, and nothing can be asked of it", () => {
+  test("§6.4.1: with lease reads disabled, the leader holds no lease", () => {
     const cluster = new Cluster({ settings: { ...settings, readMode: "safe" } });
     const leader = cluster.elect(1);
     cluster.tick(3);
@@ -122,8 +122,8 @@ describe("lease reads (thesis §6.4.1)", () => {
   });
 });
 
-describe("what ends a lease", () => {
-  test("a pause of the process, until the next round that begins after it", () => {
+describe("a leader's lease", () => {
+  test("is suspended by a process pause, until the next heartbeat round", () => {
     const { cluster, leader } = leased();
     leader.node.tick();
     const late = leader.drain()[0]?.context ?? 0;
@@ -135,7 +135,7 @@ describe("what ends a lease", () => {
     assert.equal(leader.node.hasLease(), true);
   });
 
-  test("a transfer, from the moment when the successor is told (thesis §6.4.1, last paragraph)", () => {
+  test("ends when a transfer sends MsgTimeoutNow (thesis §6.4.1, last paragraph)", () => {
     const { cluster, leader } = leased();
     leader.node.transferLeadership(2);
     assert.equal(leader.node.hasLease(), false);
@@ -148,7 +148,7 @@ describe("what ends a lease", () => {
     assert.deepEqual(answered(leader), [1], "rounds work as ever");
   });
 
-  test("a transfer that had to wait, from the moment when the successor has caught up and is told", () => {
+  test("ends when a delayed transfer's successor catches up and is sent MsgTimeoutNow", () => {
     const { cluster, leader } = leased();
     cluster.isolate(2);
     cluster.propose(1, "a");
@@ -161,13 +161,13 @@ describe("what ends a lease", () => {
     assert.equal(leader.node.hasLease(), false);
   });
 
-  test("stepping down", () => {
+  test("ends when the leader steps down", () => {
     const { leader } = leased();
     leader.node.resign();
     assert.equal(leader.node.hasLease(), false);
   });
 
-  test("a transfer that only waits for the successor to catch up leaves it", () => {
+  test("stays valid while a transfer waits for the successor to catch up", () => {
     const { cluster, leader } = leased();
     cluster.isolate(2);
     cluster.propose(1, "a");
@@ -176,7 +176,7 @@ describe("what ends a lease", () => {
   });
 });
 
-describe("what followers promise with an answer (thesis §6.4.1)", () => {
+describe("a follower's promise not to vote during the leader's lease (thesis §6.4.1)", () => {
   const ask = { from: 3, index: 9, logTerm: 9 } as const;
 
   /** Whether a member grants a vote of `term` now. */
@@ -186,7 +186,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
       .some(({ type, reject }) => type === MessageType.MsgVoteResp && !reject);
   }
 
-  test("§6.4.1: no vote for somebody else within electionTicks", () => {
+  test("§6.4.1: it votes for no other member within electionTicks", () => {
     const { cluster } = leased();
     const voter = cluster.get(2);
     for (let tick = 0; tick < 10; tick++) {
@@ -202,7 +202,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     MessageType.MsgAppResp,
     MessageType.MsgHeartbeatResp,
   ]) {
-    test(`§6.4.1: a higher term that it hears of otherwise (message type ${type}) does not end the promise`, () => {
+    test(`§6.4.1: a higher term in message type ${type} does not end the promise`, () => {
       const { cluster } = leased();
       const voter = cluster.get(2);
       voter.receive(type, { from: 3, term: 7, reject: true });
@@ -217,7 +217,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     });
   }
 
-  test("§6.4.1: an answer of a former pre-campaign that comes late lets nobody read stale data", () => {
+  test("§6.4.1: a late response to an earlier pre-vote causes no stale read", () => {
     const { cluster, leader } = leased();
     // 3 has a higher term from elsewhere, and a log as good as anyone's.
     cluster.isolate(3);
@@ -274,7 +274,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     assert.equal(grants(voter, 7), true);
   });
 
-  test("§6.4.1: and keeps it though it hears of a higher term meanwhile", () => {
+  test("§6.4.1: a restarted member keeps the promise even if it sees a higher term", () => {
     const { cluster } = leased();
     const voter = cluster.get(2);
     voter.restart();
@@ -282,7 +282,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     assert.equal(grants(voter, 7), false);
   });
 
-  test("§6.4.1: an answer is not sent before a crash can no longer make its member forget the term", () => {
+  test("§6.4.1: a heartbeat response is not sent until the term is durable", () => {
     const cluster = new Cluster({
       settings: { ...settings, asyncStorageWrites: true },
       hardState: { term: 0, commit: 0, vote: 0 },
@@ -297,7 +297,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     );
   });
 
-  test("§6.4.1: once an entry of the term is durable, answers do not wait for the disk", () => {
+  test("§6.4.1: once an entry of the term is durable, responses do not wait for the disk", () => {
     const { cluster } = leased({ asyncStorageWrites: true });
     const voter = cluster.get(2);
     voter.node.step(heartbeat(2, 9));
@@ -307,7 +307,7 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     );
   });
 
-  test("a promise is dated by ticks that were counted before the heartbeat, though nothing was done for them yet", () => {
+  test("the promise starts after ticks that were counted but not yet processed", () => {
     const { cluster } = leased();
     const voter = cluster.get(2);
     voter.node.setRandomizedElectionTicks(50);
@@ -322,14 +322,14 @@ describe("what followers promise with an answer (thesis §6.4.1)", () => {
     assert.equal(grants(voter, 7), true);
   });
 
-  test("a lease is judged by ticks that were counted, though nothing was done for them yet", () => {
+  test("lease expiry includes ticks that were counted but not yet processed", () => {
     const { cluster, leader } = leased();
     cluster.isolate(1);
     leader.node.elapse(settings.electionTicks - settings.leaseMarginTicks);
     assert.equal(leader.node.hasLease(), false);
   });
 
-  test("a voter promises as long as its leader counts on, and neither votes nor campaigns before", () => {
+  test("a voter neither votes nor campaigns for as long as its leader relies on the lease", () => {
     for (const readMode of ["lease", "safe"] as const) {
       const cluster = new Cluster({
         settings: { ...settings, electionSpreadTicks: 1 },

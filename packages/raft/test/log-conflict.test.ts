@@ -35,7 +35,7 @@ function repeated(term: number): number[] {
 
 describe("logs that differ (Raft §5.3, figure 7)", () => {
   for (const name of ["a", "b", "c", "d", "e", "f"]) {
-    test(`figure 7 (${name}): the leader makes the follower's log its own`, () => {
+    test(`figure 7 (${name}): the leader makes the follower's log match its own`, () => {
       const cluster = pair(figure7["leader"] as number[], figure7[name] as number[], 7);
       cluster.elect(1);
       cluster.tick(1);
@@ -107,7 +107,7 @@ describe("logs that differ (Raft §5.3, figure 7)", () => {
     }
   });
 
-  test("§5.3: old rejections are ignored: a probe is answered once", () => {
+  test("§5.3: stale rejections of a probe are ignored", () => {
     const cluster = pair([1, 1, 1], [1, 1, 1], 2);
     const leader = cluster.elect(1);
     const before = leader.node.status().progress.get(2);
@@ -183,7 +183,7 @@ describe("committing entries of earlier terms (Raft §5.4.2, figure 8)", () => {
     assert.deepEqual([first?.term, first?.index, first?.data.length], [2, 2, 0]);
   });
 
-  test("§5.4.1, §5.4.3: who lacks a committed entry cannot win", () => {
+  test("§5.4.1, §5.4.3: a candidate that lacks a committed entry cannot win", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.isolate(3);

@@ -7,7 +7,7 @@ import { Member, makeDisk, text } from "./member.ts";
 const settings = { preVote: false, checkQuorum: false };
 
 describe("log replication (Raft §5.3)", () => {
-  test("§5.3: a leader appends, replicates, and everybody applies the same in the same order", () => {
+  test("§5.3: a leader appends, replicates, and all members apply the same entries in the same order", () => {
     for (const asyncStorageWrites of [false, true]) {
       const cluster = new Cluster({ settings: { ...settings, asyncStorageWrites } });
       cluster.elect(1);
@@ -109,14 +109,14 @@ describe("log replication (Raft §5.3)", () => {
     assert.equal(member.eventsOf("conflict-found").length, 0);
   });
 
-  test("§5.3: an append behind the commit index is answered with the commit index", () => {
+  test("§5.3: the response to an append below the commit index carries the commit index", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1, 1, 1], hardState: { term: 1, commit: 4 } });
     const member = new Member(2, disk, settings);
     const [reply] = member.receive(MessageType.MsgApp, appendOf(2, 1, [], 4, 1));
     assert.deepEqual([reply?.index, reply?.reject], [4, false]);
   });
 
-  test("§5.3: lost appends are found out by the next heartbeat and repaired", () => {
+  test("§5.3: lost appends are detected by the next heartbeat and repaired", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.isolate(3);
@@ -126,14 +126,14 @@ describe("log replication (Raft §5.3)", () => {
     assert.deepEqual(cluster.get(3).appliedTexts(), ["a", "b", "c"]);
   });
 
-  test("§5.3: the news of a commit does not wait for the next entry", () => {
+  test("§5.3: a new commit index is sent without waiting for the next entry", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.propose(1, "a");
     assert.deepEqual(cluster.commits(), { 1: 3, 2: 3, 3: 3 });
   });
 
-  test("§5.3: a batch of proposals gets consecutive places, and an empty batch none", () => {
+  test("§5.3: a batch of proposals gets consecutive indexes, and an empty batch none", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     assert.equal(leader.node.proposeBatch([text("a"), text("b"), text("c")]).ok, true);
@@ -169,7 +169,7 @@ describe("log replication (Raft §5.3)", () => {
     assert.deepEqual(member.node.status().commit, 3);
   });
 
-  test("a heartbeat that commits what is not there fails the member with a typed error, at once and for good", () => {
+  test("a heartbeat that commits beyond the log fails the member permanently with a typed error", () => {
     const member = new Member(2, makeDisk({ voters: [1, 2, 3] }), settings);
     const outcome = member.node.step({ ...appendOf(0, 0, [], 9), type: MessageType.MsgHeartbeat });
     assert.ok(!outcome.ok && outcome.code === "storage");
@@ -186,7 +186,7 @@ describe("log replication (Raft §5.3)", () => {
     assert.deepEqual(member.storedTerms(), [1, 1]);
   });
 
-  test("entries behind the commit index give way to the leader's (Raft §5.3)", () => {
+  test("uncommitted entries are replaced by the leader's (Raft §5.3)", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1, 1, 1], hardState: { term: 1, commit: 2 } });
     const member = new Member(2, disk, settings);
     const [reply] = member.receive(MessageType.MsgApp, appendOf(2, 1, [2], 3));

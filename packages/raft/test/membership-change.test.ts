@@ -52,7 +52,7 @@ describe("one member at a time (thesis §4.1)", () => {
     });
   });
 
-  test("§4.1: what is known of a member's log outlives its promotion", () => {
+  test("§4.1: a member's replication progress survives its promotion", () => {
     const cluster = new Cluster({ learners: [4], settings });
     const leader = cluster.elect(1);
     const { match } = leader.node.status().progress.get(4) ?? { match: 0 };
@@ -61,7 +61,7 @@ describe("one member at a time (thesis §4.1)", () => {
     assert.ok((leader.node.status().progress.get(4)?.match ?? 0) >= match);
   });
 
-  test("§4.1: the old form of the change works like the new", () => {
+  test("§4.1: the legacy change format works like the new one", () => {
     const { cluster, leader } = leaderOf();
     const change: ConfChange = { type: 3, nodeId: 4, context: noData };
     cluster.change(1, change);
@@ -69,7 +69,7 @@ describe("one member at a time (thesis §4.1)", () => {
     assert.equal(leader.applied.at(-1)?.type, EntryType.confChange);
   });
 
-  test("§4.1: news about a member change nothing", () => {
+  test("§4.1: an update of a member leaves the configuration unchanged", () => {
     const { cluster, leader } = leaderOf();
     const before = leader.node.status().config;
     cluster.change(1, changeOf("u2"));
@@ -77,7 +77,7 @@ describe("one member at a time (thesis §4.1)", () => {
     assert.equal(leader.applied.at(-1)?.type, EntryType.confChangeV2);
   });
 
-  test("§4.1: removing a member shrinks the quorum, and commits what was short of it", () => {
+  test("§4.1: removing a member shrinks the quorum, and commits entries that now have one", () => {
     const { cluster, leader } = leaderOf({ checkQuorum: false }, [1, 2]);
     leader.node.proposeConfChange(changeOf("r2"));
     cluster.filter = ({ type, to, entries }) => type !== MessageType.MsgApp || to !== 2 || entries.length < 2;
@@ -95,8 +95,8 @@ describe("one member at a time (thesis §4.1)", () => {
   });
 });
 
-describe("what a leader refuses (thesis §4.1, §4.3)", () => {
-  test("§4.1: a second change before the first is applied; an empty entry takes its place", () => {
+describe("changes that a leader rejects (thesis §4.1, §4.3)", () => {
+  test("§4.1: a second change before the first is applied is replaced by an empty entry", () => {
     const { leader, cluster } = leaderOf();
     assert.equal(leader.node.proposeConfChange(changeOf("l4")).ok, true);
     assertRefused(leader.node.proposeConfChange(changeOf("l5")), "conf-change-pending");
@@ -118,7 +118,7 @@ describe("what a leader refuses (thesis §4.1, §4.3)", () => {
     assert.equal(cluster.change(1, changeOf("l4")).ok, true);
   });
 
-  test("§4.3: another change inside a joint configuration, and leaving one that there is not", () => {
+  test("§4.3: rejects a change during a joint configuration, and a leave outside one", () => {
     const { cluster, leader } = leaderOf();
     assertRefused(cluster.change(1, changeOf("")), "conf-change-not-joint");
     cluster.change(1, changeOf("l3", 2));
@@ -137,7 +137,7 @@ describe("what a leader refuses (thesis §4.1, §4.3)", () => {
     assert.equal(leader.node.proposeConfChange(changeOf("l4")).ok, true, "and is not pending");
   });
 
-  test("forwarded bytes that are no change are refused, and the leader lives", () => {
+  test("a malformed forwarded change is rejected without failing the leader", () => {
     const { leader } = leaderOf();
     for (const type of [EntryType.confChange, EntryType.confChangeV2]) {
       const entries = [makeEntry(type, 0, 0, Uint8Array.of(0xff, 0xff)), makeEntry(0, 0, 0, noData)];
@@ -148,14 +148,14 @@ describe("what a leader refuses (thesis §4.1, §4.3)", () => {
     assert.equal(leader.node.propose(noData).ok, true);
   });
 
-  test("a nonsensical id is refused, not applied", () => {
+  test("an invalid member ID is rejected", () => {
     const { leader } = leaderOf();
     const outcome = leader.node.proposeConfChange({ type: 0, nodeId: -5, context: noData });
     assert.equal(outcome.ok, false);
     assert.equal(leader.node.tick().ok, true);
   });
 
-  test("with validation disabled everything enters the log, and what cannot be applied is skipped by all alike", () => {
+  test("with validation disabled, invalid changes enter the log and every member skips them", () => {
     const { cluster, leader } = leaderOf({ disableConfChangeValidation: true });
     for (const words of ["l4", "l5"]) assert.equal(leader.node.proposeConfChange(changeOf(words)).ok, true);
     leader.node.proposeConfChange(changeOf("")); // no joint configuration to leave
@@ -287,7 +287,7 @@ describe("a leader that is removed or demoted (thesis §4.2.2)", () => {
       assert.ok([2, 3].includes(cluster.leader()?.id ?? 0));
     });
 
-    test(`§4.2.2: ${words}, stepDownOnRemoval off: it leads on, uncounted, until somebody takes over`, () => {
+    test(`§4.2.2: ${words}, stepDownOnRemoval off: it stays leader, outside the quorum, until replaced`, () => {
       const { cluster, leader } = leaderOf({ stepDownOnRemoval: false });
       cluster.change(1, changeOf(words));
       assert.equal(leader.node.status().role, Role.leader);

@@ -68,7 +68,7 @@ function runBoth(steps: readonly Step[], visit: (before: Membership, after: Memb
   }
 }
 
-describe("membership changes against an independent table of seats (Raft §6, thesis §4)", () => {
+describe("membership changes against a reference model (Raft §6, thesis §4)", () => {
   test("the same changes are allowed, and lead to the same configuration", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => runBoth(steps, () => undefined)),
@@ -98,7 +98,7 @@ describe("membership changes against an independent table of seats (Raft §6, th
     );
   });
 
-  test("what a snapshot stores is restored as it was", () => {
+  test("a configuration round-trips through a snapshot", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         runBoth(steps, (_before, { config, progress }) => {
@@ -114,7 +114,7 @@ describe("membership changes against an independent table of seats (Raft §6, th
     );
   });
 
-  test("the given membership is never changed", () => {
+  test("the input membership is never mutated", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         runBoth(steps, (before, after) => {

@@ -15,14 +15,14 @@ function entries(from: number, terms: readonly number[]) {
 }
 
 describe("MemoryStorage", () => {
-  test("empty", () => {
+  test("starts empty", () => {
     const storage = new MemoryStorage();
     assert.deepEqual(storage.initialState(), { hardState: emptyHardState, confState: emptyConfState });
     assert.deepEqual([storage.firstIndex(), storage.lastIndex(), storage.term(0)], [1, 0, 0]);
     assert.equal(storage.term(1), "unavailable");
   });
 
-  test("entries: in range, compacted, unavailable, limited by bytes with at least one", () => {
+  test("entries: returns a range within the byte limit, or reports it compacted or unavailable", () => {
     const storage = makeDisk({ voters: [1], snapshotIndex: 3, snapshotTerm: 3, terms: [4, 5, 6] });
     const size = entryBytes(makeEntry(0, 4, 4, new Uint8Array(1)));
     const indexes = (lo: number, hi: number, maxBytes: number) => {
@@ -41,7 +41,7 @@ describe("MemoryStorage", () => {
     );
   });
 
-  test("append: behind the end, over the end, over everything, before the start, with a gap", () => {
+  test("append: extends or overwrites the log, skips compacted entries, and rejects a gap", () => {
     for (const { from, terms, expected } of [
       { from: 7, terms: [9], expected: [4, 5, 6, 9] },
       { from: 6, terms: [9, 9], expected: [4, 5, 9, 9] },
@@ -60,7 +60,7 @@ describe("MemoryStorage", () => {
     assert.throws(() => storage.append(entries(4, [1])), { name: "RaftError", code: "invariant" });
   });
 
-  test("snapshots: made of the own state, older ones refused, what is not stored is unavailable", () => {
+  test("snapshots: are taken of the stored state, and older or unavailable indexes are rejected", () => {
     const storage = makeDisk({ voters: [1], terms: [2, 3] });
     assert.equal(storage.createSnapshot(1, null, noData), "compacted");
     assert.equal(storage.createSnapshot(9, null, noData), "unavailable");
@@ -72,7 +72,7 @@ describe("MemoryStorage", () => {
     assert.deepEqual(storage.initialState().confState, confState);
   });
 
-  test("compact: drops up to an index, twice is harmless, beyond the end is a bug", () => {
+  test("compact: drops up to an index, is idempotent, and throws beyond the end", () => {
     const storage = makeDisk({ voters: [1], terms: [2, 3] });
     assert.equal(storage.compact(2), true);
     assert.deepEqual([storage.firstIndex(), storage.lastIndex(), storage.term(2)], [3, 3, 2]);

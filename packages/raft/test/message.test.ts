@@ -16,7 +16,7 @@ import {
 } from "../src/index.ts";
 
 describe("messages", () => {
-  test("types have the field's names and its stable numbers, 0 to 23", () => {
+  test("types have etcd's names and stable numbers, 0 to 23", () => {
     const numbers = Object.values(MessageType);
     assert.deepEqual(
       numbers,
@@ -25,14 +25,14 @@ describe("messages", () => {
     for (const [name, number] of Object.entries(MessageType)) assert.equal(messageName(number), name);
   });
 
-  test("all have the same shape, in the same order, whatever was given", () => {
+  test("all have the same fields in the same order", () => {
     const keys = Object.keys(makeMessage(MessageType.MsgHup));
     const given = makeMessage(MessageType.MsgApp, { commit: 3, to: 2, responses: [], term: 1 });
     assert.deepEqual(Object.keys(given), keys);
     assert.deepEqual([given.commit, given.to, given.term, given.from, given.snapshot], [3, 2, 1, 0, null]);
   });
 
-  test("no type is local and comes from a peer as well", () => {
+  test("no type is both local and sent by peers", () => {
     const names = (is: (type: MessageType) => boolean): string[] =>
       Object.values(MessageType).filter(is).map(messageName);
     assert.deepEqual(names(isResponseMessage), [
@@ -48,12 +48,12 @@ describe("messages", () => {
     assert.equal(names(isLocalMessage).length, 9);
   });
 
-  test("the storage threads are no members", () => {
+  test("storage thread IDs are not member IDs", () => {
     assert.deepEqual([appendThread, applyThread, 1, 0].map(isLocalTarget), [true, true, false, false]);
   });
 });
 
-describe("small states", () => {
+describe("roles, hard states and configurations", () => {
   test("roles have names", () => {
     assert.deepEqual(Object.values(Role).map(roleName), ["follower", "pre-candidate", "candidate", "leader"]);
   });
@@ -66,7 +66,7 @@ describe("small states", () => {
     }
   });
 
-  test("configurations are equal in any order, but not in other roles", () => {
+  test("configuration equality ignores order but not roles", () => {
     const config = { voters: [1, 2], votersOutgoing: [3], learners: [4], learnersNext: [3], autoLeave: true };
     assert.equal(equalConfStates(config, { ...config, voters: [2, 1] }), true);
     for (const other of [

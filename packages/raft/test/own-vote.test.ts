@@ -29,7 +29,7 @@ function campaignOnSlowDisk([slow, ...others]: readonly [Member, Member, Member]
   }
 }
 
-test("the votes of all others make no leader; the own one, when it is durable, does", () => {
+test("a candidate becomes leader only once its own vote is durable, even with all other votes", () => {
   const members = threeMembers();
   const [slow] = members;
   campaignOnSlowDisk(members);
@@ -41,7 +41,7 @@ test("the votes of all others make no leader; the own one, when it is durable, d
   assert.deepEqual([term, vote], [2, 1]);
 });
 
-test("no two leaderships in one term: what is at an index of a term stays the same entry", () => {
+test("a member is never leader twice in one term, so an index and term identify one entry", () => {
   const members = threeMembers();
   const [slow, second, third] = members;
   const exchange = (rounds: number, others: readonly Member[]): void => {

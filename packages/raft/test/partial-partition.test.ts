@@ -1,5 +1,5 @@
 /**
- * Partial partitions: links that are cut in one direction, or only between some members. They kept a large service
+ * Partial partitions: links that fail in one direction, or only between some members. They kept a large service
  * without a leader for six hours once; pre-vote and check-quorum together prevent that.
  */
 
@@ -65,7 +65,7 @@ function check(
 }
 
 describe("partial partitions (thesis §6.2, §9.6)", () => {
-  test("three members, every subset of directed links cut: a stable leader within a bound wherever one is possible", () => {
+  test("three members elect a stable leader in bounded time under any link failures that allow one", () => {
     const ids = [1, 2, 3];
     const links = linksOf(ids);
     for (let mask = 0; mask < 1 << links.length; mask++) {
@@ -74,7 +74,7 @@ describe("partial partitions (thesis §6.2, §9.6)", () => {
     }
   });
 
-  test("five members: every pair of links cut, and every leader cut off from all but one", () => {
+  test("five members elect a leader with any two links down, or when the leader reaches only one peer", () => {
     const ids = [1, 2, 3, 4, 5];
     const links = linksOf(ids);
     for (let one = 0; one < links.length; one += 3) {
@@ -90,7 +90,7 @@ describe("partial partitions (thesis §6.2, §9.6)", () => {
     }
   });
 
-  test("a ring of majorities: everybody hears a majority, nobody the same one", () => {
+  test("a stable leader emerges in a ring where each member reaches a different majority", () => {
     const ids = [1, 2, 3, 4, 5];
     const isFar = (from: NodeId, to: NodeId): boolean =>
       Math.abs(from - to) === 2 || Math.abs(from - to) === 3;

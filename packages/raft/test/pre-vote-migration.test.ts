@@ -42,7 +42,7 @@ describe("a group in which only some members use pre-vote (thesis §9.6; etcd #8
     assert.deepEqual(cluster.get(3).appliedTexts(), ["x", "y"]);
   });
 
-  test("etcd #8501: a stale leader that nobody disturbs learns of the higher term from the answer to its append", () => {
+  test("etcd #8501: a stale leader that nobody disturbs learns of the higher term from the response to its append", () => {
     for (const settings of [on, { preVote: true, checkQuorum: false }, off]) {
       const cluster = new Cluster({ settings });
       cluster.elect(1);
@@ -58,7 +58,7 @@ describe("a group in which only some members use pre-vote (thesis §9.6; etcd #8
     }
   });
 
-  test("without pre-vote and checkQuorum a lower-term leader is not answered: a campaign must end it", () => {
+  test("without pre-vote and checkQuorum, a lower-term leader gets no response", () => {
     const cluster = new Cluster({ settings: { preVote: false, checkQuorum: false } });
     cluster.elect(1);
     const replies = cluster.get(3).receive(MessageType.MsgApp, { from: 1, term: 1, index: 1, logTerm: 1 });
@@ -82,7 +82,7 @@ describe("a group in which only some members use pre-vote (thesis §9.6; etcd #8
     assert.equal(cluster.leader()?.id, 1);
   });
 
-  test("§9.6: switched over one by one under load, the group never loses what it acknowledged", () => {
+  test("§9.6: enabling pre-vote one member at a time under load loses no acknowledged entry", () => {
     const cluster = new Cluster({ settings: off });
     const expected: string[] = [];
     cluster.elect(1);

@@ -11,7 +11,7 @@ function member(): Member {
 }
 
 describe("pre-vote (thesis §9.6)", () => {
-  test("§9.6: asks at the next term without raising its own, or touching its vote", () => {
+  test("§9.6: a pre-candidate requests the next term without changing its own term or vote", () => {
     const asking = member();
     asking.node.campaign();
     const asked = asking.drain();
@@ -26,7 +26,7 @@ describe("pre-vote (thesis §9.6)", () => {
     assert.deepEqual(asking.durableHardState(), { term: 1, vote: 0, commit: 1 });
   });
 
-  test("§9.6: a granting voter changes neither term nor vote nor timer, and echoes the asked term", () => {
+  test("§9.6: a granting voter changes neither term nor vote nor timer, and echoes the requested term", () => {
     const voter = member();
     voter.node.setRandomizedElectionTicks(10);
     for (let tick = 0; tick < 9; tick++) voter.node.tick();

@@ -64,7 +64,7 @@ describe("progress (thesis §10.2.1)", () => {
     assert.equal(replicating.next, 6);
   });
 
-  test("a snapshot pauses everything; behind it probing goes on", () => {
+  test("a snapshot pauses replication, and probing resumes after it", () => {
     const waiting = progress();
     waiting.becomeSnapshot(20);
     assert.deepEqual([waiting.isPaused(), waiting.next, waiting.pendingSnapshot], [true, 21, 20]);
@@ -84,7 +84,7 @@ describe("progress (thesis §10.2.1)", () => {
     assert.deepEqual([changing.inflights.count, changing.isPaused(), changing.next], [0, false, 6]);
   });
 
-  test("the news of a commit is worth an append only if it is news", () => {
+  test("a commit index triggers an append only if it is new to the follower", () => {
     const telling = progress();
     telling.becomeReplicate();
     telling.noteSent(3, 1);
@@ -95,7 +95,7 @@ describe("progress (thesis §10.2.1)", () => {
     assert.equal(telling.wantsCommit(9), false, "all that was sent is known to be committed");
   });
 
-  test("another role keeps what is known; the same role is the same object", () => {
+  test("a role change keeps the progress, and an unchanged role returns the same object", () => {
     const voter = progress();
     voter.becomeReplicate();
     voter.noteSent(2, 7);

@@ -21,8 +21,8 @@ function byId<T>(record: Record<string, T>): Map<number, T> {
   return new Map(Object.entries(record).map(([id, value]) => [Number(id), value]));
 }
 
-describe("quorums against an independent count (Raft §5.2, §6)", () => {
-  test("majority: commit index", () => {
+describe("quorums against a reference model (Raft §5.2, §6)", () => {
+  test("majority: the commit index matches the model", () => {
     fc.assert(
       fc.property(ids, acks, (voters, record) => {
         const acked = byId(record);
@@ -46,7 +46,7 @@ describe("quorums against an independent count (Raft §5.2, §6)", () => {
     );
   });
 
-  test("majority and joint: votes", () => {
+  test("majority and joint: vote results match the model", () => {
     fc.assert(
       fc.property(ids, ids, votes, (incoming, outgoing, record) => {
         const given = byId(record);

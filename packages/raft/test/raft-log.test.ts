@@ -17,7 +17,7 @@ function indexes(entries: readonly { index: number }[] | string): number[] | str
 }
 
 describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
-  test("terms: stored, unstable, before and behind", () => {
+  test("looks up terms of stored, unstable and out-of-range indexes", () => {
     const both = log([1, 2], [3, 3]);
     assert.deepEqual(
       [0, 1, 2, 3, 4, 5, 6].map((index) => both.term(index)),
@@ -39,7 +39,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     assert.equal(both.entriesFrom(1, 1000), "compacted");
   });
 
-  test("slices keep their byte limit across the border, with at least one entry", () => {
+  test("slices keep their byte limit across stored and unstable entries, with at least one entry", () => {
     const both = log([1, 1], [1, 1]);
     for (let bytes = 0; bytes <= 60; bytes++) {
       const entries = both.slice(2, 6, bytes);
@@ -82,7 +82,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     }
   });
 
-  test("§5.3: a conflict with a committed entry is a broken promise", () => {
+  test("§5.3: a conflict with a committed entry is an error", () => {
     const own = log([1, 2, 2]);
     own.commitTo(3);
     assert.throws(
@@ -92,7 +92,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     assert.throws(() => own.append([makeEntry(0, 9, 3, noData)]), /would replace a committed one/);
   });
 
-  test("findAgreement: the highest index at or before whose term is not greater", () => {
+  test("findAgreement: returns the highest index, up to the given one, whose term is not greater", () => {
     const own = log([1, 3, 3, 5]);
     for (const [index, term, expected] of [
       [5, 5, { index: 5, term: 5 }],
@@ -107,7 +107,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     }
   });
 
-  test("commitTo: rises, ignores what is lower, refuses what is not there", () => {
+  test("commitTo: advances, ignores a lower index, and rejects one beyond the log", () => {
     const own = log([1, 1]);
     own.commitTo(3);
     own.commitTo(2);
@@ -118,7 +118,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     );
   });
 
-  test("what may be applied: committed, and stable unless allowed otherwise", () => {
+  test("only committed entries may be applied, and by default only stable ones", () => {
     const own = log([1], [1, 1]);
     own.commitTo(4);
     assert.deepEqual(indexes(own.entriesToApply(false)), [2]);
@@ -129,7 +129,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     assert.deepEqual(indexes(own.entriesToApply(true)), [4]);
   });
 
-  test("appliedTo: in range only, and never back", () => {
+  test("appliedTo: accepts only indexes in range, and never moves back", () => {
     const own = log([1, 1, 1]);
     own.commitTo(3);
     assert.throws(() => own.appliedTo(4, 0), /out of range/);
@@ -158,7 +158,7 @@ describe("the log: stored and unstable entries as one (Raft §5.3)", () => {
     }
   });
 
-  test("a pending snapshot is the log, until entries follow it", () => {
+  test("a pending snapshot defines the log's bounds until entries follow it", () => {
     const own = log([1, 1]);
     const { metadata } = own.snapshot() as Exclude<ReturnType<RaftLog["snapshot"]>, string>;
     own.restore({ metadata: { ...metadata, index: 9, term: 3 }, data: noData });

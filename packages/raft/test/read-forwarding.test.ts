@@ -11,7 +11,7 @@ function indexes(member: Member): [number, number][] {
 }
 
 describe("reads at followers and learners (thesis §6.4)", () => {
-  test("§6.4: are answered through the leader with an index that covers all that was committed", () => {
+  test("§6.4: are served through the leader with an index that covers all that was committed", () => {
     const cluster = new Cluster({ learners: [4], settings });
     cluster.elect(1);
     // The followers do not hear that the entry was committed.
@@ -34,7 +34,7 @@ describe("reads at followers and learners (thesis §6.4)", () => {
     for (const id of [1, 2, 3]) assert.deepEqual(indexes(cluster.get(id)), [[5, 2]]);
   });
 
-  test("§6.4: a request that arrives twice is answered twice, each time rightly", () => {
+  test("§6.4: a duplicated request gets two correct responses", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     const follower = cluster.get(2);
@@ -52,7 +52,7 @@ describe("reads at followers and learners (thesis §6.4)", () => {
     ]);
   });
 
-  test("§6.4: an answer that arrives twice is handed out twice, and is never lower than the request needs", () => {
+  test("§6.4: a duplicated response is delivered twice, never with too low an index", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     const follower = cluster.get(2);
@@ -68,7 +68,7 @@ describe("reads at followers and learners (thesis §6.4)", () => {
     ]);
   });
 
-  test("§6.4: no leader: refused with a reason, in every role", () => {
+  test("§6.4: are rejected with a reason when there is no leader, in every role", () => {
     const cluster = new Cluster({ settings: { ...settings, preVote: false } });
     const member = cluster.get(1);
     assertRefused(member.node.readIndex(1), "no-leader");
@@ -95,7 +95,7 @@ describe("reads at followers and learners (thesis §6.4)", () => {
     assert.deepEqual(indexes(asker), [[5, 3]]);
   });
 
-  test("§6.4: an answer of a leader of an older term is ignored", () => {
+  test("§6.4: a response from a leader of an older term is ignored", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     const asker = cluster.get(3);
@@ -122,7 +122,7 @@ function lastAnswerOf(leader: Member): Message {
 }
 
 describe("the requester's incarnation", () => {
-  test("an answer to a former life is not taken for one to this, though the number is the same", () => {
+  test("a response to an earlier incarnation is ignored, even with the same request number", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     const asker = cluster.get(3);

@@ -11,7 +11,7 @@ function indexes(member: Member): [number, number][] {
 }
 
 describe("ReadIndex at the leader (thesis §6.4)", () => {
-  test("§6.4: answers with the commit index of the request, after a round that a quorum answered", () => {
+  test("§6.4: returns the commit index as of the request, once a quorum acknowledges a heartbeat", () => {
     for (const asyncStorageWrites of [false, true]) {
       const cluster = new Cluster({ settings: { ...settings, asyncStorageWrites } });
       const leader = cluster.elect(1);
@@ -28,7 +28,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     }
   });
 
-  test("§6.4: the round is sent at once, to everybody, and carries the round's number", () => {
+  test("§6.4: heartbeats go to all peers at once, with the round number", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     leader.node.readIndex(7);
@@ -43,7 +43,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     assert.ok((beats[0]?.context ?? 0) > 0);
   });
 
-  test("§6.4: one round serves everything that waits, and an answer to a later round answers the earlier", () => {
+  test("§6.4: one heartbeat round serves all pending reads, and a later round confirms earlier ones", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     const rounds: number[] = [];
@@ -64,7 +64,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     assert.equal(leader.eventsOf("read-released").length, 2);
   });
 
-  test("§6.4: answers to rounds before the request do not count", () => {
+  test("§6.4: responses to heartbeats sent before the request do not count", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     leader.node.readIndex(1);
@@ -80,7 +80,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     );
   });
 
-  test("§6.4: an answer to a round that was never sent is ignored", () => {
+  test("§6.4: a response to a heartbeat round that was never sent is ignored", () => {
     const leader = new Cluster({ settings }).elect(1);
     leader.node.readIndex(1);
     leader.drain();
@@ -88,7 +88,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     assert.deepEqual(indexes(leader), []);
   });
 
-  test("§6.4: a member's repeated answer is one answer", () => {
+  test("§6.4: a member's duplicate response counts once", () => {
     const cluster = new Cluster({ voters: [1, 2, 3, 4, 5], settings });
     const leader = cluster.elect(1);
     leader.node.readIndex(1);
@@ -110,7 +110,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     assert.deepEqual(indexes(leader), [[1, 2]]);
   });
 
-  test("§6.4: heartbeats carry no round when nothing waits", () => {
+  test("§6.4: heartbeats carry no round number when no read is pending", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     leader.node.readIndex(1);
@@ -131,7 +131,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     assert.deepEqual(indexes(leader), []);
   });
 
-  test("§6.4: in a joint configuration both halves must answer", () => {
+  test("§6.4: in a joint configuration both halves must respond", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], learners: [4, 5], settings });
     const leader = cluster.elect(1);
     cluster.change(1, changeOf("v4 v5 r2 r3", 2));
@@ -150,7 +150,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     }
   });
 
-  test("§6.4: leaving the joint configuration lets reads go that only waited for the other half", () => {
+  test("§6.4: leaving the joint configuration releases reads that only waited for the other half", () => {
     const cluster = new Cluster({ voters: [1, 2, 3], settings });
     const leader = cluster.elect(1);
     cluster.change(1, changeOf("r2 r3", 2));
@@ -163,7 +163,7 @@ describe("ReadIndex at the leader (thesis §6.4)", () => {
     assert.deepEqual(indexes(leader).length, 1);
   });
 
-  test("§6.4: removing a member lets reads go that only waited for it", () => {
+  test("§6.4: removing a member releases reads that only waited for it", () => {
     const cluster = new Cluster({ voters: [1, 2], settings });
     const leader = cluster.elect(1);
     cluster.filter = ({ type }) => type !== MessageType.MsgHeartbeatResp;
@@ -181,7 +181,7 @@ describe("reads before the term's first commit (thesis §6.4, first step)", () =
     return { cluster, leader: cluster.elect(1) };
   }
 
-  test("§6.4: wait, and are answered at the index of that commit", () => {
+  test("§6.4: wait, and are served at the index of that commit", () => {
     const { cluster, leader } = uncommitted();
     assert.equal(leader.node.readIndex(1).ok, true);
     cluster.get(2).node.readIndex(2);
@@ -193,7 +193,7 @@ describe("reads before the term's first commit (thesis §6.4, first step)", () =
     assert.deepEqual(indexes(cluster.get(2)), [[2, 2]]);
   });
 
-  test("§6.4: a singleton waits too: its log may hold entries that it does not know to be committed", () => {
+  test("§6.4: a sole voter waits too: its log may hold entries that it does not know to be committed", () => {
     const cluster = new Cluster({
       voters: [1],
       terms: [1, 1],
@@ -212,7 +212,7 @@ describe("reads before the term's first commit (thesis §6.4, first step)", () =
     assert.deepEqual(indexes(leader), [[1, 4]]);
   });
 
-  test("§6.4: die with the term, and the event says how many", () => {
+  test("§6.4: are dropped when the term ends, and an event reports how many", () => {
     const { cluster, leader } = uncommitted();
     leader.node.readIndex(1);
     leader.node.readIndex(2);
@@ -230,8 +230,8 @@ describe("reads before the term's first commit (thesis §6.4, first step)", () =
   });
 });
 
-describe("a singleton (thesis §6.4)", () => {
-  test("answers at once: nobody else can lead", () => {
+describe("a sole voter (thesis §6.4)", () => {
+  test("serves reads at once, since no other member can be leader", () => {
     const cluster = new Cluster({ voters: [1], learners: [2], settings });
     const leader = cluster.elect(1);
     cluster.isolate(1);
@@ -242,7 +242,7 @@ describe("a singleton (thesis §6.4)", () => {
 });
 
 describe("leadership lost with reads under way (thesis §6.4; etcd #20418)", () => {
-  test("a leader that was cut off answers nothing", () => {
+  test("a partitioned leader serves no read", () => {
     const cluster = new Cluster({ settings });
     const old = cluster.elect(1);
     cluster.isolate(1);
@@ -259,7 +259,7 @@ describe("leadership lost with reads under way (thesis §6.4; etcd #20418)", () 
     assert.equal(old.eventsOf("read-dropped").at(-1)?.cause, "term-changed");
   });
 
-  test("answers of the former term do not count in the next, even for the same round number", () => {
+  test("responses from the former term do not count in the next, even for the same round number", () => {
     const cluster = new Cluster({ settings: { ...settings, checkQuorum: false } });
     const leader = cluster.elect(1);
     leader.node.readIndex(1);

@@ -9,8 +9,8 @@ function ids(reads: readonly { requestId: number }[]): number[] {
   return reads.map(({ requestId }) => requestId);
 }
 
-describe("rounds of reads (thesis §6.4)", () => {
-  test("each read gets a round; a quorum of answers to it, or to a later one, confirms it", () => {
+describe("heartbeat rounds for reads (thesis §6.4)", () => {
+  test("each read gets a round; a quorum of responses to it, or to a later one, confirms it", () => {
     const rounds = new ReadRounds(1);
     for (const requestId of [10, 11, 12]) rounds.add(5, 1, requestId, 0);
     assert.equal(rounds.pendingReads, 3);
@@ -19,7 +19,7 @@ describe("rounds of reads (thesis §6.4)", () => {
     assert.equal(rounds.pendingReads, 0);
   });
 
-  test("old, repeated and invented answers confirm nothing", () => {
+  test("stale, duplicate and unsolicited responses confirm nothing", () => {
     const rounds = new ReadRounds(1);
     rounds.add(5, 1, 10, 0);
     assert.deepEqual(rounds.acknowledge(2, 7, three), []);
@@ -39,7 +39,7 @@ describe("rounds of reads (thesis §6.4)", () => {
     assert.equal(rounds.latestRound, 0);
   });
 
-  test("a smaller quorum confirms on a recount", () => {
+  test("a recount confirms a round after the quorum shrinks", () => {
     const rounds = new ReadRounds(1);
     rounds.add(5, 1, 10, 0);
     assert.deepEqual(rounds.recount(three), []);
@@ -48,7 +48,7 @@ describe("rounds of reads (thesis §6.4)", () => {
     assert.deepEqual(rounds.recount(emptyConfState), [], "nobody is no quorum");
   });
 
-  test("joint: both halves", () => {
+  test("a joint configuration needs a quorum of both halves", () => {
     const rounds = new ReadRounds(1);
     const joint = { ...emptyConfState, voters: [1, 4, 5], votersOutgoing: [1, 2, 3] };
     const round = rounds.add(5, 1, 10, 0);
@@ -70,7 +70,7 @@ describe("rounds of reads (thesis §6.4)", () => {
     assert.equal(rounds.leaseStartTick, Number.NEGATIVE_INFINITY);
   });
 
-  test("rounds that were sent before the lease was broken do not mend it", () => {
+  test("rounds that were sent before the lease was invalidated do not restore it", () => {
     const rounds = new ReadRounds(1);
     const before = rounds.beginLeaseRound(100);
     rounds.breakLease();

@@ -67,14 +67,14 @@ const ways: Record<RefusalCode, () => Outcome> = {
   },
 };
 
-describe("refusals carry a stable code and say what to do", () => {
+describe("rejections carry a stable code and a remedy", () => {
   for (const [code, way] of Object.entries(ways)) {
     test(code, () => assertRefused(way(), code));
   }
 });
 
-describe("what peers must not say (Raft §5.1)", () => {
-  test("local messages are refused from peers, each of them, and change nothing", () => {
+describe("invalid messages from peers (Raft §5.1)", () => {
+  test("every local message type is rejected from a peer, and changes nothing", () => {
     const cluster = new Cluster({ settings: plain });
     const leader = cluster.elect(1);
     const before = leader.node.status();
@@ -87,7 +87,7 @@ describe("what peers must not say (Raft §5.1)", () => {
     assert.deepEqual(leader.node.status(), before);
   });
 
-  test("answers of strangers are refused; requests of strangers are not: they may know a newer configuration", () => {
+  test("non-members' responses are rejected, but not their requests, since they may have been added", () => {
     const { node } = new Cluster({ settings: plain }).get(1);
     const answers = [
       MessageType.MsgAppResp,
@@ -109,7 +109,7 @@ describe("what peers must not say (Raft §5.1)", () => {
 });
 
 describe("proposals that find no leader", () => {
-  test("candidates refuse them, and the event says why", () => {
+  test("are rejected by candidates, with the reason in an event", () => {
     const member = new Member(1, makeDisk({ voters: [1, 2, 3] }), plain);
     member.node.campaign();
     assert.equal(member.node.status().role, Role.candidate);
@@ -121,7 +121,7 @@ describe("proposals that find no leader", () => {
     );
   });
 
-  test("forwarding switched off refuses at followers only, and names the leader", () => {
+  test("with forwarding disabled, only followers reject them, naming the leader", () => {
     const cluster = new Cluster({ settings: { ...plain, disableProposalForwarding: true } });
     cluster.elect(1);
     const outcome = cluster.get(2).node.propose(text("a"));
@@ -130,7 +130,7 @@ describe("proposals that find no leader", () => {
     assert.equal(cluster.propose(1, "a").ok, true);
   });
 
-  test("a forwarded proposal keeps its asker, and carries no term", () => {
+  test("a forwarded proposal keeps its original sender, and carries no term", () => {
     const cluster = new Cluster({ settings: plain });
     cluster.elect(1);
     cluster.get(2).node.propose(text("a"));

@@ -1,6 +1,4 @@
-/**
- * Failures that others had, by name. What belongs to one subject stands with it as well; here is the list.
- */
+/** Bugs reported in other Raft implementations. Some are also covered in their subject's test file. */
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
@@ -8,7 +6,7 @@ import { EntryType, type Message, MessageType, makeEntry, makeMessage, Role } fr
 import { Cluster, changeOf } from "./cluster.ts";
 import { Member, makeDisk, text } from "./member.ts";
 
-describe("regressions of others", () => {
+describe("known bugs of other Raft implementations", () => {
   test("CCF #5891, #8094: a former candidate does not vote again in the term in which it voted for itself", () => {
     const disk = makeDisk({ voters: [1, 2, 3, 4, 5] });
     const member = new Member(1, disk, { preVote: false, checkQuorum: false });
@@ -22,7 +20,7 @@ describe("regressions of others", () => {
     assert.deepEqual([reply?.reject, member.durableHardState().vote], [true, 1]);
   });
 
-  test("CCF #8094: neither asking for a pre-vote, nor granting or losing one, touches the vote of the term", () => {
+  test("CCF #8094: neither requesting a pre-vote, nor granting or losing one, touches the vote of the term", () => {
     const disk = makeDisk({ voters: [1, 2, 3], hardState: { term: 5, vote: 3 } });
     const member = new Member(1, disk, { preVote: true, checkQuorum: false });
     member.receive(MessageType.MsgPreVote, { from: 2, term: 6, index: 9, logTerm: 9 });
@@ -67,7 +65,7 @@ describe("regressions of others", () => {
     }
   });
 
-  test("etcd #20418: a leader that was paused answers no read by what it knew before", () => {
+  test("etcd #20418: a leader that was paused serves no read from its outdated state", () => {
     for (const readMode of ["safe", "lease"] as const) {
       const cluster = new Cluster({ settings: { readMode } });
       cluster.outlivePromises();
@@ -106,7 +104,7 @@ describe("regressions of others", () => {
     }
   });
 
-  test("Consul 2014: a deposed leader that was cut off does not read by a lease that ran out", () => {
+  test("Consul 2014: a deposed, partitioned leader serves no read from an expired lease", () => {
     const cluster = new Cluster({ settings: { readMode: "lease" } });
     cluster.outlivePromises();
     const old = cluster.elect(1);
@@ -231,7 +229,7 @@ test("a learner with the longest log learns of its promotion from a candidate, a
   assert.equal(cluster.leader()?.id, 2);
 });
 
-test("a learner that commits on a candidate's word leaves the term of a leader that may disagree", () => {
+test("a learner that takes a commit index from a candidate advances past its old leader's term", () => {
   const learner = new Member(3, makeDisk({ voters: [1, 2], learners: [3] }));
   const entries = [makeEntry(EntryType.normal, 2, 2, text("of term 2"))];
   learner.receive(MessageType.MsgApp, { from: 1, term: 2, index: 1, logTerm: 1, entries });

@@ -48,7 +48,7 @@ describe("probe (thesis §10.2.1)", () => {
     assert.equal(progressOf(leader, 2).isPaused, true);
   });
 
-  test("a heartbeat's answer lets one more through", () => {
+  test("a heartbeat response allows one more append", () => {
     const { leader } = probing();
     proposeAndDrain(leader, 3);
     for (let round = 0; round < 3; round++) {
@@ -57,7 +57,7 @@ describe("probe (thesis §10.2.1)", () => {
     }
   });
 
-  test("an acknowledgement starts replication, with all that is owed", () => {
+  test("an acknowledgement starts replication of all outstanding entries", () => {
     const { leader } = probing();
     proposeAndDrain(leader, 3);
     const sent = leader.receive(MessageType.MsgAppResp, { from: 2, term: 2, index: 3 });
@@ -76,7 +76,7 @@ describe("probe (thesis §10.2.1)", () => {
 });
 
 describe("replicate (thesis §10.2.1)", () => {
-  test("sends on without waiting for answers", () => {
+  test("keeps sending without waiting for responses", () => {
     const { leader } = leaderOf({});
     const sent = appendsTo2(proposeAndDrain(leader, 20));
     assert.deepEqual(
@@ -107,7 +107,7 @@ describe("replicate (thesis §10.2.1)", () => {
     assert.equal(leader.eventsOf("append-rejected").at(-1)?.hintIndex, 3);
   });
 
-  test("unreachable goes back to probing and forgets what was in flight", () => {
+  test("an unreachable report returns to probing and clears the in-flight window", () => {
     const { leader } = leaderOf({});
     proposeAndDrain(leader, 3);
     leader.node.reportUnreachable(2);
@@ -119,7 +119,7 @@ describe("replicate (thesis §10.2.1)", () => {
     assert.equal(leader.eventsOf("peer-unreachable").at(-1)?.peer, 2);
   });
 
-  test("unreachable changes nothing for who is probed anyway, and is harmless on followers", () => {
+  test("an unreachable report has no effect while probing, or on a follower", () => {
     const { cluster, leader } = leaderOf({});
     leader.node.reportUnreachable(2);
     const before = progressOf(leader, 2);
@@ -131,7 +131,7 @@ describe("replicate (thesis §10.2.1)", () => {
   });
 });
 
-describe("the window in messages", () => {
+describe("the in-flight message window", () => {
   test("holds at most inflightMessagesMax", () => {
     const { leader } = leaderOf({ inflightMessagesMax: 3 });
     assert.equal(appendsTo2(proposeAndDrain(leader, 10)).length, 3);
@@ -157,7 +157,7 @@ describe("the window in messages", () => {
     assert.equal(progressOf(leader, 2).inflightCount, 3);
   });
 
-  test("full, each heartbeat's answer lets one empty append through, so that a loss is noticed", () => {
+  test("when full, allows one empty append per heartbeat response, to detect losses", () => {
     const { leader } = leaderOf({ inflightMessagesMax: 2 });
     proposeAndDrain(leader, 5);
     for (let round = 0; round < 3; round++) {
@@ -192,10 +192,10 @@ describe("the window in messages", () => {
   });
 });
 
-describe("the window in bytes", () => {
+describe("the in-flight byte window", () => {
   const settings = { inflightMessagesMax: 100, inflightBytesMax: 2000, messageBytesMax: 1000 };
 
-  test("stops behind the message that crosses the limit", () => {
+  test("stops after the message that crosses the limit", () => {
     const { leader } = leaderOf(settings);
     const sent = appendsTo2(proposeAndDrain(leader, 10, 900));
     assert.equal(sent.length, 3, "1800 bytes leave room for one more");
@@ -222,7 +222,7 @@ describe("the window in bytes", () => {
     assert.equal(appendsTo2(proposeAndDrain(leader, 10, 900)).length, 10);
   });
 
-  test("empty appends take no place", () => {
+  test("empty appends do not count", () => {
     const { cluster, leader } = leaderOf(settings);
     cluster.tick(20);
     assert.equal(progressOf(leader, 2).inflightCount, 0);
@@ -238,8 +238,8 @@ describe("the window in bytes", () => {
   });
 });
 
-describe("who is answered", () => {
-  test("answers of members that left are refused before the core", () => {
+describe("message senders and recipients", () => {
+  test("responses from removed members are rejected before they reach the core", () => {
     const { leader } = leaderOf({});
     const outcome = leader.node.step(
       makeMessage(MessageType.MsgAppResp, { to: 1, from: 9, term: 2, index: 2 }),

@@ -18,7 +18,7 @@ describe("restart from disk (Raft §5.1, persistent state)", () => {
     );
   });
 
-  test("§5.1: nothing is told that was told before: no Ready without something to apply", () => {
+  test("§5.1: no Ready is produced unless there are entries to apply", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1], hardState: { term: 7, vote: 3, commit: 2 } });
     assert.equal(new Member(1, disk, { ...settings, applied: 2 }).node.hasReady(), false);
   });
@@ -46,7 +46,7 @@ describe("restart from disk (Raft §5.1, persistent state)", () => {
     assert.equal(repeated?.reject, false);
   });
 
-  test("§7: from a snapshot and the log behind it", () => {
+  test("§7: recovers from a snapshot and the log after it", () => {
     for (const kept of [3, 5]) {
       const cluster = new Cluster({ settings });
       const leader = cluster.elect(1);
@@ -71,7 +71,7 @@ describe("restart from disk (Raft §5.1, persistent state)", () => {
     assert.deepEqual(member.node.status().config.learners, [4]);
   });
 
-  test("§6: in the middle of a joint configuration", () => {
+  test("§6: recovers in the middle of a joint configuration", () => {
     const cluster = new Cluster({ settings });
     const leader = cluster.elect(1);
     cluster.change(1, changeOf("l3", 2));
@@ -94,7 +94,7 @@ describe("restart from disk (Raft §5.1, persistent state)", () => {
     }
   });
 
-  test("an empty disk: nobody, who waits to be told", () => {
+  test("a member with an empty disk has no configuration and waits for a leader", () => {
     const member = new Member(4, makeDisk({ snapshotIndex: 0, snapshotTerm: 0 }), settings);
     for (let tick = 0; tick < 100; tick++) member.node.tick();
     assert.equal(member.node.hasReady(), false);
@@ -102,8 +102,8 @@ describe("restart from disk (Raft §5.1, persistent state)", () => {
   });
 });
 
-describe("a commit index that lags on disk is no fault: it is not synced for its own sake", () => {
-  test("behind the start of the log: what was compacted was committed", () => {
+describe("a stored commit index that lags", () => {
+  test("is raised to the compacted index", () => {
     const disk = makeDisk({
       voters: [1, 2, 3],
       terms: [1, 1, 1],
@@ -115,25 +115,25 @@ describe("a commit index that lags on disk is no fault: it is not synced for its
     assert.deepEqual({ commit, term, vote }, { commit: 3, term: 2, vote: 1 });
   });
 
-  test("behind what the state machine applied durably: what was applied was committed", () => {
+  test("is raised to the state machine's durable applied index", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1, 1, 1], hardState: { commit: 1 } });
     const { commit, applied } = new Member(1, disk, { ...settings, applied: 3 }).node.status();
     assert.deepEqual({ commit, applied }, { commit: 3, applied: 3 });
   });
 });
 
-describe("a disk that cannot be: a typed error that says what to do", () => {
+describe("inconsistent storage fails a restart with a typed error and a remedy", () => {
   function start(disk: MemoryStorage, extra: MemberSettings = {}): () => Member {
     return () => new Member(1, disk, { ...settings, ...extra });
   }
 
-  test("a commit index behind the end of the log: acknowledged entries were lost", () => {
+  test("a commit index beyond the end of the log: acknowledged entries were lost", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1], hardState: { commit: 3 } });
     assert.throws(start(disk), { name: "RaftError", code: "storage", fault: "corrupt" });
     assert.throws(start(disk), /must be replaced/);
   });
 
-  test("an applied index behind the end of the log", () => {
+  test("an applied index beyond the end of the log", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1] });
     assert.throws(start(disk, { applied: 9 }), { name: "RaftError", code: "storage", fault: "corrupt" });
   });
@@ -144,10 +144,14 @@ describe("a disk that cannot be: a typed error that says what to do", () => {
   });
 
   for (const [name, confState] of Object.entries({
-    "no voter becomes a learner without having been one": { learnersNext: [2] },
-    "nobody is voter and learner": { voters: [1, 2], learners: [2] },
-    "nobody is outgoing voter and learner": { voters: [1], votersOutgoing: [1, 2], learners: [2] },
-    "nobody is named twice": { voters: [1, 1, 2] },
+    "a future learner that is not an outgoing voter": { learnersNext: [2] },
+    "a member that is both voter and learner": { voters: [1, 2], learners: [2] },
+    "a member that is both outgoing voter and learner": {
+      voters: [1],
+      votersOutgoing: [1, 2],
+      learners: [2],
+    },
+    "a member that is listed twice": { voters: [1, 1, 2] },
   })) {
     test(`a configuration that contradicts itself: ${name}`, () => {
       const disk = new MemoryStorage();
@@ -184,7 +188,7 @@ describe("crashes between the steps of a Ready (Raft §5.3)", () => {
     assert.deepEqual(follower.appliedTexts(), ["a"]);
   });
 
-  test("stored and not sent: the leader asks again, and is answered", () => {
+  test("if an entry was stored but not acknowledged, the leader's retry succeeds", () => {
     const cluster = new Cluster({ settings });
     cluster.elect(1);
     cluster.isolate(3);
@@ -216,7 +220,7 @@ describe("crashes between the steps of a Ready (Raft §5.3)", () => {
   });
 });
 
-test("the nonce of reads differs between incarnations that draw differently", () => {
+test("incarnations with different random numbers use different read nonces", () => {
   const disk = makeDisk({ voters: [1, 2, 3] });
   const nonceOf = (seed: number): number => {
     const random = new SeededRandom(seed);

@@ -33,7 +33,7 @@ function progressOf3(leader: Member) {
 
 describe("snapshots for followers that lag (Raft §7)", () => {
   for (const asyncStorageWrites of [false, true]) {
-    test(`§7: a follower whose entries are gone gets the snapshot, then the log behind it, async ${asyncStorageWrites}`, () => {
+    test(`§7: a follower whose entries are gone gets the snapshot, then the log after it, async ${asyncStorageWrites}`, () => {
       const { cluster, leader } = behind({ asyncStorageWrites });
       cluster.heal();
       cluster.tick(2);
@@ -65,7 +65,7 @@ describe("snapshots for followers that lag (Raft §7)", () => {
     cluster.heal();
   });
 
-  test("§7: not sent to who was not heard from lately", () => {
+  test("§7: are not sent to a follower that has been inactive", () => {
     const { leader } = behind();
     leader.node["raft"]["membership"].progress.forEach((progress) => {
       progress.recentActive = false;
@@ -75,7 +75,7 @@ describe("snapshots for followers that lag (Raft §7)", () => {
     assert.equal(leader.eventsOf("snapshot-deferred").at(-1)?.cause, "inactive");
   });
 
-  test("§7: a storage that is still making its snapshot is asked again later", () => {
+  test("§7: a snapshot that storage is still preparing is requested again later", () => {
     let isReady = false;
     const { cluster, leader } = behind({
       view: (disk: Member["disk"]) => ({
@@ -125,7 +125,7 @@ describe("snapshots for followers that lag (Raft §7)", () => {
     );
   });
 
-  test("§7: a membership change that the apply thread was still given does not undo the snapshot's configuration", () => {
+  test("§7: a membership change still queued for apply does not undo the snapshot's configuration", () => {
     const disk = makeDisk({ voters: [1, 2, 3], hardState: { term: 2 } });
     const member = new Member(3, disk, { ...settings, asyncStorageWrites: true });
     const leader = new Cluster({ settings }).elect(1);
@@ -166,12 +166,12 @@ function snapshotMessage(index: number, term: number, config: Partial<ConfState>
   return makeMessage(MessageType.MsgSnap, { to: 3, from: 1, term: 2, snapshot });
 }
 
-describe("snapshots that are not taken", () => {
+describe("a follower's handling of snapshots", () => {
   function follower(terms: readonly number[], commit: number): Member {
     return new Member(3, makeDisk({ voters: [1, 2, 3], terms, hardState: { term: 2, commit } }), settings);
   }
 
-  test("an old one is ignored, and answered with the commit index", () => {
+  test("an outdated snapshot is ignored, and the response carries the commit index", () => {
     const member = follower([2, 2, 2], 4);
     member.node.step(snapshotMessage(4, 2, { voters: [1, 2, 3] }));
     const [reply] = member.drain();
@@ -181,7 +181,7 @@ describe("snapshots that are not taken", () => {
     assert.deepEqual(member.storedTerms(), [2, 2, 2]);
   });
 
-  test("one whose last entry is in the log only moves the commit index; the log stays", () => {
+  test("a snapshot whose last entry is in the log only moves the commit index; the log stays", () => {
     const member = follower([2, 2, 2], 2);
     member.node.step(snapshotMessage(3, 2, { voters: [1, 2, 3] }));
     const [reply] = member.drain();
@@ -191,14 +191,14 @@ describe("snapshots that are not taken", () => {
     assert.equal(member.eventsOf("snapshot-ignored").length, 1);
   });
 
-  test("one whose last entry conflicts with the log replaces all of it", () => {
+  test("a snapshot whose last entry conflicts with the log replaces all of it", () => {
     const member = follower([1, 1, 1], 2);
     member.node.step(snapshotMessage(3, 2, { voters: [1, 2, 3] }));
     member.drain();
     assert.deepEqual([member.storedTerms(), member.node.status().lastIndex, member.appliedIndex], [[], 3, 3]);
   });
 
-  test("one in which the receiver is no member is refused", () => {
+  test("a snapshot whose configuration omits the receiver is rejected", () => {
     const member = follower([], 1);
     member.node.step(snapshotMessage(9, 2, { voters: [1, 2] }));
     const [reply] = member.drain();
@@ -206,7 +206,7 @@ describe("snapshots that are not taken", () => {
     assert.equal(member.eventsOf("snapshot-refused").at(-1)?.cause, "not-a-member");
   });
 
-  test("one in which the receiver only learns, or only votes in the outgoing half, is taken", () => {
+  test("a snapshot is accepted if the receiver is a learner or an outgoing voter in it", () => {
     for (const config of [
       { voters: [1, 2], learners: [3] },
       { voters: [1, 2], votersOutgoing: [1, 3] },
@@ -219,7 +219,7 @@ describe("snapshots that are not taken", () => {
     }
   });
 
-  test("a candidate takes the snapshot of the leader that won", () => {
+  test("a candidate accepts the snapshot of the leader that won", () => {
     const member = follower([], 1);
     member.node.campaign();
     member.drain();
@@ -243,7 +243,7 @@ describe("snapshots that are not taken", () => {
   });
 });
 
-describe("what the transport reports of a snapshot", () => {
+describe("snapshot status reports from the transport", () => {
   function sending(): { cluster: Cluster; leader: Member } {
     const { cluster, leader } = behind();
     leader.receive(MessageType.MsgHeartbeatResp, { from: 3, term: 2 });
@@ -251,7 +251,7 @@ describe("what the transport reports of a snapshot", () => {
     return { cluster, leader };
   }
 
-  test("delivered: the leader goes on behind it, once the follower is heard", () => {
+  test("after delivery, replication resumes once the follower responds", () => {
     const { leader } = sending();
     assert.equal(leader.node.reportSnapshot(3, true).ok, true);
     const { state, next, isPaused } = progressOf3(leader);
@@ -264,7 +264,7 @@ describe("what the transport reports of a snapshot", () => {
     );
   });
 
-  test("failed: it is sent again, but not before the follower is heard", () => {
+  test("after a failure, the snapshot is resent once the follower responds", () => {
     const { leader } = sending();
     leader.node.reportSnapshot(3, false);
     const { state, next, isPaused } = progressOf3(leader);
@@ -276,7 +276,7 @@ describe("what the transport reports of a snapshot", () => {
     assert.equal(sent[0]?.type, MessageType.MsgSnap);
   });
 
-  test("a report for somebody who gets no snapshot changes nothing", () => {
+  test("a report for a follower with no pending snapshot changes nothing", () => {
     const { cluster, leader } = sending();
     const before = leader.node.status().progress.get(2);
     leader.node.reportSnapshot(2, true);
@@ -286,20 +286,20 @@ describe("what the transport reports of a snapshot", () => {
     assert.equal(cluster.get(2).node.reportSnapshot(3, true).ok, true);
   });
 
-  test("the follower's own acknowledgement is enough, whatever snapshot brought it there", () => {
+  test("the follower's acknowledgement resumes replication, whichever snapshot it installed", () => {
     const { leader } = sending();
     leader.receive(MessageType.MsgAppResp, { from: 3, term: 2, index: 5 });
     assert.equal(progressOf3(leader).state, ProgressState.replicate);
     assert.equal(leader.eventsOf("replication-resumed").at(-1)?.cause, "caught-up");
   });
 
-  test("an acknowledgement from before the log's start is not", () => {
+  test("an acknowledgement from before the log's start does not resume replication", () => {
     const { leader } = sending();
     leader.receive(MessageType.MsgAppResp, { from: 3, term: 2, index: 3 });
     assert.equal(progressOf3(leader).state, ProgressState.snapshot);
   });
 
-  test("unreachable does not end a snapshot: its own report does", () => {
+  test("an unreachable report does not end a pending snapshot", () => {
     const { leader } = sending();
     leader.node.reportUnreachable(3);
     assert.equal(progressOf3(leader).state, ProgressState.snapshot);

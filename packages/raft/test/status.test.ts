@@ -4,8 +4,8 @@ import { emptyConfState } from "../src/index.ts";
 import { Cluster, changeOf } from "./cluster.ts";
 import { text } from "./member.ts";
 
-describe("what can be seen of a member", () => {
-  test("the single views agree with the status, in every role", () => {
+describe("member status", () => {
+  test("the individual getters agree with the status, in every role", () => {
     const cluster = new Cluster({ settings: { preVote: false } });
     const look = (): void => {
       for (const { node } of cluster.up()) {
@@ -36,7 +36,7 @@ describe("what can be seen of a member", () => {
     assert.equal(node.isChangePending, false);
   });
 
-  test("the status of followers names no progress; a leader's names everybody, by rising id", () => {
+  test("only a leader's status lists progress, for all members in ID order", () => {
     const cluster = new Cluster({ voters: [3, 1, 2], learners: [4] });
     cluster.elect(1);
     assert.deepEqual([...cluster.get(1).node.status().progress.keys()], [1, 2, 3, 4]);
@@ -55,7 +55,7 @@ describe("what can be seen of a member", () => {
   });
 });
 
-test("an observer gets the entries that he asks for, as far as they are there", () => {
+test("an observer gets the requested entries that are available", () => {
   const cluster = new Cluster();
   const { view } = cluster.elect(1).node;
   for (const word of ["a", "b", "c"]) cluster.propose(1, word);

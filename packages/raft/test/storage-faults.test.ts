@@ -58,7 +58,7 @@ describe("a storage that fails in the middle of an input", () => {
     ["term", "corrupt"],
     ["term", "snapshot-unavailable"],
   ] as [StorageCall, StorageFault][]) {
-    test(`${call} answers ${fault}: the input is refused with it, and the member is unusable`, () => {
+    test(`${call} returns ${fault}: the input fails with that error, and the member is unusable`, () => {
       const { leader, storage } = group();
       storage.fail(call, fault);
       const outcome = leader.node.step(makeMessage(MessageType.MsgAppResp, { to: 1, ...rejection }));
@@ -69,7 +69,7 @@ describe("a storage that fails in the middle of an input", () => {
   }
 
   for (const fault of ["io", "corrupt", "compacted", "unavailable"] as const) {
-    test(`snapshot answers ${fault}: likewise`, () => {
+    test(`snapshot returns ${fault}: the input fails, and the member is unusable`, () => {
       const { leader, storage } = group();
       leader.compact();
       storage.fail("snapshot", fault);
@@ -81,7 +81,7 @@ describe("a storage that fails in the middle of an input", () => {
     });
   }
 
-  test("snapshot answers snapshot-unavailable: nothing happens, it is asked again", () => {
+  test("snapshot returns snapshot-unavailable: the leader retries later", () => {
     const { leader, storage } = group();
     leader.compact();
     storage.fail("snapshot", "snapshot-unavailable");
@@ -89,7 +89,7 @@ describe("a storage that fails in the middle of an input", () => {
     assert.equal(leader.node.status().role, Role.leader);
   });
 
-  test("an empty snapshot where the log is compacted is an error as well", () => {
+  test("an empty snapshot where the log is compacted is an error", () => {
     const { leader } = group();
     leader.disk.compact(leader.appliedIndex); // and no snapshot was made beyond the first
     const empty = leader.disk.snapshot();
@@ -124,7 +124,7 @@ describe("a storage that fails where there is no input", () => {
     assertDead(leader);
   });
 
-  test("a storage that returns nothing where there is something", () => {
+  test("returning no entries for a stored range is an error", () => {
     const disk = makeDisk({ voters: [1, 2, 3], terms: [1], hardState: { commit: 2 } });
     const view = (own: typeof disk) => {
       const storage = new FaultyStorage(own);

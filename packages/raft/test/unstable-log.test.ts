@@ -19,7 +19,7 @@ function snapshot(index: number, term: number) {
 }
 
 describe("the unstable tail", () => {
-  test("lastIndex and term: of entries, of a snapshot, of nothing", () => {
+  test("lastIndex and term reflect the entries, a snapshot, or an empty tail", () => {
     const nothing = log(5, []);
     assert.deepEqual([nothing.lastIndex(), nothing.term(5)], [0, -1]);
     const entries = log(5, [2, 3]);
@@ -49,7 +49,7 @@ describe("the unstable tail", () => {
     assert.deepEqual([unstable.offset, unstable.offsetInProgress], [7, 7]);
   });
 
-  test("a snapshot that is being written is not handed out again, and goes when it is durable", () => {
+  test("a snapshot that is being written is not handed out again, and is dropped when it is durable", () => {
     const unstable = log(5, []);
     unstable.restore(snapshot(9, 4));
     assert.equal(unstable.snapshotToWrite()?.metadata.index, 9);
@@ -62,7 +62,7 @@ describe("the unstable tail", () => {
     unstable.stableSnapshotTo(9);
   });
 
-  test("appending behind the end, in the middle, at the start, before the start", () => {
+  test("append extends the tail, or overwrites it from the middle, the start or before", () => {
     for (const { from, expected, offset } of [
       { from: 8, expected: [2, 2, 2, 9], offset: 5 },
       { from: 7, expected: [2, 2, 9], offset: 5 },
@@ -85,7 +85,7 @@ describe("the unstable tail", () => {
     }
   });
 
-  test("truncation is told, with its place", () => {
+  test("truncation is reported with its index", () => {
     const events: RaftEvent["kind"][] = [];
     const unstable = new UnstableLog(5, (body) => events.push(body.kind));
     unstable.append([entry(5, 1), entry(6, 1)]);
@@ -99,7 +99,7 @@ describe("the unstable tail", () => {
     assert.throws(() => log(5, [1]).append([entry(7, 1)]), { name: "RaftError", code: "invariant" });
   });
 
-  test("stableTo wants the exact index and term", () => {
+  test("stableTo requires the exact index and term", () => {
     for (const [index, term, left] of [
       [6, 2, 1],
       [5, 2, 2],
@@ -122,7 +122,7 @@ describe("the unstable tail", () => {
     assert.deepEqual(causes, ["snapshot", "missing", "mismatch"]);
   });
 
-  test("against a plain array: any order of appends, writes and acknowledgements", () => {
+  test("matches a plain array for any order of appends, writes and acknowledgements", () => {
     const step = fc.oneof(
       fc.record({
         kind: fc.constant("append" as const),

@@ -24,7 +24,7 @@ describe("refused votes carry their reason (Raft §5.2, §5.4.1)", () => {
     assert.deepEqual([reply.reject, reply.refusal, reply.term], [true, VoteRefusal.alreadyVoted, 5]);
   });
 
-  test("the same candidate gets the same vote again: its request or our answer was lost", () => {
+  test("a candidate that repeats its request gets the same vote again", () => {
     const reply = ask(voter(2), MessageType.MsgVote, { term: 5 });
     assert.deepEqual([reply.reject, reply.refusal], [false, VoteRefusal.none]);
   });
@@ -36,7 +36,7 @@ describe("refused votes carry their reason (Raft §5.2, §5.4.1)", () => {
     assert.deepEqual([reply.reject, reply.refusal], [true, VoteRefusal.leaderKnown]);
   });
 
-  test("staleTerm: a pre-vote below the own term is told so, a vote below it is not worth an answer", () => {
+  test("staleTerm: a lower-term pre-vote is refused, and a lower-term vote request is ignored", () => {
     const reply = ask(voter(), MessageType.MsgPreVote, { term: 4 });
     assert.deepEqual([reply.reject, reply.refusal, reply.term], [true, VoteRefusal.staleTerm, 5]);
     assert.deepEqual(voter().receive(MessageType.MsgVote, { from: 2, term: 4, index: 9, logTerm: 4 }), []);
@@ -108,7 +108,7 @@ describe("refused votes carry their reason (Raft §5.2, §5.4.1)", () => {
 const voteRequest = makeMessage(MessageType.MsgVote, { to: 1, from: 2, term: 2, index: 1, logTerm: 1 });
 
 describe("the candidate's tally", () => {
-  test("counts voters of the configuration, each once, and hears the reasons", () => {
+  test("counts voters of the configuration, each once, and reports the refusal reasons", () => {
     const member = new Member(1, makeDisk({ voters: [1, 2, 3, 4, 5], learners: [6] }), plain);
     member.node.campaign();
     member.drain();
@@ -154,7 +154,7 @@ describe("the candidate's tally", () => {
     );
   });
 
-  test("answers of the wrong kind are not counted: a pre-vote's in a vote", () => {
+  test("a pre-vote response is not counted in a real election", () => {
     const member = new Member(1, makeDisk({ voters: [1, 2, 3] }), plain);
     member.node.campaign();
     member.drain();

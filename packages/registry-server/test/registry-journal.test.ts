@@ -103,8 +103,8 @@ async function written(
   return { directory, path, bytes: await readFile(path) };
 }
 
-describe("a journal", () => {
-  test("gives back the last of what it was told, and when", async () => {
+describe("the registry journal", () => {
+  test("returns the latest version of each record, with its time", async () => {
     const directory = await newDirectory();
     const first = await open(directory);
     assert.deepEqual(first.restored, { records: [], savedMs: 0, reservedIndex: 0 });
@@ -122,7 +122,7 @@ describe("a journal", () => {
     assert.deepEqual([...first.warnings, ...second.warnings, ...third.warnings], []);
   });
 
-  test("is written without being closed, and nobody else may read it", async () => {
+  test("is written before it is closed, and is readable only by its owner", async () => {
     const directory = await newDirectory();
     const journal = await open(directory, { gatherMs: 0 });
     const path = join(directory, "registry", "journal");
@@ -133,7 +133,7 @@ describe("a journal", () => {
     await journal.close();
   });
 
-  test("reads what format 1 has", async () => {
+  test("reads format 1", async () => {
     const directory = await newDirectory();
     await mkdir(join(directory, "registry"));
     const fixture = join(import.meta.dirname, "registry-journal-format-1.txt");
@@ -145,7 +145,7 @@ describe("a journal", () => {
     assert.deepEqual(journal.restored.records, [instance("web-1", 2), removal("web-2", 3)]);
   });
 
-  test("is written anew when most of it is out of date", async () => {
+  test("is rewritten when most of it is out of date", async () => {
     const directory = await newDirectory();
     const large = { attributes: { note: "x".repeat(4000) } };
     const records = (seq: number): Instance[] =>
@@ -167,7 +167,7 @@ describe("a journal", () => {
 });
 
 describe("after a crash", () => {
-  test("a last line without an end is left out, wherever it was cut", async () => {
+  test("an incomplete last line is ignored, wherever it was truncated", async () => {
     const { directory, path, bytes } = await written(instance("a"), instance("b"));
     const start = bytes.lastIndexOf("\n", bytes.length - 2) + 1;
     for (let length = start; length < bytes.length; length += 13) {
@@ -183,7 +183,7 @@ describe("after a crash", () => {
     }
   });
 
-  test("a file that has not even a first line is begun again", async () => {
+  test("a file without a complete first line is recreated", async () => {
     const { directory, path, bytes } = await written(instance("a"));
     for (const length of [0, 7]) {
       await writeFile(path, bytes.subarray(0, length));
@@ -197,8 +197,8 @@ describe("after a crash", () => {
   });
 });
 
-describe("damage", () => {
-  test("is told with file, line and remedy; the file is set aside, and the rest is used", async () => {
+describe("journal corruption", () => {
+  test("is reported with file, line and remedy; the file is set aside, and the rest is used", async () => {
     const { directory, path, bytes } = await written(instance("a"), instance("b"), instance("c"));
     const damaged = Buffer.from(bytes);
     damaged[bytes.indexOf('"id":"b"') + 6] = "x".charCodeAt(0);
@@ -221,7 +221,7 @@ describe("damage", () => {
     await next.close();
   });
 
-  test("of any byte is noticed, and costs no more than the lines that it is in", async () => {
+  test("of any byte is detected, and loses only the affected lines", async () => {
     const records = ["a", "b", "c"].map((id) => instance(id));
     const { path, directory, bytes } = await written(...records);
     for (let at = 0; at < bytes.length - 1; at += 17) {
@@ -249,8 +249,8 @@ describe("damage", () => {
   });
 });
 
-describe("a disk that refuses", () => {
-  test("is told once, and the member goes on", async () => {
+describe("a disk that rejects writes", () => {
+  test("is reported once, and the member keeps running", async () => {
     const directory = await newDirectory();
     // A file where the folder should be.
     await writeFile(join(directory, "registry"), "");
@@ -261,7 +261,7 @@ describe("a disk that refuses", () => {
     assert.match(journal.warnings[0] ?? "", /registry\/journal cannot be written \(ENOTDIR.*Free disk space/);
   });
 
-  test("is written to when it takes it again", async () => {
+  test("is written to again once it recovers", async () => {
     const directory = await newDirectory();
     await writeFile(join(directory, "registry"), "");
     const journal = await open(directory, { gatherMs: 0, retryMs: 1 });

@@ -54,7 +54,7 @@ describe("an acknowledgement", () => {
     assert.equal(cluster.asked.get("push"), 2);
   });
 
-  test("waits briefly for a peer that has just fallen silent, and then no longer", async () => {
+  test("waits only briefly for a peer that has just become unresponsive", async () => {
     const cluster = await settled();
     cluster.isolate(1);
     const tookMs = async (id: string): Promise<number> => {
@@ -77,7 +77,7 @@ describe("an acknowledgement", () => {
     assert.equal(agreed(cluster)?.maintenance, "upgrade");
   });
 
-  test("of a heartbeat waits in the same way if it changes the status, and only then", async () => {
+  test("of a heartbeat waits for peers only if the heartbeat changes the status", async () => {
     const cluster = await settled();
     await register(cluster, 1, reporting("a"));
     const beat = { key: keyOf(bare("a")), fence: null, check: null, output: null };
@@ -138,7 +138,7 @@ describe("across a partition", () => {
     }
   });
 
-  test("heartbeats and updates revive nothing", async () => {
+  test("heartbeats and updates do not revive a deregistered instance", async () => {
     const { cluster, fence } = await apart(reporting("a"));
     await deregister(cluster, 1, "a");
     await register(cluster, 2, { ...reporting("a"), tags: ["v2"] }, { isUpdate: true, formerFence: fence });
@@ -192,7 +192,7 @@ describe("across a partition", () => {
     assert.deepEqual([instance?.maintenance, instance?.port, instance?.fence], ["upgrade", 81, fence]);
   });
 
-  test("a drain after a new incarnation holds for that incarnation, unless it has the former one's fence", async () => {
+  test("a later drain applies to a new incarnation, unless it has the old one's fencing token", async () => {
     for (const isFenced of [false, true]) {
       const { cluster } = await apart();
       const former = isFenced ? (cluster.node(1).instance("default", "a")?.fence ?? 0) : null;

@@ -47,7 +47,7 @@ describe("a host-bound instance", () => {
     assert.deepEqual([...probers], [1]);
   });
 
-  test("stays offered while only one link to its member is broken", async () => {
+  test("stays discoverable while only one link to its member is broken", async () => {
     const { cluster, offered } = await withBound(bare("a"));
     cluster.cutOneWay(1, 2);
     await cluster.clock.advance(20_000);
@@ -68,7 +68,7 @@ describe("a host-bound instance", () => {
     assert.deepEqual([[1, 2, 3].map(offered), [...probers]], [["a", "a", "a"], [1]]);
   });
 
-  test("whose heartbeats move to another member stays offered, and goes back to its own", async () => {
+  test("stays discoverable when its heartbeats move to another member, and later returns to its own", async () => {
     const { cluster, offered } = await withBound(reporting("a"));
     const beat = {
       key: keyOf(bare("a")),

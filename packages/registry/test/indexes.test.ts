@@ -14,7 +14,7 @@ describe("the index table", () => {
     assert.deepEqual([table.size, table.get("a"), table.get("d")], [0, 40, 40]);
   });
 
-  test("reserves ahead of every index, and rarely", () => {
+  test("reserves indexes before use, in infrequent batches", () => {
     const reserved: number[] = [];
     const table = new IndexTable((index) => reserved.push(index));
     for (let count = 0; count < 5000; count++) {
@@ -72,7 +72,7 @@ describe("the exchange of indexes", () => {
     assert.deepEqual(cluster.node(3).indexes.entries(), cluster.node(1).indexes.entries());
   });
 
-  test("asks a member that rejects it only rarely, and catches it up after its upgrade", async () => {
+  test("rarely retries a member that rejects it, and catches that member up after its upgrade", async () => {
     const cluster = new RegistryCluster(2);
     const request = cluster.request.bind(cluster);
     let rejected = 0;

@@ -54,7 +54,7 @@ test("tags that would not fit are rejected", () => {
   assert.ok(!registered.ok && registered.code === "invalid");
 });
 
-test("many large records reach every member in messages of bounded size, also by comparison", async () => {
+test("many large records reach every member in messages of bounded size, also by anti-entropy", async () => {
   const cluster = new RegistryCluster(3);
   const request = cluster.request.bind(cluster);
   let bytesMax = 0;

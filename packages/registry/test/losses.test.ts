@@ -37,7 +37,7 @@ const step = fc.record({
   present: fc.integer({ min: 1, max: 12 }),
 });
 
-test("too many losses of a service are those within the window, each instance once", () => {
+test("a service's excess losses count each instance once, and only within the time window", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const losses = new Losses(limits);

@@ -32,7 +32,7 @@ describe("registrations", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "a b");
   });
 
-  test("work on both sides of a cut, which agree at once when it heals", async () => {
+  test("work on both sides of a partition, and converge as soon as it heals", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.isolate(3);
@@ -70,7 +70,7 @@ describe("registrations", () => {
     }
   });
 
-  test("go on at once from whoever learns of them by comparison", async () => {
+  test("are forwarded at once by a member that learns of them by anti-entropy", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.isolate(1);
@@ -85,7 +85,7 @@ describe("registrations", () => {
     assert.equal(cluster.seen(3), "a");
   });
 
-  test("win over what another member found meanwhile of the one before", async () => {
+  test("win over another member's concurrent changes to the previous registration", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a"));
@@ -100,7 +100,7 @@ describe("registrations", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.node(id).instance("default", "a")?.address, "10.9.9.9");
   });
 
-  test("that say nothing new wake nobody", async () => {
+  test("that change nothing notify no watcher", async () => {
     const cluster = new RegistryCluster(1);
     cluster.node(1).register(reporting("a"));
     const before = cluster.node(1).directory.serviceIndex("default", "web");
@@ -109,8 +109,8 @@ describe("registrations", () => {
   });
 });
 
-describe("a check that nobody looks after", () => {
-  test("is as its last registration says, and others keep their state", async () => {
+describe("a check without a probe", () => {
+  test("takes its status from the latest registration, while other checks keep theirs", async () => {
     const cluster = new RegistryCluster(1);
     const node = cluster.node(1);
     const [ttl] = reporting("a").checks;
@@ -134,7 +134,7 @@ describe("a check that nobody looks after", () => {
 });
 
 describe("the directory", () => {
-  test("draws every index above all that were drawn before, whatever the clock does", () => {
+  test("issues strictly increasing indexes, whatever the clock does", () => {
     const cluster = new RegistryCluster(1);
     const { directory } = cluster.node(1);
     const heard: string[] = [];
@@ -157,7 +157,7 @@ describe("the directory", () => {
     assert.deepEqual(heard, ["undefined a", "undefined b", "a undefined"]);
   });
 
-  test("never goes back, though the clock was set back before a restart", async () => {
+  test("never lowers its index, even if the clock was set back before a restart", async () => {
     const cluster = new RegistryCluster(1);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a"));
@@ -168,7 +168,7 @@ describe("the directory", () => {
     assert.ok(cluster.node(1).directory.serviceIndex("default", "web") > before);
   });
 
-  test("knows names that differ only in the case of letters", () => {
+  test("handles names that differ only in case", () => {
     const node = new RegistryCluster(1).node(1);
     const spellings = (): string => node.directory.spellings("default", "WEB").join(" ");
     const remove = (id: string): boolean => node.deregister("default", id, "client", "a test");
@@ -186,8 +186,8 @@ describe("the directory", () => {
   });
 });
 
-describe("removed means removed", () => {
-  test("for a late heartbeat at another member", async () => {
+describe("a deregistered instance", () => {
+  test("is not revived by a late heartbeat at another member", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     const registered = cluster.node(1).register(reporting("a"), { isNewLife: true });
@@ -200,7 +200,7 @@ describe("removed means removed", () => {
     assert.equal(cluster.seen(1), "");
   });
 
-  test("when its member is dead, and comes back from its disk", async () => {
+  test("is not revived when its member restarts from disk", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a"));
@@ -213,7 +213,7 @@ describe("removed means removed", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "");
   });
 
-  test("by hand: nobody comes back by itself for a minute", async () => {
+  test("cannot re-register automatically for a minute if an operator removed it", async () => {
     const cluster = new RegistryCluster(1);
     cluster.node(1).register(reporting("a"));
     cluster.node(1).deregister("default", "a", "operator", "a test");
@@ -223,7 +223,7 @@ describe("removed means removed", () => {
     assert.ok(cluster.node(1).register(reporting("a"), { isNewLife: true, isAutomatic: true }).ok);
   });
 
-  test("by hand: for a minute, whatever the clocks say", async () => {
+  test("stays blocked for a minute after an operator's removal, despite clock skew", async () => {
     for (const aheadMs of [600_000, -600_000]) {
       const cluster = new RegistryCluster(2);
       const back = (): boolean =>
@@ -241,7 +241,7 @@ describe("removed means removed", () => {
     }
   });
 
-  test("with a clock that is ten minutes ahead, or behind", async () => {
+  test("stays removed with a clock that is ten minutes ahead or behind", async () => {
     for (const aheadMs of [600_000, -600_000]) {
       const cluster = new RegistryCluster(3);
       cluster.member(3).clockAheadMs = aheadMs;
@@ -259,8 +259,8 @@ describe("removed means removed", () => {
   });
 });
 
-describe("an id that somebody took over", () => {
-  test("is not taken back by whoever had it, until it is free", () => {
+describe("an instance ID that another process took over", () => {
+  test("is not reclaimed by its previous owner until it is free", () => {
     const node = new RegistryCluster(1).node(1);
     const former = node.register(reporting("a"), { isNewLife: true });
     const present = node.register({ ...reporting("a"), port: 81 }, { isNewLife: true });
@@ -274,7 +274,7 @@ describe("an id that somebody took over", () => {
     assert.ok(node.register(reporting("a"), again).ok);
   });
 
-  test("has a higher fence at a member that never saw the former one and whose clock is behind", () => {
+  test("gets a higher fencing token even at a member with a slow clock that never saw the old one", () => {
     const node = new RegistryCluster(1).node(1);
     const other = node.register(reporting("other"));
     assert.ok(other.ok);
@@ -285,7 +285,7 @@ describe("an id that somebody took over", () => {
     assert.ok(invented.ok && invented.instance.fence < formerFence);
   });
 
-  test("has reports that came before the news of it: they are of no former life", async () => {
+  test("treats a heartbeat that arrives before the new registration as unknown, not superseded", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(2).register(reporting("a"));
@@ -297,8 +297,8 @@ describe("an id that somebody took over", () => {
   });
 });
 
-describe("whoever is silent", () => {
-  test("stays when it is heard while somebody looks whether it is dead", async () => {
+describe("an instance with a TTL check", () => {
+  test("stays if a heartbeat arrives during the liveness probe", async () => {
     const cluster = new RegistryCluster(1);
     const node = cluster.node(1);
     cluster.looks = () => dead;
@@ -313,7 +313,7 @@ describe("whoever is silent", () => {
     assert.equal(cluster.seen(1), "b");
   });
 
-  test("expires after its time, and one that reports stays", async () => {
+  test("expires after its TTL unless it sends heartbeats", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a", 3000));
@@ -325,7 +325,7 @@ describe("whoever is silent", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "b");
   });
 
-  test("is not late when it has just registered again, at whichever member", async () => {
+  test("is not overdue just after re-registering at any member", async () => {
     for (const member of [1, 2]) {
       const cluster = new RegistryCluster(2);
       await cluster.clock.advance(1000);
@@ -339,7 +339,7 @@ describe("whoever is silent", () => {
     }
   });
 
-  test("does not expire because its member slept", async () => {
+  test("does not expire because its member was paused", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     for (const id of "abcde") cluster.node(1).register(reporting(id, 10_000));
@@ -354,7 +354,7 @@ describe("whoever is silent", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "a b c d e");
   });
 
-  test("has all of its time left that its member did not listen", async () => {
+  test("keeps its remaining TTL while its member is paused", async () => {
     const cluster = new RegistryCluster(1);
     cluster.node(1).register(reporting("a", 3000));
     await cluster.clock.advance(2500);
@@ -367,7 +367,7 @@ describe("whoever is silent", () => {
     assert.equal(cluster.seen(1), "");
   });
 
-  test("has twice its time to find another member when its own dies", async () => {
+  test("has twice its TTL to find another member when its own dies", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a", 6000));
@@ -380,7 +380,7 @@ describe("whoever is silent", () => {
     assert.equal(cluster.seen(3), "");
   });
 
-  test("is not taken for dead by its member when it reports to another that cannot reach that one", async () => {
+  test("is not expired by its member while it sends heartbeats to one that cannot reach that member", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a", 2500));
@@ -398,7 +398,7 @@ describe("whoever is silent", () => {
     );
   });
 
-  test("stays when it is heard at one member in the moment in which another gives it up", async () => {
+  test("stays if one member gets its heartbeat just as another expires it", async () => {
     for (let lateMs = 0; lateMs < 120; lateMs += 20) {
       const cluster = new RegistryCluster(3);
       await cluster.clock.advance(1000);
@@ -414,7 +414,7 @@ describe("whoever is silent", () => {
     }
   });
 
-  test("goes at once when its process died, though it reported at another member a moment ago", async () => {
+  test("is removed at once when its process dies, despite a recent heartbeat at another member", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a", 3_600_000));
@@ -426,7 +426,7 @@ describe("whoever is silent", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "");
   });
 
-  test("goes though its port still answers in the moment in which its client is gone", async () => {
+  test("is removed even if its port is still open at the moment its client disconnects", async () => {
     const cluster = new RegistryCluster(1);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a", 3_600_000));
@@ -450,7 +450,7 @@ describe("whoever is silent", () => {
     assert.deepEqual([cluster.seen(1), cluster.seen(2)], ["a", "a"]);
   });
 
-  test("stays when an operator lets those go that another member did not hear", async () => {
+  test("stays when an operator ends protection, if another member got its heartbeats", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     for (const id of ["a", "b", "c"]) cluster.node(1).register(reporting(id, 6000));
@@ -470,7 +470,7 @@ describe("whoever is silent", () => {
     for (const id of [1, 2, 3]) assert.match(cluster.seen(id), /c/);
   });
 
-  test("stays when a registration of it that came late elsewhere expires", async () => {
+  test("stays when its delayed registration at another member expires", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a", 3000));
@@ -487,7 +487,7 @@ describe("whoever is silent", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id), "a");
   });
 
-  test("is not removed by the side that cannot hear it", async () => {
+  test("is not removed by the side of a partition that gets no heartbeats from it", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(3).register(reporting("c", 3000));
@@ -505,7 +505,7 @@ describe("whoever is silent", () => {
   });
 });
 
-test("a member that another one hears is not taken for lost", async () => {
+test("a member is not considered lost while another member reaches it", async () => {
   const cluster = new RegistryCluster(3);
   await cluster.clock.advance(1000);
   cluster.cutOneWay(3, 1);
@@ -516,7 +516,7 @@ test("a member that another one hears is not taken for lost", async () => {
   );
 });
 
-describe("protection", () => {
+describe("protection against mass expiry", () => {
   const register = (cluster: RegistryCluster, count: number, service: string): readonly string[] => {
     const ids = Array.from({ length: count }, (_, at) => `${service}${String(at).padStart(3, "0")}`);
     for (const id of ids) cluster.node(1).register(reporting(id, 3000, service));
@@ -539,7 +539,7 @@ describe("protection", () => {
     );
   });
 
-  test("does not count those that fell silent and were signed off", async () => {
+  test("does not count instances that went silent and were then deregistered", async () => {
     const cluster = new RegistryCluster(1);
     const lasting = (id: string) => {
       const registration = reporting(id, 3000);
@@ -556,7 +556,7 @@ describe("protection", () => {
     assert.equal(checks[0]?.status, "critical");
   });
 
-  test("judges each service alone, and ends when another member does not reach the instance either", async () => {
+  test("applies per service, and ends when another member does not reach the instance either", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     const many = register(cluster, 100, "a");
@@ -578,7 +578,7 @@ describe("protection", () => {
     assert.equal(cluster.seen(1, "b"), "");
   });
 
-  test("ends when an operator says so, at whichever member", async () => {
+  test("ends on an operator's request at any member", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     const ids = register(cluster, 3, "a");
@@ -593,7 +593,7 @@ describe("protection", () => {
     for (const id of [1, 2, 3]) assert.equal(cluster.seen(id, "a"), "");
   });
 
-  test("waits when nobody at all reports to a member", async () => {
+  test("keeps instances when a member gets no heartbeats at all", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     for (const service of "abcdef") cluster.node(1).register(reporting(service, 6000, service));
@@ -602,8 +602,8 @@ describe("protection", () => {
   });
 });
 
-describe("an instance that is looked at", () => {
-  test("passes, fails and passes again, and is looked after by others when its member dies", async () => {
+describe("an instance with an active health check", () => {
+  test("passes, fails and passes again, and is checked by another member when its member dies", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(lookedAt("a"));
@@ -621,7 +621,7 @@ describe("an instance that is looked at", () => {
     assert.equal(cluster.seen(3, "web", isOffered), "a b");
   });
 
-  test("is not removed before somebody has looked", async () => {
+  test("is not removed before its first probe", async () => {
     const cluster = new RegistryCluster(1);
     const registration = lookedAt("a");
     const checks = registration.checks.map((check) => ({ ...check, removeAfterMs: 0 }));
@@ -633,7 +633,7 @@ describe("an instance that is looked at", () => {
     assert.equal(cluster.seen(1), "");
   });
 
-  test("is held back while it falls and rises", async () => {
+  test("is withheld from discovery while it flaps", async () => {
     const cluster = new RegistryCluster(1);
     let looks = 0;
     cluster.looks = () => (++looks % 2 === 0 ? dead : alive);
@@ -651,7 +651,7 @@ describe("an instance that is looked at", () => {
 });
 
 describe("a drain", () => {
-  test("waits for everybody who follows the service, at every member", async () => {
+  test("waits for all watchers of the service, at every member", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a"));
@@ -671,7 +671,7 @@ describe("a drain", () => {
     assert.equal(cluster.seen(1, "web", isOffered), "");
   });
 
-  test("names who has not been told", async () => {
+  test("reports the watchers that were not notified", async () => {
     const cluster = new RegistryCluster(3);
     await cluster.clock.advance(1000);
     cluster.node(1).register(reporting("a"));
@@ -682,7 +682,7 @@ describe("a drain", () => {
     assert.deepEqual(report.unconfirmed, ["a deaf one", "all clients of m3, which did not respond"]);
   });
 
-  test("does not forget who fell silent a moment ago: he may not know it", async () => {
+  test("still counts a watcher that just went silent, since it may have missed the drain", async () => {
     const cluster = new RegistryCluster(2);
     await cluster.clock.advance(1000);
     for (const id of ["a", "b"]) cluster.node(1).register(reporting(id, 60_000));

@@ -79,7 +79,7 @@ class Service {
 
 describe("hung instances", () => {
   for (const byMember of [["abcdef"], ["abc", "def"], ["ad", "be", "cf"]]) {
-    test(`are left out on time beside as many healthy ones (${byMember.join(" | ")})`, async () => {
+    test(`are excluded on time if as many healthy ones remain (${byMember.join(" | ")})`, async () => {
       const service = await Service.start(lasting, ...byMember);
       await service.run(3500, "def");
       service.expect("def", "abc");
@@ -87,7 +87,7 @@ describe("hung instances", () => {
       service.expect("def", "abc");
     });
 
-    test(`are offered only while too few healthy ones remain (${byMember.join(" | ")})`, async () => {
+    test(`stay discoverable only while too few healthy ones remain (${byMember.join(" | ")})`, async () => {
       const service = await Service.start(lasting, ...byMember);
       await service.run(4000, "def");
       await service.run(3500, "ef");
@@ -103,7 +103,7 @@ describe("hung instances", () => {
     });
   }
 
-  test("of a small service are all offered, wherever they are checked, for ten minutes", async () => {
+  test("of a small service all stay discoverable, wherever they are checked, for ten minutes", async () => {
     const service = await Service.start(lasting, "a", "b");
     await service.run(3500);
     service.expect("ab", "ab");
@@ -113,14 +113,14 @@ describe("hung instances", () => {
     service.expect("", "ab");
   });
 
-  test("are not offered if there is only one", async () => {
+  test("are not discoverable if there is only one", async () => {
     const service = await Service.start(lasting, "a");
     for (const id of "xyz") service.cluster.node(1).register(reporting(id, 600_000, id));
     await service.run(3500);
     service.expect("", "a");
   });
 
-  test("are not offered because of instances that died long ago", async () => {
+  test("do not stay discoverable on account of instances that died long ago", async () => {
     const service = await Service.start(lasting, "abcdefgh");
     service.cluster.looks = (_, { id }) => (id < "f" ? dead : alive);
     await service.run(70_000, "fgh");
@@ -128,7 +128,7 @@ describe("hung instances", () => {
     service.expect("gh", "abcdef");
   });
 
-  test("stay registered without being offered, and return with a heartbeat or a registration", async () => {
+  test("stay registered but undiscoverable, and return with a heartbeat or a registration", async () => {
     const service = await Service.start((id) => reporting(id, 3000), "abcdef");
     await service.run(20_000, "def");
     service.expect("def", "bc");
@@ -137,7 +137,7 @@ describe("hung instances", () => {
     service.expect("bcdef", "");
   });
 
-  test("are not offered after they reported a failure, or while they refuse connections", async () => {
+  test("are not discoverable after they reported a failure, or while they refuse connections", async () => {
     const service = await Service.start(lasting, "abcde");
     service.cluster.looks = (from, { id }) => (id === "b" && from.id === 1 ? dead : alive);
     await service.report("a", "critical");
@@ -167,7 +167,7 @@ describe("hung instances", () => {
     });
   }
 
-  test("are offered by a member that hears no majority", async () => {
+  test("stay discoverable at a member that reaches no majority", async () => {
     const service = await Service.start(lasting, "abcdef");
     service.cluster.isolate(1);
     await service.run(10_000, "def", 1);
@@ -177,7 +177,7 @@ describe("hung instances", () => {
     service.expect("def", "abc");
   });
 
-  test("that only their own member cannot reach are offered, until a second member confirms the silence", async () => {
+  test("stay discoverable until a second member confirms that they are unreachable", async () => {
     const service = await Service.start(lookedAt, "abc");
     await service.run(3000);
     service.cluster.looks = (from) => (from.id === 1 ? timedOut : alive);
@@ -220,14 +220,14 @@ describe("flap damping", () => {
   const steady = (id: string): Registration => lasting(id, 600_000);
 
   for (const byMember of [["a"], ["ab"], ["a", "b", "c"]]) {
-    test(`holds nothing back when a whole service flaps (${byMember.join(" | ")})`, async () => {
+    test(`withholds no instance when a whole service flaps (${byMember.join(" | ")})`, async () => {
       const service = await Service.start(steady, ...byMember);
       await service.flap(byMember.join(""));
       service.expect(byMember.join(""), "");
     });
   }
 
-  test("holds back no more instances than it leaves in service", async () => {
+  test("withholds no more instances than it leaves in service", async () => {
     const service = await Service.start(steady, "abcd");
     await service.flap("abc");
     service.expect("abcd", "");

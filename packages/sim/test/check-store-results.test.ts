@@ -128,7 +128,7 @@ describe("M4 read responses", () => {
   };
   const latest = [kv("a", "2", 4, { createRevision: 2, version: 2 }), kv("b", "1", 3)];
 
-  test("reports a wrong row, count or end of range", () => {
+  test("reports a wrong row, count or more flag", () => {
     const [a, second] = latest as [KeyValue, KeyValue];
     assert.equal(
       read(opened(), range(), { kvs: [a], count: 2 }),

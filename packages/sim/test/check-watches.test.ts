@@ -130,7 +130,7 @@ test("W5 reports a skipped event", () => {
   assert.match(deliver(opened(makeW5), [group(9, event("a", "9", 9))]) ?? "", /expected: nothing/);
 });
 
-test("W6 reports a watch that resumes incorrectly", () => {
+test("W6 reports a watch that skips its first event or is wrongly cancelled as compacted", () => {
   assert.equal(
     deliver(opened(makeW6), [at(3)]),
     "watch 1 of a–c at 1 begins at 2, delivered 3 first, and skipped 2",

@@ -1,6 +1,6 @@
 /**
- * Power fails while several writes are out, of segments, state files, snapshots and names: any choice of them may be what is
- * left. Each choice is tried, at every moment of a short life that crosses the borders of segments.
+ * Power fails with several writes in flight, to segments, state files, snapshots and directories. Every subset of
+ * surviving writes is tried, at every point of a short run that crosses segment boundaries.
  */
 
 import assert from "node:assert/strict";
@@ -71,7 +71,7 @@ async function liveUntilSync(disk: MemoryDisk, number: number, live: () => Promi
   return syncs >= number;
 }
 
-test("at the borders of segments what was acknowledged is there, whichever writes are lost", async () => {
+test("acknowledged entries survive at segment boundaries, whichever unsynced writes are lost", async () => {
   for (let number = 1; ; number++) {
     const disk = new MemoryDisk();
     const store = await createStore(disk);
@@ -105,7 +105,7 @@ test("at the borders of segments what was acknowledged is there, whichever write
   }
 });
 
-test("a second attempt to initialise may lose any of its names too", async () => {
+test("a retried initialisation tolerates the loss of any unsynced directory entry", async () => {
   const make = (disk: MemoryDisk): Promise<void> =>
     LogStore.initialize(disk.attach(), directory, { identity, segmentBytes: smallSegments });
   for (let first = 2; first < 6; first++) {
@@ -124,7 +124,7 @@ test("a second attempt to initialise may lose any of its names too", async () =>
   }
 });
 
-test("a recovery builds on no name that its predecessor did not live to sync", async () => {
+test("recovery does not rely on directory entries that the crashed process never synced", async () => {
   for (let first = 1; ; first++) {
     const begun = new MemoryDisk();
     const store = await createStore(begun);

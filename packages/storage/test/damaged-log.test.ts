@@ -75,7 +75,7 @@ for (const isMarked of [true, false]) {
   });
 }
 
-test("zeroed and unreadable sectors cost their entries, and only the very last one hides the end of a marked log", async () => {
+test("bad sectors lose only their entries, and only a bad last sector hides a marked log's end", async () => {
   let unknownEnds = 0;
   const { disk, segments } = await sample(true);
   for (const path of segments) {
@@ -93,7 +93,7 @@ test("zeroed and unreadable sectors cost their entries, and only the very last o
   assert.equal(unknownEnds, 1);
 });
 
-test("an old mark does not pass for the end of a segment that was truncated or zeroed", async () => {
+test("a stale end marker is not taken for the end of a truncated or zeroed segment", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: { term: 3, vote: 7, commit: 0 }, entries: entries(1, 3, 1) });
@@ -126,7 +126,7 @@ function withBadSector(disk: Disk, path: string, sector: number): Disk {
   return Object.assign(Object.create(disk) as Disk, { open });
 }
 
-test("a lost last segment leaves the end unknown, and so do lost votes", async () => {
+test("salvage reports the log's end as unknown if the last segment or the votes are lost", async () => {
   const { disk, segments } = await sample(true);
   await disk.remove(segments.at(-1) ?? "");
   assert.equal((await salvaged(disk.attach())).last, null);
@@ -154,7 +154,7 @@ test("the end of a truncated log is known if unused space remains, or if the log
   assert.deepEqual(await ends(), [2, undefined, undefined, undefined]);
 });
 
-test("a crash at any step of the replacement loses no entry and no vote", async () => {
+test("a crash at any step of replacing a damaged log loses no entry and no vote", async () => {
   const { disk: original, segments } = await sample(true);
   original.flip(segments[1] ?? "", 700, 1);
   const repair = async (disk: MemoryDisk): Promise<void> => {
@@ -174,7 +174,7 @@ test("a crash at any step of the replacement loses no entry and no vote", async 
   }
 });
 
-test("state files that have grown are valid again after a promise", async () => {
+test("oversized state files are valid again after a vote is recorded", async () => {
   const { disk } = await sample(true);
   for (const name of ["state-a", "state-b"]) disk.tamper(`${directory}/${name}`, { size: 600 });
   const log = await DamagedLog.open(disk.attach(), directory, identity);

@@ -52,7 +52,7 @@ function declareContent(run: Run): void {
     await file.close();
   });
 
-  run("a durable write, where there is one, is read back", async (disk, directory) => {
+  run("a durable write, if supported, is read back", async (disk, directory) => {
     const file = await disk.open(joinPath(directory, "a"), "create");
     await file.write(bytes(1, 2), 0);
     await (file.writeDurably === undefined ? file.write(bytes(8, 9), 1) : file.writeDurably(bytes(8, 9), 1));
@@ -62,7 +62,7 @@ function declareContent(run: Run): void {
     await file.close();
   });
 
-  run("a read at the end is short, behind it empty", async (disk, directory) => {
+  run("a read across the end of a file is short, and one past it is empty", async (disk, directory) => {
     const file = await disk.open(joinPath(directory, "a"), "create");
     await file.write(bytes(1, 2, 3), 0);
     const buffer = new Uint8Array(8);
@@ -73,7 +73,7 @@ function declareContent(run: Run): void {
     await file.close();
   });
 
-  run("create refuses an existing file, read and write a missing one", async (disk, directory) => {
+  run("create rejects an existing file, and read and write reject a missing one", async (disk, directory) => {
     const path = joinPath(directory, "a");
     await rejects(disk.open(path, "read"), "not-found");
     await rejects(disk.open(path, "write"), "not-found");
@@ -84,7 +84,7 @@ function declareContent(run: Run): void {
     await file.close();
   });
 
-  run("a closed file refuses everything", async (disk, directory) => {
+  run("a closed file rejects every operation", async (disk, directory) => {
     const file = await disk.open(joinPath(directory, "a"), "create");
     await file.close();
     await rejects(file.write(bytes(1), 0), "closed");
@@ -110,7 +110,7 @@ function declareSizes(run: Run): void {
     await file.close();
   });
 
-  run("truncation cuts, and what is extended again is zero", async (disk, directory) => {
+  run("truncation discards data, and extending the file again gives zeros", async (disk, directory) => {
     const file = await disk.open(joinPath(directory, "a"), "create");
     await file.write(new Uint8Array(10_000).fill(7), 0);
     await file.truncate(5000);
@@ -158,7 +158,7 @@ function declareNames(run: Run): void {
     await rejects(disk.remove(path), "not-found");
   });
 
-  run("directories are made with those above, again and again", async (disk, directory) => {
+  run("creating a directory creates its parents and is idempotent", async (disk, directory) => {
     const deep = joinPath(joinPath(directory, "x"), "y");
     await disk.createDirectory(deep);
     await disk.createDirectory(deep);

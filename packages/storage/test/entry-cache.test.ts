@@ -11,7 +11,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.tuple(fc.constantFrom("drop first", "drop last"), fc.nat(12)) },
 );
 
-test("the cache has the newest entries within its bounds, and what it gave out stays as it was while its memory is used again", () => {
+test("entry cache: keeps the newest entries within its limits, and returned entries survive memory reuse", () => {
   const holds = (steps: [string, number][], bytesMax: number, entriesMax: number): void => {
     const cache = new EntryCache(bytesMax, entriesMax);
     const given: [Entry | null, Entry][] = [];

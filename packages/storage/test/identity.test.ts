@@ -12,7 +12,7 @@ import {
   withStore,
 } from "./fixture.ts";
 
-test("a directory that is not there, or empty, is refused: a known member must not forget", async () => {
+test("opening a missing or empty data directory fails, so a member cannot silently lose its state", async () => {
   const disk = new MemoryDisk();
   await assert.rejects(openStore(disk), isError("wiped"));
   await disk.createDirectory(directory);
@@ -23,7 +23,7 @@ test("a directory that is not there, or empty, is refused: a known member must n
   await assert.rejects(openStore(disk), isError("wiped"));
 });
 
-test("the place of a log says whether there is one, and passes on what else is wrong", async () => {
+test("checking for a log reports whether one exists, and propagates other errors", async () => {
   const disk = new MemoryDisk();
   const place = LogStore.place(disk, directory, { identity, segmentBytes: smallSegments });
   assert.equal(await place.open(), null);
@@ -34,7 +34,7 @@ test("the place of a log says whether there is one, and passes on what else is w
   await assert.rejects(LogStore.place(disk, directory, { identity: other }).open(), isError("wrong-member"));
 });
 
-test("another member's directory is refused", async () => {
+test("another member's directory is rejected", async () => {
   const disk = new MemoryDisk();
   await (await createStore(disk)).close();
   const other = { ...identity, memberId: 8 };
@@ -46,7 +46,7 @@ test("another member's directory is refused", async () => {
   await withStore(disk, () => undefined);
 });
 
-test("nothing is initialised over data", async () => {
+test("initialisation rejects a directory that contains data", async () => {
   const disk = new MemoryDisk();
   await (await createStore(disk)).close();
   await assert.rejects(LogStore.initialize(disk, directory, { identity }), isError("exists"));
@@ -54,7 +54,7 @@ test("nothing is initialised over data", async () => {
   await assert.rejects(LogStore.initialize(disk, directory, { identity }), isError("exists"));
 });
 
-test("a missing or damaged identity is corrupt, at any byte", async () => {
+test("an identity file that is missing or damaged at any byte is reported as corrupt", async () => {
   const disk = new MemoryDisk();
   await (await createStore(disk)).close();
   const path = `${directory}/identity`;
@@ -75,7 +75,7 @@ test("a missing or damaged identity is corrupt, at any byte", async () => {
   await assert.rejects(openStore(disk), isError("corrupt", { file: "identity" }));
 });
 
-test("a newer format is refused by name, in every kind of file", async () => {
+test("a newer format version is rejected and named, in every kind of file", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: null, entries: entries(1, 3, 1) });
@@ -98,7 +98,7 @@ test("a newer format is refused by name, in every kind of file", async () => {
   }
 });
 
-test("impossible settings are refused", async () => {
+test("invalid storage settings are rejected", async () => {
   const disk = new MemoryDisk();
   for (const segmentBytes of [0, 1000, 512, Number.NaN]) {
     await assert.rejects(LogStore.initialize(disk, directory, { identity, segmentBytes }), isError("misuse"));

@@ -15,7 +15,7 @@ async function makeData(): Promise<MemoryDisk> {
   return disk;
 }
 
-test("reports everything of sound data, and changes nothing", async () => {
+test("inspect: describes an intact directory without changing it", async () => {
   const disk = await makeData();
   let writes = 0;
   disk.onOperation = ({ kind }) => {
@@ -42,7 +42,7 @@ test("reports everything of sound data, and changes nothing", async () => {
   );
 });
 
-test("names what is wrong, and goes on with the rest", async () => {
+test("inspect: reports damage and continues with the remaining files", async () => {
   const disk = await makeData();
   disk.flip(`${directory}/log-0000000000000002`, 700, 1);
   disk.flip(`${directory}/state-a`, 30, 1);
@@ -60,7 +60,7 @@ test("names what is wrong, and goes on with the rest", async () => {
   );
 });
 
-test("says what an empty directory is", async () => {
+test("inspect: identifies an empty directory", async () => {
   const disk = new MemoryDisk();
   assert.equal((await inspect(disk, directory)).problems[0]?.code, "not-found");
   await disk.createDirectory(directory);

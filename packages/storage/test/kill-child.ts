@@ -1,6 +1,6 @@
 /**
- * The victim of `kill.test.ts`: opens the log, says what it found, and appends for ever. After each append it says which
- * index is acknowledged, by a synchronous write, so that the parent knows all that was promised.
+ * The child process of `kill.test.ts`: opens the log, prints what it found, and appends forever. It prints each
+ * acknowledged index synchronously, so that the parent knows every one.
  */
 
 import { writeSync } from "node:fs";

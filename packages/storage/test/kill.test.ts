@@ -52,7 +52,7 @@ function runVictim(path: string, appends: number, before: Promised): Promise<Pro
   });
 }
 
-test("a process that is killed again and again forgets nothing", async () => {
+test("the log keeps every acknowledged entry across repeated kills", async () => {
   const path = await mkdtemp(join(tmpdir(), "quorate-kill-"));
   const disk = new NodeDisk();
   try {

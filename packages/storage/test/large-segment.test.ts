@@ -1,6 +1,6 @@
 /**
- * Segments that are too long to be read at once: zeros at the end of an entry are data, and what stands far behind the log
- * is found.
+ * Segments that are too long to be read at once: zeros at the end of an entry are data, and data far past the end
+ * of the log is found.
  */
 
 import assert from "node:assert/strict";
@@ -24,7 +24,7 @@ async function makeLog(data: Uint8Array, isMarked: boolean) {
 }
 
 for (const zeroBytes of [0, 1, 500, 100_000, 1024 * 1024, 3_000_000]) {
-  test(`an entry of ${zeroBytes} zeros at the end of the log is whole`, async () => {
+  test(`an entry of ${zeroBytes} zeros at the end of the log is recovered intact`, async () => {
     const { disk, whole } = await makeLog(new Uint8Array(zeroBytes), false);
     const store = await openStore(disk, { segmentBytes });
     assert.deepEqual(logOf(store), whole);
@@ -33,7 +33,7 @@ for (const zeroBytes of [0, 1, 500, 100_000, 1024 * 1024, 3_000_000]) {
   });
 }
 
-test("a torn write whose end never came is cut, and refused if it had been acknowledged", async () => {
+test("a torn last write is truncated, or reported as corrupt if it had been acknowledged", async () => {
   for (const isMarked of [true, false]) {
     const { disk, before } = await makeLog(new Uint8Array(3_000_000).fill(1, 2_999_999), isMarked);
     const lastByte = disk.contents(path).lastIndexOf(1);
@@ -53,7 +53,7 @@ test("a torn write whose end never came is cut, and refused if it had been ackno
   }
 });
 
-test("a batch far behind the end proves that the log is not whole", async () => {
+test("a valid batch far past the end of the log is reported as corruption", async () => {
   const { disk } = await makeLog(new Uint8Array(10), false);
   const batch = disk.contents(path).slice(1024, 1536);
   for (const position of [1536, 1024 * 1024, segmentBytes - 512]) {
@@ -63,7 +63,7 @@ test("a batch far behind the end proves that the log is not whole", async () => 
   }
 });
 
-test("stray bits far behind the end are cleaned with a warning", async () => {
+test("stray bits far past the end of the log are cleared with a warning", async () => {
   for (const position of [1024 * 1024 - 1, 1024 * 1024, segmentBytes - 1]) {
     const { disk, whole } = await makeLog(new Uint8Array(10), true);
     disk.tamper(path, { write: Uint8Array.of(4), position });

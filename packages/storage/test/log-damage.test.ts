@@ -1,6 +1,7 @@
 /**
- * The log, cut and flipped at every byte. The outcome is the whole log, or `corrupt`; less than the whole log only for
- * the last batch, only where nothing proves that it was acknowledged, and only for damage that a torn write could be.
+ * The log, truncated and flipped at every byte. The outcome is the whole log, or `corrupt`; less than the whole
+ * log only for the last batch, only where nothing proves that it was acknowledged, and only for damage that a torn
+ * write could be.
  */
 
 import assert from "node:assert/strict";
@@ -90,7 +91,7 @@ async function forEachFlip(
 
 describe("a flipped bit", () => {
   for (const isMarked of [true, false]) {
-    test(`never costs an entry, anywhere in the log (${isMarked ? "marked" : "unmarked"})`, async () => {
+    test(`never silently loses an entry, anywhere in the log (${isMarked ? "marked" : "unmarked"})`, async () => {
       const sample = await makeSample(isMarked);
       const counts = { whole: 0, "last batch cut": 0, "last batch gone": 0, corrupt: 0 };
       await forEachFlip(sample, (outcome, path, offset) => {
@@ -101,7 +102,7 @@ describe("a flipped bit", () => {
     });
   }
 
-  test("in a record is refused with file, offset and remedy", async () => {
+  test("in a record is rejected with file, offset and remedy", async () => {
     const { disk } = await makeSample(true);
     disk.flip(first, 512 + 64 + 40, 4);
     await assert.rejects(openStore(disk), (error) => {
@@ -116,8 +117,8 @@ describe("a flipped bit", () => {
   });
 });
 
-describe("a cut", () => {
-  test("at any byte of any segment is refused: segments have their size from the first day", async () => {
+describe("a truncated segment", () => {
+  test("is rejected at any length, since segments are preallocated", async () => {
     const sample = await makeSample(false);
     for (const path of sample.segments) {
       const size = sample.disk.contents(path).length;
@@ -130,7 +131,7 @@ describe("a cut", () => {
   });
 
   for (const isMarked of [true, false]) {
-    test(`zeros from any byte of any segment on (${isMarked ? "marked" : "unmarked"})`, async () => {
+    test(`with a zeroed tail silently loses at most an unmarked last batch (${isMarked ? "marked" : "unmarked"})`, async () => {
       const sample = await makeSample(isMarked);
       for (const path of sample.suspects) {
         const whole = sample.disk.contents(path);
@@ -173,7 +174,7 @@ describe("a torn write", () => {
     return { disk, before };
   }
 
-  test("leaves any of its sectors, and is cut with a warning; the log goes on after that", async () => {
+  test("is truncated with a warning whichever sectors survive, and the log stays usable", async () => {
     for (let kept = 0; kept < 1 << batchSectors; kept++) {
       const isWhole = kept === (1 << batchSectors) - 1;
       const { disk, before } = await tear((sector) => (kept & (1 << sector)) !== 0);
@@ -195,7 +196,7 @@ describe("a torn write", () => {
     }
   });
 
-  test("may be torn again while it is cleared", async () => {
+  test("is recovered even if its cleanup is torn too", async () => {
     for (let number = 1; number < 40; number++) {
       const { disk } = await tear((sector) => sector !== 1);
       let count = 0;
@@ -216,15 +217,15 @@ describe("a torn write", () => {
   });
 });
 
-describe("evidence", () => {
-  test("the mark: an acknowledged batch that vanished is missed", async () => {
+describe("detecting lost writes", () => {
+  test("the end marker reveals a lost acknowledged batch", async () => {
     const sample = await makeSample(true);
     const { disk } = sample;
     disk.tamper(last, { write: new Uint8Array(segmentBytes - 512), position: 512 });
     await assert.rejects(openStore(disk), isError("corrupt", { file: "log-0000000000000003" }));
   });
 
-  test("the size: a segment that is missing altogether is missed", async () => {
+  test("a missing segment is detected", async () => {
     for (const name of ["log-0000000000000001", "log-0000000000000002", "log-0000000000000003"]) {
       const { disk } = await makeSample(true);
       await disk.remove(`${directory}/${name}`);
@@ -232,7 +233,7 @@ describe("evidence", () => {
     }
   });
 
-  test("a successor: a sync that lied is found out when a later batch survives", async () => {
+  test("a falsely successful sync is detected when a later batch survives", async () => {
     const disk = new MemoryDisk();
     const store = await createStore(disk);
     await store.append({ hardState: null, entries: entries(1, 3, 1) });
@@ -251,7 +252,7 @@ describe("evidence", () => {
     await assert.rejects(openStore(disk), isError("corrupt"));
   });
 
-  test("a misdirected write is found out, wherever it lands", async () => {
+  test("a misdirected write is detected, wherever it lands", async () => {
     for (const position of [0, 512, 1024, 1536, 2048, 2560, 3584]) {
       const disk = new MemoryDisk();
       const store = await createStore(disk);
@@ -267,7 +268,7 @@ describe("evidence", () => {
     }
   });
 
-  test("a batch from another segment, member or life is no batch here", async () => {
+  test("a batch from another segment, member or incarnation is not accepted", async () => {
     const sample = await makeSample(true);
     const { disk } = sample;
     const foreign = disk.contents(`${directory}/log-0000000000000002`).subarray(512);
@@ -277,7 +278,7 @@ describe("evidence", () => {
 });
 
 describe("the state files", () => {
-  test("one of them may be damaged at any byte, both may not", async () => {
+  test("tolerate damage at any byte of one copy, but not of both", async () => {
     const { disk } = await makeSample(true);
     for (const name of ["state-a", "state-b"]) {
       const path = `${directory}/${name}`;
@@ -300,7 +301,7 @@ describe("the state files", () => {
     await assert.rejects(openStore(disk), isError("corrupt"));
   });
 
-  test("a vote outlives the batch that carried it", async () => {
+  test("keep a vote even if the batch that carried it is lost", async () => {
     const disk = new MemoryDisk();
     const store = await createStore(disk);
     await store.append({ hardState: null, entries: entries(1, 3, 1) });
@@ -314,7 +315,7 @@ describe("the state files", () => {
     });
   });
 
-  test("a missing one is made again", async () => {
+  test("are recreated if one is missing", async () => {
     const { disk } = await makeSample(true);
     await disk.remove(`${directory}/state-a`);
     const store = await openStore(disk);
@@ -324,7 +325,7 @@ describe("the state files", () => {
   });
 });
 
-test("data that the page cache only pretends to have is written again", async () => {
+test("recovery rewrites data that is in the page cache but not on disk", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: { term: 1, vote: 7, commit: 0 }, entries: entries(1, 3, 1) });

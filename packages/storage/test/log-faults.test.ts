@@ -1,6 +1,4 @@
-/**
- * What the log does when the disk refuses, lies or is full.
- */
+/** What the log does when the disk fails, loses writes or is full. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -23,7 +21,7 @@ import {
   withStore,
 } from "./fixture.ts";
 
-test("a failed sync ends the log: nothing is retried, everything is refused", async () => {
+test("after a failed sync the log retries nothing and rejects every operation", async () => {
   const events: StorageEvent[] = [];
   const disk = new MemoryDisk();
   const store = await createStore(disk, { events: (event) => void events.push(event) });
@@ -52,7 +50,7 @@ test("a failed sync ends the log: nothing is retried, everything is refused", as
   await withStore(disk, (again) => assert.equal(logOf(again).length, 2));
 });
 
-test("whichever operation fails, what was acknowledged is there afterwards", async () => {
+test("acknowledged entries survive a failure of any disk operation", async () => {
   for (const fault of [{ kind: "error", code: "io" } as const, { kind: "short", bytes: 600 } as const]) {
     for (let number = 1; ; number++) {
       const disk = new MemoryDisk();
@@ -90,7 +88,7 @@ test("whichever operation fails, what was acknowledged is there afterwards", asy
   }
 });
 
-test("a full disk is a typed error, and the log is sound afterwards", async () => {
+test("a full disk is a typed error, and the log is intact afterwards", async () => {
   let full = 0;
   for (let extra = 0; extra < 3 * smallSegments; extra += 512) {
     const disk = new MemoryDisk();
@@ -117,7 +115,7 @@ test("a full disk is a typed error, and the log is sound afterwards", async () =
   assert.ok(full > 20);
 });
 
-test("an error while opening is an io error, and the lock is given back", async () => {
+test("an error while opening is an io error, and the lock is released", async () => {
   for (let number = 1; ; number++) {
     const disk = new MemoryDisk();
     const store = await createStore(disk);
@@ -152,7 +150,7 @@ test("a stalled sync can be seen by a watchdog", async () => {
   await store.close();
 });
 
-test("initialisation may end anywhere: the directory is nobody's, or whole", async () => {
+test("an interrupted initialisation leaves the directory either uninitialised or complete", async () => {
   const outcomes = new Set<string>();
   for (const keepNames of [0, 1, 2, 3, 100]) {
     for (let number = 1; ; number++) {
@@ -206,7 +204,7 @@ test("a commit index never runs ahead of the entries that it came with", async (
   }
 });
 
-test("the power may fail at any moment of a roll: a new segment tells of nothing that is not there", async () => {
+test("after a power failure during segment rotation, the new segment refers to no lost data", async () => {
   for (let number = 1; ; number++) {
     const disk = new MemoryDisk();
     const store = await createStore(disk, { batchBytesMax: 100 });
@@ -260,7 +258,7 @@ test("entries that a lost batch was to replace are not committed by the state fi
   }
 });
 
-test("closing waits for a mark that is being written", async () => {
+test("closing waits for an end marker that is being written", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: null, entries: entries(1, 3, 1) });
@@ -283,7 +281,7 @@ test("a directory that has lost its identity is not initialised over its log", a
   assert.deepEqual(disk.names(directory), names);
 });
 
-test("a sector of other data in the place of the last batch is rot, though nothing proves that batch", async () => {
+test("a garbage sector in place of the last batch is corruption, even without an end marker", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: null, entries: entries(1, 3, 1) });
@@ -300,7 +298,7 @@ test("a file of format 0 is corrupt", () => {
   assert.throws(() => checkFileHeader("file", view, Magic.batch, "a batch"), isError("corrupt"));
 });
 
-test("a damaged snapshot that took the log's place is named", async () => {
+test("the corruption error names a damaged snapshot that had replaced the log", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await takeSnapshot(store, 9, 2);

@@ -1,6 +1,6 @@
 /**
- * Random schedules of appends, replacements, votes, snapshots, compactions, pauses and crashes, on a disk that loses what
- * was not synced, against a model that is as dumb as it can be: the list of all states that were ever asked for.
+ * Random schedules of appends, replacements, votes, snapshots, compactions, pauses and crashes, on a disk that
+ * loses what was not synced, against a trivial model: the list of all states that were ever requested.
  */
 
 import assert from "node:assert/strict";
@@ -211,7 +211,7 @@ function keeper(luck: number): (change: UnsyncedChange) => Kept {
   };
 }
 
-test("nothing acknowledged is ever missing", async () => {
+test("random operations and crashes never lose an acknowledged write", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 5, maxLength: 60 }), async (steps) => {
       const run = new Run();

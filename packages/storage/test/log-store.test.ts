@@ -17,7 +17,7 @@ import {
   withStore,
 } from "./fixture.ts";
 
-test("what was appended comes back", async () => {
+test("appended entries can be read back", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   assert.deepEqual(store.storage.initialState().hardState, { term: 0, vote: 0, commit: 0 });
@@ -42,7 +42,7 @@ test("what was appended comes back", async () => {
   });
 });
 
-test("the view shows a write only when it is durable", async () => {
+test("the log's read view shows a write only when it is durable", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   disk.onOperation = ({ kind }) => (kind === "datasync" ? { kind: "stall" } : null);
@@ -97,7 +97,7 @@ test("entries replace a suffix, also across segments and in one batch", async ()
   await withStore(disk, (again) => assert.deepEqual(logOf(again), expected));
 });
 
-test("a commit index alone costs no write, and travels with the next one or the mark", async () => {
+test("a commit index alone causes no write, and is stored with the next batch or end marker", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: { term: 1, vote: 0, commit: 0 }, entries: entries(1, 6, 1) });
@@ -182,7 +182,7 @@ test("a batch that is larger than a segment gets a larger segment", async () => 
   await withStore(disk, (again) => assert.deepEqual(logOf(again), expected));
 });
 
-test("the group limit splits what waits", async () => {
+test("queued appends are split into batches at the group commit limit", async () => {
   const disk = new MemoryDisk();
   const sizes: number[] = [];
   const store = await createStore(disk, {
@@ -199,7 +199,7 @@ test("the group limit splits what waits", async () => {
   await store.close();
 });
 
-test("a full queue refuses, and nothing has changed", async () => {
+test("a full write queue rejects an append and changes nothing", async () => {
   const store = await createStore(new MemoryDisk(), { queueBytesMax: 250 });
   const text = "x".repeat(72);
   const one = store.append({ hardState: null, entries: [entry(1, 1, text), entry(2, 1, text)] });
@@ -210,7 +210,7 @@ test("a full queue refuses, and nothing has changed", async () => {
   await store.close();
 });
 
-test("rules of the interface are asserted", async () => {
+test("misuse of the log store's interface fails an assertion", async () => {
   const store = await createStore(new MemoryDisk());
   await store.append({ hardState: { term: 2, vote: 7, commit: 2 }, entries: entries(1, 4, 1) });
   const refused: Parameters<LogStore["append"]>[0][] = [
@@ -266,7 +266,7 @@ test("compaction needs a durable snapshot, removes whole segments, and survives 
   });
 });
 
-test("a replaced suffix whose old entries went with a removed segment", async () => {
+test("the log reopens after compaction removes the segment of a replaced suffix", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   for (let index = 1; index <= 20; index++)
@@ -302,7 +302,7 @@ test("the next segment is prepared in advance, and a full disk is noticed then",
   await store.close();
 });
 
-test("two stores cannot have one directory", async () => {
+test("two stores cannot open the same directory", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await assert.rejects(openStore(disk), isError("locked"));
@@ -310,7 +310,7 @@ test("two stores cannot have one directory", async () => {
   await withStore(disk, () => undefined);
 });
 
-test("an entry of many megabytes is written in slices, and comes back; killed at any of them it was never there", async () => {
+test("a multi-megabyte entry is written in slices, and a kill between them discards it entirely", async () => {
   const bytes = 2_600_000;
   const huge = makeEntry(
     EntryType.normal,
@@ -351,7 +351,7 @@ test("an entry of many megabytes is written in slices, and comes back; killed at
   }
 });
 
-test("the slices of a batch are the batch", () => {
+test("a batch encoded in slices equals the batch encoded at once", () => {
   const parts = [
     { reset: { index: 4, term: 1 }, entries: entries(5, 9, 1) },
     { reset: null, entries: [entry(9, 2, "x".repeat(3000)), entry(10, 2, "")] },

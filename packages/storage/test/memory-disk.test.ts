@@ -20,7 +20,7 @@ async function durableFile(disk: MemoryDisk, bytes: number): Promise<void> {
   await file.close();
 }
 
-test("a crash loses unsynced writes, names and locks", async () => {
+test("a crash loses unsynced writes, directory entries and locks", async () => {
   const disk = new MemoryDisk();
   await durableFile(disk, 8);
   const file = await disk.open(path, "write");
@@ -96,7 +96,7 @@ test("a stalled operation takes effect when it is resumed", async () => {
   assert.equal(disk.contents(path)[0], 7);
 });
 
-test("faults: short, misdirected, lying, over quota, and rot that heals", async () => {
+test("MemoryDisk injects short and misdirected writes, false syncs, quotas and transient corruption", async () => {
   const disk = new MemoryDisk();
   await durableFile(disk, 8);
   const file = await disk.open(path, "write");
@@ -144,7 +144,7 @@ test("a sync makes durable what was written before it, not what came after", asy
   assert.deepEqual(disk.contents(path), Uint8Array.of(1));
 });
 
-test("a sync counts on nothing that was still under way when it began", async () => {
+test("a sync does not cover writes that were still in flight when it began", async () => {
   const disk = new MemoryDisk();
   await durableFile(disk, 8);
   const file = await disk.open(path, "write");
@@ -158,7 +158,7 @@ test("a sync counts on nothing that was still under way when it began", async ()
   assert.deepEqual(disk.contents(path), Uint8Array.of(1, 2, 3, 0, 0, 0, 0, 0));
 });
 
-test("names survive in any choice, but none without what it builds upon", async () => {
+test("any subset of directory changes may survive a crash, but none without its prerequisites", async () => {
   const disk = new MemoryDisk();
   await disk.createDirectory("/d");
   for (const name of ["a", "b"]) await (await disk.open(`/d/${name}`, "create")).close();
@@ -183,7 +183,7 @@ test("names survive in any choice, but none without what it builds upon", async 
   assert.deepEqual(await disk.list("/d"), ["c"], "the removal was still under way");
 });
 
-test("a dead process's code goes on without effect", async () => {
+test("disk operations of a killed process have no effect", async () => {
   const disk = new MemoryDisk();
   await disk.createDirectory("/d");
   const process = disk.attach();

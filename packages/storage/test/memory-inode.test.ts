@@ -1,7 +1,4 @@
-/**
- * A file of the memory disk against a model that is as dumb as it can be: two plain arrays, and the changes from the one to
- * the other.
- */
+/** A file of the memory disk against a trivial model: two plain arrays, and the changes from the one to the other. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -115,7 +112,7 @@ function lookAt(inode: MemoryInode): readonly Buffer[] {
   });
 }
 
-test("a file and its platter are what the dumb model says, after every change, sync, failed sync and crash", () => {
+test("a file's cached and durable contents match a model across writes, syncs, failures and crashes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
       const model = new Model();

@@ -13,7 +13,7 @@ describeDiskContract("NodeDisk", async () => {
   return { disk: new NodeDisk(), directory, dispose: () => rm(directory, { recursive: true }) };
 });
 
-test("NodeDisk tells the room on a volume, and refuses what is not there by name", () => {
+test("NodeDisk reports a volume's free space, and names a missing path in its error", () => {
   const disk = new NodeDisk();
   assert.ok(disk.freeBytes(tmpdir()) > 0);
   assert.throws(() => disk.freeBytes(join(tmpdir(), "quorate-nothing")), { code: "not-found" });

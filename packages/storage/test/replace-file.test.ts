@@ -15,7 +15,7 @@ async function directoryWithFile(t: TestContext): Promise<{ directory: string; p
 }
 
 describe("replaceFile", { timeout: 30_000 }, () => {
-  test("keeps the old content until the new is whole, and makes the new file private", async (t) => {
+  test("keeps the old content until the new is complete, and makes the new file private", async (t) => {
     const { directory, path } = await directoryWithFile(t);
     const seenMeanwhile = await replaceFile(path, async (file) => {
       await file.writeFile("new");
@@ -49,7 +49,7 @@ describe("replaceFile", { timeout: 30_000 }, () => {
     assert.equal(await readFile(path, "utf8"), "outer call");
   });
 
-  test("removes what a crash of the only writer left", async (t) => {
+  test("removes the temporary file that a crashed sole writer left", async (t) => {
     const { directory, path } = await directoryWithFile(t);
     await writeFile(`${path}.new`, "left by a crash");
     await replaceFile(path, (file) => file.writeFile("new"), { isOnlyWriter: true });

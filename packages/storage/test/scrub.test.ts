@@ -42,7 +42,7 @@ test("a scan finds every flipped bit that would keep the log from opening, and t
   await (await openStore(disk)).close();
 });
 
-test("appends, compaction and batches larger than a step cause no alarm", async () => {
+test("appends, compaction and batches larger than a step cause no false scrub error", async () => {
   const store = await filledStore(new MemoryDisk());
   for (const [at, bytes] of [100_000, 200_000, 600_000, 10].entries())
     await store.append({ hardState, entries: [entry(41 + at, 1, "x".repeat(bytes))] });

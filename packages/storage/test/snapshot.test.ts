@@ -39,8 +39,8 @@ function latestOf(store: LogStore): Snapshot {
   return snapshot;
 }
 
-describe("making", () => {
-  test("content comes back, whole and from any byte, whatever the chunks", async () => {
+describe("writing a snapshot", () => {
+  test("content can be read back from any offset, for any chunk sizes", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
     const bytes = new TextEncoder().encode(large);
@@ -63,7 +63,7 @@ describe("making", () => {
     await withStore(disk, async (again) => assert.equal(await contentOf(again, 10, 1), large));
   });
 
-  test("a long one is synced part by part, so that the log's own sync never waits for all of it", async () => {
+  test("a large snapshot is synced in parts, so that log syncs never wait for all of it", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
     let unsynced = 0;
@@ -90,7 +90,7 @@ describe("making", () => {
     await store.close();
   });
 
-  test("an empty one, and one of exactly a block", async () => {
+  test("an empty snapshot and one of exactly one block round-trip", async () => {
     const store = await withLog(new MemoryDisk(), 10);
     await takeSnapshot(store, 5, 1, "");
     assert.equal(await contentOf(store, 5, 1), "");
@@ -116,7 +116,7 @@ describe("making", () => {
     await store.close();
   });
 
-  test("one that is thrown away, or left by a crash, is no snapshot", async () => {
+  test("an aborted or crash-interrupted snapshot is ignored", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
     const aborted = await store.beginSnapshot(metadata(4, 1));
@@ -132,7 +132,7 @@ describe("making", () => {
     });
   });
 
-  test("a full disk is this snapshot's failure only", async () => {
+  test("a full disk fails only the snapshot being written", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
     disk.quotaBytes = disk.usedBytes + 100_000;
@@ -181,8 +181,8 @@ describe("making", () => {
   });
 });
 
-describe("damage", () => {
-  test("in content is found when it is read, and not handed out", async () => {
+describe("a damaged snapshot", () => {
+  test("is detected on read, and its bad content is not returned", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
     await takeSnapshot(store, 10, 1, large);
@@ -191,7 +191,7 @@ describe("damage", () => {
     await store.close();
   });
 
-  test("of the newest: an older one serves if the log behind it is whole, otherwise corrupt", async () => {
+  test("falls back to an older one if the log after that is intact, and is an error otherwise", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 40);
     await takeSnapshot(store, 20, 1);
@@ -221,7 +221,7 @@ describe("damage", () => {
     );
   });
 
-  test("a snapshot that is cut at any byte is no snapshot", async () => {
+  test("is not used if it is truncated at any byte", async () => {
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10);
     await takeSnapshot(store, 10, 1, "some content");
@@ -271,8 +271,8 @@ async function transfer(
   return begin;
 }
 
-describe("receiving", () => {
-  test("goes on where it ended, also after a restart, and replaces the log when it is installed", async () => {
+describe("receiving a snapshot", () => {
+  test("resumes where it stopped, also after a restart, and replaces the log when it is installed", async () => {
     const { store: sender, snapshot } = await peerSnapshot(50, 3, large);
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10, 5);
@@ -299,7 +299,7 @@ describe("receiving", () => {
     await withStore(disk, (one) => assert.equal(one.storage.lastIndex(), 59));
   });
 
-  test("what a failed sync should have saved is written again, whatever a reader is shown", async () => {
+  test("rewrites data after a failed sync, even if it still reads back", async () => {
     const { store: sender, snapshot } = await peerSnapshot(50, 3, large);
     for (const code of ["full", "io"] as const) {
       const disk = new MemoryDisk();
@@ -317,7 +317,7 @@ describe("receiving", () => {
     }
   });
 
-  test("other content under the same index begins anew", async () => {
+  test("restarts if different content is offered for the same index", async () => {
     const one = await peerSnapshot(50, 3, large);
     const other = await peerSnapshot(50, 3, large.replaceAll("line", "LINE"));
     const store = await withLog(new MemoryDisk(), 10, 5);
@@ -327,7 +327,7 @@ describe("receiving", () => {
     await store.close();
   });
 
-  test("what is not what was offered is thrown away", async () => {
+  test("discards content that does not match the offer", async () => {
     const { snapshot } = await peerSnapshot(50, 3, "content");
     const disk = new MemoryDisk();
     const store = await withLog(disk, 10, 5);
@@ -396,7 +396,7 @@ describe("receiving", () => {
   const isAnew = ({ storage }: LogStore): void =>
     assert.deepEqual([storage.firstIndex(), storage.lastIndex()], [101, 100]);
 
-  test("a restart that begins a segment to set the log behind one may be cut short", async () => {
+  test("recovery may crash at any step of starting a new segment after the snapshot", async () => {
     const disk = await receivedAtBorder();
     for (let number = 1; ; number++) {
       const ruin = disk.fork();
@@ -408,7 +408,7 @@ describe("receiving", () => {
     }
   });
 
-  test("such a segment that names the snapshot as the end of the one before it is read, too", async () => {
+  test("recovery accepts a segment header that names the snapshot as the previous segment's end", async () => {
     const disk = await receivedAtBorder();
     await openStore(disk);
     disk.kill();

@@ -74,7 +74,7 @@ test("every member enforces the caller's permissions immediately and identically
   assert.deepEqual(states, [states[0], states[0], states[0]]);
 });
 
-test("a user's credentials are tied to the auth revision at which they were verified", async () => {
+test("a request with an outdated auth revision is rejected", async () => {
   const all = await secured();
   const at = all.follower();
   await all.run(at.confirm());

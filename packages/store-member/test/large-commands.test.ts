@@ -35,7 +35,7 @@ async function count(all: StoreCluster, storeMember: StoreMember): Promise<numbe
 
 const large = [
   ["a delete of very many keys", () => slowDelete],
-  ["the end of a lease with very many keys", (id: bigint): Command => ({ kind: "lease-revoke", id })],
+  ["the revocation of a lease with very many keys", (id: bigint): Command => ({ kind: "lease-revoke", id })],
 ] as const;
 
 for (const [at, [name, makeCommand]] of large.entries()) {

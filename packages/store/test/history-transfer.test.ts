@@ -78,7 +78,7 @@ test("a random history round-trips through export and import", async () => {
   );
 });
 
-test("history import keeps revision gaps, and reports the omitted history as compacted", async () => {
+test("a revision bump compacts earlier history, and survives export and import", async () => {
   const driver = new Driver();
   driver.put("a", "1");
   driver.put("a", "2");

@@ -50,7 +50,7 @@ const longValue = new Uint8Array(9_000_000).fill(7);
 
 const large: readonly (readonly [string, Command])[] = [
   ["a delete of very many keys", deleteRangeRequest({ ...allKeys, prevKv: true })],
-  ["the end of a lease with very many keys", { kind: "lease-revoke", id: leaseId }],
+  ["the revocation of a lease with very many keys", { kind: "lease-revoke", id: leaseId }],
   [
     "a transaction with very many keys",
     txnRequest({
@@ -128,7 +128,7 @@ for (const [name, command] of large) {
 
 for (const [name, command] of [
   ["a delete", deleteRangeRequest({ ...allKeys, prevKv: true })],
-  ["the end of a lease", { kind: "lease-revoke", id: leaseId }],
+  ["the revocation of a lease", { kind: "lease-revoke", id: leaseId }],
 ] as const) {
   test(`${name} with few keys, but long values, is applied in parts as well`, () => {
     const [inOneGo, inParts] = [true, false].map(() => {

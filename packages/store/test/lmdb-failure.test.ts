@@ -12,7 +12,7 @@ function explain(error: unknown, freeBytes: (() => number) | null): string {
   return explainLmdbFailure(error, { path, freeBytes }, "free some");
 }
 
-test("a full disk is named, with the place and the remedy, also where LMDB calls it an I/O error", () => {
+test("a full disk is reported with the path and the remedy, even if LMDB returns an I/O error", () => {
   const full = `the disk is full: no room is left on the volume of ${path}; free some`;
   assert.equal(explain(failure(28, "No space left on device: Attempting to write"), null), full);
   assert.equal(explain(failure("ENOSPC", "ENOSPC: no space"), null), full);
@@ -24,7 +24,7 @@ test("a full disk is named, with the place and the remedy, also where LMDB calls
   );
 });
 
-test("a broken disk is not called full, nor is one that does not answer", () => {
+test("a failing or unresponsive disk is not reported as full", () => {
   const gone = (): number => {
     throw new Error("no such volume");
   };

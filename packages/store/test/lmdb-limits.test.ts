@@ -57,7 +57,7 @@ test(
 );
 
 test(
-  "under a limit writes are rejected at half of the map, and a commit that would overflow it fails",
+  "with a limited address space, writes are rejected at half the map, and an overflowing commit fails",
   options,
   async (context) => {
     const space = { freeBytes: 2048 * mebibyte, fileBytes: 0 };
@@ -81,7 +81,7 @@ test(
   },
 );
 
-test("the map is a third of the free address space, twice the file at least, or an error that names it", () => {
+test("the map takes a third of the free address space, and must be at least twice the file size", () => {
   const gibibyte = 1024 * mebibyte;
   const choose = (freeBytes: number, fileBytes = 0): number =>
     chooseMap("data.mdb", 64 * gibibyte, { freeBytes, fileBytes }).bytes / gibibyte;
@@ -115,7 +115,7 @@ test(
   },
 );
 
-test("the fallback is half of the largest granted map, twice the file at least, or an error with a remedy", () => {
+test("the fallback map is half the largest granted size, and must be at least twice the file size", () => {
   const choose = (grantedMib: number, fileMib: number): number =>
     fallbackMap(65_536 * mebibyte, (bytes) => (bytes > grantedMib * mebibyte ? null : fileMib * mebibyte))
       .bytes / mebibyte;
@@ -127,7 +127,7 @@ test("the fallback is half of the largest granted map, twice the file at least, 
   assert.throws(() => choose(63, 0), /refuses the memory map .* 64 MiB/);
 });
 
-test("reads that fail on a value that does not decrypt give their readers back", options, async (context) => {
+test("a read that fails to decrypt a value releases its LMDB reader", options, async (context) => {
   const backend = new LmdbBackend({ path: join(tempFolder(context), "data"), isDraft: true });
   const name = { id: "k", check: b("k") };
   const valueKeys = { names: [name], former: [], seal: () => b(""), open: () => null };

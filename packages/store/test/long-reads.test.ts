@@ -61,16 +61,16 @@ function finish<Response>(store: Store, job: ReadJob<Response> | null): [Result<
 }
 
 const reads: readonly (readonly [string, Partial<RangeRequest>])[] = [
-  ["the newest of all", { sortTarget: SortTarget.mod, sortOrder: SortOrder.descend, limit: 10 }],
-  ["all by value", { sortTarget: SortTarget.value, sortOrder: SortOrder.ascend }],
+  ["newest keys", { sortTarget: SortTarget.mod, sortOrder: SortOrder.descend, limit: 10 }],
+  ["all keys sorted by value", { sortTarget: SortTarget.value, sortOrder: SortOrder.ascend }],
   ["all backwards", { sortOrder: SortOrder.descend }],
-  ["what is new", { minModRevision: keys, limit: 5 }],
-  ["the first of the past", { revision: 10_000, limit: 5 }],
-  ["a count of the past", { revision: keys - 5, countOnly: true }],
+  ["recently changed keys", { minModRevision: keys, limit: 5 }],
+  ["first keys at a past revision", { revision: 10_000, limit: 5 }],
+  ["count at a past revision", { revision: keys - 5, countOnly: true }],
 ];
 
 for (const [name, fields] of reads) {
-  test(`a long read (${name}) is of the state at its beginning, whatever is written meanwhile`, () => {
+  test(`a long read (${name}) sees the state at its start, despite concurrent writes`, () => {
     const store = fullStore();
     const request = rangeRequest({ ...all, ...fields });
     const expected = store.range(request);
@@ -80,7 +80,7 @@ for (const [name, fields] of reads) {
   });
 }
 
-test("a long transaction that only reads is of the state at its beginning, too", () => {
+test("a long read-only transaction sees the state at its start", () => {
   const store = fullStore();
   const request = txnRequest({
     compare: [compare({ ...all, result: 1, number: 0 })],
@@ -92,7 +92,7 @@ test("a long transaction that only reads is of the state at its beginning, too",
   assert.ok(turns > 5);
 });
 
-test("a quick read is no job, and one of a revision that is not there is refused", () => {
+test("a short read completes at once, and a read of a missing revision is rejected", () => {
   const store = fullStore();
   assert.equal(store.startRange(rangeRequest({ ...all, limit: 10 })), null);
   assert.equal(store.startRange(rangeRequest({ ...all, countOnly: true })), null);

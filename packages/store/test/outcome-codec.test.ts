@@ -1,4 +1,4 @@
-/** Outcomes as bytes: what members have stored must be what they write now. */
+/** The encoding of outcomes must match what members have already stored. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -35,7 +35,7 @@ function writtenBefore(outcome: Outcome): string {
 
 for (const outcome of outcomes) {
   const text = writtenBefore(outcome);
-  test(`${text.slice(0, 60)}… is written as ever, and read back`, () => {
+  test(`${text.slice(0, 60)}… keeps its encoding and round-trips`, () => {
     const bytes = encodeOutcome(outcome);
     assert.equal(new TextDecoder().decode(bytes), text);
     assert.deepEqual(decodeOutcome(bytes), outcome);

@@ -1,4 +1,4 @@
-/** Merged intervals against asking every key. */
+/** Merged permission intervals, compared with checking every key. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -19,7 +19,7 @@ const range = fc
   .tuple(fc.constantFrom(...letters), fc.constantFrom(...ends))
   .map(([key, rangeEnd]) => keyRange(b(key), b(rangeEnd)));
 
-test("a range is covered exactly if each of its keys is, whatever the permissions that make it up", () => {
+test("permission set: covers a range exactly if it covers each key in it", () => {
   fc.assert(
     fc.property(fc.array(range, { maxLength: 6 }), range, (ranges, asked) => {
       const set = new PermissionSet(ranges);
@@ -33,7 +33,7 @@ test("a range is covered exactly if each of its keys is, whatever the permission
   );
 });
 
-test("the gaps hold exactly the keys that the set does not", () => {
+test("permission set: the gaps hold exactly the keys that the set does not", () => {
   fc.assert(
     fc.property(fc.array(range, { maxLength: 6 }), (ranges) => {
       const gaps = new PermissionSet(ranges).gaps();
@@ -50,7 +50,7 @@ test("the gaps hold exactly the keys that the set does not", () => {
   );
 });
 
-test("single keys, touching ranges, ranges without an end, and keys behind one another", () => {
+test("permission set: handles single keys, adjacent ranges, open-ended ranges and consecutive keys", () => {
   const covers = (permissions: [string, string][], key: string, rangeEnd = ""): boolean =>
     new PermissionSet(permissions.map(([low, end]) => keyRange(b(low), b(end)))).covers(
       keyRange(b(key), b(rangeEnd)),

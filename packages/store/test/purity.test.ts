@@ -1,4 +1,4 @@
-/** The store runs anywhere and decides alike everywhere: its sources use no platform, no clock and no chance. */
+/** The store is portable and deterministic: its sources use no platform API, clock or randomness. */
 
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -27,7 +27,7 @@ function imports(name: string): string[] {
   );
 }
 
-test("nothing is imported from outside but the bytes of the house, and lmdb by the LMDB files", () => {
+test("the store imports only @quorate/bytes, and lmdb only in the LMDB files", () => {
   for (const name of sources.keys()) {
     const outside = imports(name).filter((target) => !sources.has(target));
     const allowed = isLmdb(name) ? ["@quorate/bytes", "lmdb"] : ["@quorate/bytes"];
@@ -51,7 +51,7 @@ test("the main entry does not reach the LMDB files: it can be bundled for a brow
   assert.deepEqual([...reached].filter(isLmdb), []);
 });
 
-test("no clock, no chance, no timers, no promises outside of the LMDB backend", () => {
+test("the store uses no clock, randomness, timers or promises outside the LMDB backend", () => {
   const forbidden =
     /Date\.|Math\.random|performance\.|setTimeout|setInterval|setImmediate|process\.|\bBuffer\b|require\(/;
   const asynchronous = /\basync\b|\bawait\b|Promise/;

@@ -106,7 +106,7 @@ test("copies that differ at the same index are not combined", () => {
   assert.equal(outcome(...members), "the copies differ at entry 201");
 });
 
-test("a failure is repeated without its work, unless a reply was lost or the peers have changed", () => {
+test("a failed rebuild is retried in full only if a reply was lost or the peers changed", () => {
   const lacking = (lost: number) => member(putKeys, Table.versionBlocks, (at) => at === lost).copy;
   const rebuilder = new Rebuilder(lacking(5));
   let messages = 0;

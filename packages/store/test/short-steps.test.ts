@@ -1,4 +1,4 @@
-/** What a read has to pass over counts as work, though nothing of it is answered: no step of it is long. */
+/** Skipped records count toward a read's work budget, so that every step stays short. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -49,7 +49,7 @@ for (const [start, whole] of [
   ["startKvHash", "hashKv"],
   ["startSha256", "sha256At"],
 ] as const) {
-  test(`${whole} right behind a large delete is made in short steps, and is that of the committed state`, () => {
+  test(`${whole} just after a large delete runs in short steps and matches the committed state`, () => {
     const { store, inShortSteps } = afterUncommittedDelete();
     const job = store[start](0);
     assert.ok(job.ok);
@@ -59,7 +59,7 @@ for (const [start, whole] of [
   });
 }
 
-test("a snapshot right behind a large delete is read in short steps, and restores the state", () => {
+test("a snapshot just after a large delete is read in short steps, and restores the state", () => {
   const { store, inShortSteps } = afterUncommittedDelete();
   const reader = store.snapshot();
   const other = new Store({ backend: new MemoryBackend() });
@@ -73,7 +73,7 @@ test("a snapshot right behind a large delete is read in short steps, and restore
   assert.deepEqual(other.hashKv(0), store.hashKv(0));
 });
 
-test("the past is read in short steps where most keys came later", () => {
+test("a historical read takes short steps even if most keys were created later", () => {
   const { store, watch, inShortSteps } = storeAfter(times((at) => put(`k${at}`)));
   for (const [sortOrder, options, keys] of [
     [SortOrder.ascend, {}, ["a", "z"]],
@@ -89,7 +89,7 @@ test("the past is read in short steps where most keys came later", () => {
   }
 });
 
-test("a range of the past finds the version of a key that changes all the time without reading the others", () => {
+test("a historical read finds one version of a hot key without reading the others", () => {
   const names = ["k", "k\0", "k\0\0"];
   const changing = (at: number): Command => {
     const name = names[at % 3] as string;
@@ -114,7 +114,7 @@ test("a range of the past finds the version of a key that changes all the time w
   }
 });
 
-test("the keys of a lease are listed in short steps right behind a delete of most of them", () => {
+test("the keys of a lease are listed in short steps just after a delete of most of them", () => {
   const leased = (key: string): Command => ({ ...put(key), lease: 7n });
   const grant: Command = { kind: "lease-grant", id: 7n, ttlSeconds: 60 };
   const { store, watch, apply, inShortSteps } = storeAfter([

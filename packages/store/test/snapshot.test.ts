@@ -34,7 +34,7 @@ function sample(): Driver {
   return driver;
 }
 
-test("a snapshot is of the moment it was taken, whatever is applied while it is read", () => {
+test("a snapshot is unaffected by entries applied while it is read", () => {
   const driver = new Driver({ flushEntriesMax: 50 });
   for (let at = 0; at < 300; at++) driver.put(`k${at}`, "x".repeat(5000));
   const before = driver.store.hashKv(0);
@@ -56,7 +56,7 @@ test("a snapshot is of the moment it was taken, whatever is applied while it is 
   assert.deepEqual(other.hashKv(0), before);
 });
 
-test("a long value is summed up as it comes, and not all of it when it is whole", () => {
+test("a large value in a snapshot is hashed incrementally as it arrives", () => {
   const source = new Driver();
   source.put("long", "x".repeat(3_000_000));
   source.put("short", "y");
@@ -78,7 +78,7 @@ test("a long value is summed up as it comes, and not all of it when it is whole"
   assert.deepEqual(target.hashKv(0), source.store.hashKv(0));
 });
 
-test("any damage is found, at every byte, and leaves the old state as it was", () => {
+test("restore detects damage at any byte of a snapshot, and keeps the old state", () => {
   const bytes = snapshotBytes(sample().store);
   const target = new Driver();
   target.put("old", "state");
@@ -109,7 +109,7 @@ function assertRefused(target: Driver, bytes: Uint8Array, chunkBytes: number): v
   target.store.flush();
 }
 
-test("random bytes are no snapshot", () => {
+test("restore rejects random bytes", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => {
       const target = new Driver();
@@ -120,7 +120,7 @@ test("random bytes are no snapshot", () => {
   );
 });
 
-test("a crash while a snapshot is written leaves the old state; what was written is swept away", () => {
+test("a crash during restore keeps the old state, and the partial data is removed", () => {
   const backend = new MemoryBackend();
   const driver = new Driver({ backend });
   driver.put("old", "state");
@@ -138,7 +138,7 @@ test("a crash while a snapshot is written leaves the old state; what was written
   assert.equal(backend.count(new Uint8Array(0), null), entries);
 });
 
-test("a restored state replaces the old one wholly, the part that was not committed yet included", () => {
+test("restore replaces the whole old state, including uncommitted changes", () => {
   for (let rounds = 0; rounds < 5; rounds++) {
     const backend = new MemoryBackend({ settling: "manual" });
     const driver = new Driver({ backend });
@@ -160,7 +160,7 @@ test("a restored state replaces the old one wholly, the part that was not commit
   }
 });
 
-test("LMDB: restored again and again, while commits are on their way", async () => {
+test("LMDB: repeated restores succeed while commits are in flight", async () => {
   const { backend, close } = openLmdb();
   const driver = new Driver({ backend, flushEntriesMax: 5 });
   const source = new Driver();
@@ -176,7 +176,7 @@ test("LMDB: restored again and again, while commits are on their way", async () 
   await close();
 });
 
-test("a native hasher may take the place of ours", () => {
+test("snapshots can use a native hasher instead of the built-in one", () => {
   const native = (): { update(bytes: Uint8Array): void; digest(): Uint8Array } => {
     const hash = createHash("sha256");
     return { update: (bytes) => void hash.update(bytes), digest: () => hash.digest() };
@@ -187,7 +187,7 @@ test("a native hasher may take the place of ours", () => {
   assert.deepEqual(snapshotBytes(target), bytes);
 });
 
-test("a restore that was given up leaves nothing that the next one could meet, swept or not", () => {
+test("an aborted restore does not affect the next one, with or without cleanup", () => {
   for (const sweeps of [false, true]) {
     const backend = new MemoryBackend();
     const driver = new Driver({ backend });
@@ -213,7 +213,7 @@ test("a restore that was given up leaves nothing that the next one could meet, s
   }
 });
 
-test("a large state is taken in while others work, and is the same", async () => {
+test("restoring a large state yields to other work and gives an identical state", async () => {
   const source = new Driver();
   for (let at = 0; at < 100; at++) source.put(`k${String(at).padStart(3, "0")}`, "x".repeat(100_000 + at));
   const bytes = snapshotBytes(source.store);
@@ -234,7 +234,7 @@ test("a large state is taken in while others work, and is the same", async () =>
   await close();
 });
 
-test("a crash between two parts of a large state leaves the old one", async () => {
+test("a crash partway through restoring a large state keeps the old one", async () => {
   const source = new Driver();
   for (let at = 0; at < 200; at++) source.put(`k${at}`, "x".repeat(100_000));
   const bytes = snapshotBytes(source.store);
@@ -264,7 +264,7 @@ test("a crash between two parts of a large state leaves the old one", async () =
   assert.deepEqual(again.keys("\0", "\0"), ["old"]);
 });
 
-test("a disk that fails under a large state says so to whoever waits", async () => {
+test("a disk failure while restoring a large state is reported to the caller", async () => {
   const source = new Driver();
   for (let at = 0; at < 60; at++) source.put(`k${at}`, "x".repeat(100_000));
   const backend = new MemoryBackend({ settling: "manual" });
@@ -278,7 +278,7 @@ test("a disk that fails under a large state says so to whoever waits", async () 
   assert.match(told[0]?.message ?? "", /no space/);
 });
 
-test("a value of many megabytes leaves in parts, and comes in by small ones", () => {
+test("a multi-megabyte value is streamed into and out of a snapshot in chunks", () => {
   const source = new Driver();
   source.put("a", "small");
   source.put("b", "y".repeat(9_000_000));

@@ -13,7 +13,7 @@ async function commit(store: Store): Promise<void> {
 }
 
 for (const valueBytes of [4096, 8192, 5000])
-  test(`a value of ${valueBytes} bytes takes no page for its last bytes`, async (context) => {
+  test(`a value of ${valueBytes} bytes needs no extra page for its last bytes`, async (context) => {
     const { backend, close } = openLmdb();
     context.after(close);
     const driver = new Driver({ backend });

@@ -39,7 +39,7 @@ function expected(entries: Entries, { low, high, reverse }: Range): string[] {
   return reverse ? found.toReversed() : found;
 }
 
-test("a split tree behaves like a sorted array across its parts, and its clones keep their past", () => {
+test("split tree: behaves like a sorted array, and clones are unaffected by later changes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), fc.array(range, { maxLength: 20 }), (steps, ranges) => {
       const tree = new SplitTree<Uint8Array>();

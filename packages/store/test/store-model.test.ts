@@ -6,7 +6,7 @@ import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { Harness, step } from "./harness.ts";
 import { openLmdb } from "./temp-folder.ts";
 
-test("the store is the naive model, through flushes, crashes, compaction and snapshots (memory)", () => {
+test("the store matches the reference model through flushes, crashes, compaction and snapshots (memory)", () => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 10, maxLength: 90 }), tuning, (steps, sizes) => {
       const backend = new MemoryBackend({ settling: "manual" });
@@ -24,7 +24,7 @@ test("the store is the naive model, through flushes, crashes, compaction and sna
   );
 });
 
-test("the store is the naive model on LMDB", async () => {
+test("the store matches the reference model on LMDB", async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 60 }), tuning, async (steps, sizes) => {
       const { backend, close } = openLmdb();

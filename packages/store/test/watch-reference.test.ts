@@ -6,7 +6,7 @@ import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { Driver, del, put } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
 
-test("§3 an empty range is refused; an empty key means the lowest", () => {
+test("§3 a watch rejects an empty range, and an empty key means the lowest key", () => {
   const driver = new Driver();
   const request = { startRevision: 0, prevKv: false, noPut: false, noDelete: false };
   for (const end of ["b", "a"]) {
@@ -110,7 +110,7 @@ test("§3 filters leave out puts or deletions", () => {
   assert.deepEqual(driver.drain(driver.watch("k", { noPut: true, startRevision: 1 })), ["3:delete k="]);
 });
 
-test("§3 catch-up looks at a bounded number of revisions per poll, and progress waits for the end", () => {
+test("§3 catch-up reads a bounded number of revisions per poll, and progress waits for the end", () => {
   const driver = new Driver({ watchLimits: { catchUpRevisionsMax: 10 } });
   for (let at = 0; at < 35; at++) driver.put(at % 2 === 0 ? "k" : "other", String(at));
   const watcher = driver.watch("k", { startRevision: 1 });
@@ -133,7 +133,7 @@ test("§3 catch-up looks at a bounded number of revisions per poll, and progress
   assert.equal(driver.store.watches.progress(watcher), 36);
 });
 
-test("a slow consumer's buffer is bounded; it catches up without a gap, or is told that it cannot", () => {
+test("a slow consumer's buffer is bounded; it catches up without a gap, or is cancelled", () => {
   const driver = new Driver({ watchLimits: { bufferEventsMax: 5 } });
   const slow = driver.watch("k");
   const lost = driver.watch("k");
@@ -154,7 +154,7 @@ test("a slow consumer's buffer is bounded; it catches up without a gap, or is to
   assert.deepEqual(driver.drain(slow), ["52:put k=after"]);
 });
 
-test("a watcher that is cancelled hands out nothing any more", () => {
+test("a cancelled watcher delivers no more events", () => {
   const driver = new Driver();
   const watcher = driver.watch("k");
   driver.put("k", "1");
@@ -165,7 +165,7 @@ test("a watcher that is cancelled hands out nothing any more", () => {
   assert.equal(driver.store.watches.progress(watcher), null);
 });
 
-test("the ready list wakes its owner once, and names each watcher once", () => {
+test("the list of ready watchers notifies its owner once, and contains each watcher once", () => {
   let woken = 0;
   const driver = new Driver({
     onWatchReady: () => {
@@ -183,7 +183,7 @@ test("the ready list wakes its owner once, and names each watcher once", () => {
   assert.deepEqual(driver.store.watches.takeReady(), [other]);
 });
 
-test("mutant 40: a snapshot that jumps ahead leaves no gap in a watch, or cancels it", () => {
+test("a snapshot that skips revisions leaves no gap in a watch, or else cancels it", () => {
   const leader = new Driver();
   const follower = new Driver({ flushEntriesMax: 1_000_000 });
   const both = (act: (driver: Driver) => unknown): void => {
@@ -216,7 +216,7 @@ test("mutant 40: a snapshot that jumps ahead leaves no gap in a watch, or cancel
   assert.deepEqual(follower.drain(late), ["canceled 8"]);
 });
 
-test("a quiet watch that kept up is not cancelled by a snapshot that is compacted below where it stood", () => {
+test("an idle, up-to-date watch survives a snapshot that is compacted below its position", () => {
   const leader = new Driver();
   const follower = new Driver();
   const quiet = follower.watch("quiet");

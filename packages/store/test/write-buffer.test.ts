@@ -16,7 +16,7 @@ const action = fc.oneof(
 );
 const ranges = fc.array(fc.tuple(key, fc.option(key, { nil: null }), fc.boolean()), { maxLength: 6 });
 
-test("through both layers one sees a sorted array, at every moment of a commit, and pinned views keep it", () => {
+test("write buffer: reads match a sorted array throughout a commit, and pinned views do not change", () => {
   fc.assert(
     fc.property(fc.array(action, { maxLength: 60 }), ranges, fc.nat(60), (actions, bounds, pinAt) => {
       const backend = new MemoryBackend({ settling: "manual" });
@@ -70,7 +70,7 @@ const backends = {
 };
 
 for (const [name, open] of Object.entries(backends)) {
-  test(`${name}: what was read, pinned or committed stays as it was while later commits use the same memory`, async () => {
+  test(`${name}: read, pinned and committed data is unchanged when later commits reuse the memory`, async () => {
     const { backend, close } = open();
     const buffer = new WriteBuffer(backend);
     // Within the heap, outside of it, and on both sides of what is copied.

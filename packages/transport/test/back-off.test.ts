@@ -5,7 +5,7 @@ import { backoffCeilingMs, backoffMs } from "../src/connections/back-off.ts";
 const limits = { backoffMinMs: 5, backoffBaseMs: 50, backoffMaxMs: 2000 };
 
 describe("back-off", () => {
-  it("has the floor and the doubling ceiling as its bounds, both reached", () => {
+  it("delays span the range from the minimum to a doubling maximum", () => {
     for (let failures = 0; failures < 100; failures++) {
       const ceilingMs = Math.min(2000, 50 * 2 ** failures);
       assert.equal(backoffCeilingMs(failures, limits), ceilingMs);
@@ -14,7 +14,7 @@ describe("back-off", () => {
     }
   });
 
-  it("asks for chance over the whole range: full jitter", () => {
+  it("uses full jitter", () => {
     const bounds: number[] = [];
     backoffMs(3, limits, {
       below: (bound) => {

@@ -17,7 +17,7 @@ import { readRevocationLists, revokedSerial } from "../src/certificates/revocati
 const authority = new TestAuthority("Root");
 const derOf = (pem: string): Buffer => new X509Certificate(pem).raw;
 
-describe("a certificate is for a host", () => {
+describe("host name verification", () => {
   const { cert } = authority.issue({
     commonName: "common.example",
     dnsNames: ["one.example", "*.wide.example", "*.local", "UPPER.example", "odd name"],
@@ -44,9 +44,9 @@ describe("a certificate is for a host", () => {
     ["", false],
   ];
   for (const [host, is] of cases)
-    it(`${is ? "that is" : "not"} "${host}"`, () => assert.equal(isForHost(certificate, host), is));
+    it(`${is ? "accepts" : "rejects"} "${host}"`, () => assert.equal(isForHost(certificate, host), is));
 
-  it("by none of its names if it has only a common name", () => {
+  it("matches no host if the certificate has only a common name", () => {
     const plain = new X509Certificate(authority.issue({ commonName: "one.example" }).cert);
     assert.equal(isForHost(plain, "one.example"), false);
   });
@@ -56,7 +56,7 @@ describe("a revocation list", () => {
   const [revoked, good] = ["revoked", "good"].map((commonName) => authority.issue({ commonName }).cert);
   assert.ok(revoked && good);
 
-  it("revokes what its authority has listed, in DER and in PEM, however old it is", () => {
+  it("revokes what its CA has listed, in DER and in PEM, however old it is", () => {
     const list = authority.revoke([revoked], new Date("2021-01-01T00:00:00Z"));
     const text = Buffer.from(`some words\n${pemOf(list, "X509 CRL")}`);
     for (const file of [list, text]) {
@@ -68,20 +68,20 @@ describe("a revocation list", () => {
     }
   });
 
-  it("says nothing about another authority's certificates with the same number", () => {
+  it("does not affect another CA's certificates with the same serial number", () => {
     const other = new TestAuthority("Other");
     const lists = readRevocationLists(other.revoke([revoked]));
     assert.equal(revokedSerial(lists, [derOf(revoked)]), null);
   });
 
-  it("revokes an authority between, and all that it has signed", () => {
+  it("revokes an intermediate CA, and all that it has signed", () => {
     const between = new TestAuthority("Between", authority);
     const chain = [derOf(between.issue({ commonName: "x" }).cert), derOf(between.cert)];
     assert.equal(revokedSerial(readRevocationLists(authority.revoke([])), chain), null);
     assert.notEqual(revokedSerial(readRevocationLists(authority.revoke([between.cert])), chain), null);
   });
 
-  it("that is none is refused", () => {
+  it("is rejected if it is malformed", () => {
     const list = authority.revoke([revoked]);
     for (const file of [Buffer.from("x"), Buffer.alloc(0), derOf(good), list.subarray(0, 100)])
       assert.throws(() => readRevocationLists(file), Error);
@@ -109,7 +109,7 @@ describe("credential files", () => {
     return [directory, { adopted, told, files }];
   }
 
-  it("may be DER, keys in either form", async () => {
+  it("may be DER, with keys in either encoding", async () => {
     const { cert, key } = authority.issue({ commonName: "x" });
     const made = createPrivateKey(key);
     for (const type of ["pkcs8", "sec1"] as const) {
@@ -127,7 +127,7 @@ describe("credential files", () => {
     }
   });
 
-  it("that have changed are in use when a look is over, each change once", async () => {
+  it("are reloaded by the next poll, once per change", async () => {
     const first = authority.issue({ commonName: "first" });
     const crl = authority.revoke([]);
     const [directory, { adopted, told, files }] = await load({ ...first, ca: authority.cert, crl });
@@ -152,7 +152,7 @@ describe("credential files", () => {
     await rm(directory, { recursive: true });
   });
 
-  it("with a revocation list that should have been replaced are used, and somebody is warned once", async () => {
+  it("with an expired revocation list are used, with one warning", async () => {
     const crl = authority.revoke([], new Date("2026-02-01T00:00:00Z"));
     const issued = authority.issue({ commonName: "x" });
     const [directory, { told, files }] = await load({ ...issued, ca: authority.cert, crl });

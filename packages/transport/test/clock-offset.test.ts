@@ -21,14 +21,14 @@ function exchange(
 }
 
 describe("clock offset (RFC 5905 §8)", () => {
-  it("is exact when both ways take equally long", () => {
+  it("is exact when both directions take equally long", () => {
     const offset = new ClockOffset();
     assert.equal(offset.estimate(0), null);
     assert.ok(exchange(offset, { atMs: 0, aheadMs: 42, outMs: 5, heldMs: 3, backMs: 5 }));
     assert.equal(offset.estimate(13)?.offsetMs, 42);
   });
 
-  it("is within its uncertainty whatever the ways take", () => {
+  it("is within its uncertainty for any one-way delays", () => {
     const way = fc.integer({ min: 0, max: 200 });
     const pings = fc.array(fc.record({ outMs: way, backMs: way, heldMs: fc.nat(20) }), {
       minLength: 1,
@@ -64,7 +64,7 @@ describe("clock offset (RFC 5905 §8)", () => {
     assert.equal(offset.estimate(10), null);
   });
 
-  it("forgets the past when a clock was set", () => {
+  it("discards old samples when a clock is stepped", () => {
     const offset = new ClockOffset();
     for (let atMs = 0; atMs < 800; atMs += 100) exchange(offset, { atMs, aheadMs: 10, outMs: 1, backMs: 1 });
     exchange(offset, { atMs: 900, aheadMs: 5000, outMs: 3, backMs: 3 });

@@ -15,7 +15,7 @@ export function requestTests(test: Test): void {
 }
 
 function answerTests(test: Test): void {
-  test("a request is answered, small or large", async (network) => {
+  test("small and large requests get responses", async (network) => {
     const [one, two] = await pair(network);
     two.handler = async (peer, kind, bytes) => Uint8Array.of(peer, kind, ...bytes.slice(0, 3));
     const answers: Uint8Array[] = [];
@@ -31,7 +31,7 @@ function answerTests(test: Test): void {
     assert.equal(one.transport.stats(2)?.requestsPending, 0);
   });
 
-  test("answers find their requests in any order", async (network) => {
+  test("responses are matched to their requests in any order", async (network) => {
     const [one, two] = await pair(network);
     const releases: (() => void)[] = [];
     two.handler = (_peer, _kind, bytes) =>
@@ -53,7 +53,7 @@ function answerTests(test: Test): void {
 }
 
 function failureTests(test: Test): void {
-  test("a handler's failure and refusal reach the caller", async (network) => {
+  test("a handler's exceptions and rejections reach the caller", async (network) => {
     const [one, two] = await pair(network);
     const errors: TransportError[] = [];
     two.handler = () => Promise.reject(new Error("disk on fire"));
@@ -71,7 +71,7 @@ function failureTests(test: Test): void {
     );
   });
 
-  test("no answer in time is indefinite", async (network) => {
+  test("a request that times out gets an indeterminate error", async (network) => {
     const [one, two] = await pair(network);
     let asked = 0;
     two.handler = () => {
@@ -92,7 +92,7 @@ function failureTests(test: Test): void {
     assert.equal(errors[0]?.indefinite, true);
   });
 
-  test("closing fails what waits and calls no handler afterwards", async (network) => {
+  test("closing fails pending requests and calls no handler afterwards", async (network) => {
     const [one, two] = await pair(network);
     two.handler = () => new Promise(() => {});
     const failed = failure(one.transport.request(2, 0, Uint8Array.of(1)));
@@ -109,7 +109,7 @@ function failureTests(test: Test): void {
 }
 
 function requestBoundTests(test: Test): void {
-  test("too many requests at once are refused, definitely", async (network) => {
+  test("requests over the concurrency limit get a definite error", async (network) => {
     const limits = { requestsServedMax: 2, requestsPendingMax: 3 };
     const [one, two] = await pair(network, { limits });
     const releases: (() => void)[] = [];
@@ -138,7 +138,7 @@ function requestBoundTests(test: Test): void {
     assert.equal(ends[4], "ok");
   });
 
-  test("to nobody and beyond the size limit a request fails at once, definitely", async (network) => {
+  test("an oversized request, or one to an unknown peer, fails at once with a definite error", async (network) => {
     const limits = { chunkBytes: 4096, frameBytesMax: 4096, unitBytesMax: 8192 };
     const [one, two] = await pair(network, { limits });
     const nobody = await failure(one.transport.request(9, 0, Uint8Array.of(1)));
@@ -154,7 +154,7 @@ function requestBoundTests(test: Test): void {
 }
 
 export function snapshotTests(test: Test): void {
-  test("a snapshot is handed up when its content is stored, and the sender hears so", async (network) => {
+  test("a snapshot is delivered once its content is stored, and the sender is notified", async (network) => {
     const source = new MemorySource(contentOf(500_000));
     const sink = new MemorySink();
     const [one, two] = await pair(network, { source, sink });
@@ -172,7 +172,7 @@ export function snapshotTests(test: Test): void {
     assert.deepEqual([source.opened, source.closed, sink.openWriters], [1, 1, 0]);
   });
 
-  test("content that does not verify fails the transfer and hands nothing up", async (network) => {
+  test("content that does not verify fails the transfer and is not delivered", async (network) => {
     const source = new MemorySource(contentOf(1000));
     source.checksum = Uint8Array.of(0, 0, 0, 0);
     const sink = new MemorySink();
@@ -184,7 +184,7 @@ export function snapshotTests(test: Test): void {
     assert.equal(sink.openWriters, 0);
   });
 
-  test("without a source, or to nobody, a snapshot fails", async (network) => {
+  test("a snapshot without a source, or to an unknown peer, fails", async (network) => {
     const [one] = await pair(network);
     one.transport.send([snapshotMessage(1, 2)]);
     await network.settle(() => one.snapshotResults.length === 1);
@@ -221,7 +221,7 @@ export function measurementTests(test: Test): void {
     assert.ok(Math.abs(stats.clockOffsetMs - truthMs) <= stats.clockUncertaintyMs + 100);
   });
 
-  test("when a peer was last heard is monotonic time of this member", async (network) => {
+  test("a peer's last contact is recorded in local monotonic time", async (network) => {
     const [one, two] = await pair(network);
     two.transport.send([heartbeat(2, 1, 1)]);
     await network.settle(() => one.messages.length === 1);
@@ -230,7 +230,7 @@ export function measurementTests(test: Test): void {
     assert.equal(one.transport.stats(9), null);
   });
 
-  test("bytes are counted", async (network) => {
+  test("transferred bytes are counted", async (network) => {
     const [one, two] = await pair(network);
     one.transport.send([append(1, 2, 1, 10_000)]);
     await network.settle(() => two.messages.length === 1);

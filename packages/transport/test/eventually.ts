@@ -1,7 +1,4 @@
-/**
- * Waiting for what sockets and promises do in their own time. It never decides anything by time: it goes on when the
- * condition holds. A hang is ended after a long while, so that it is seen as one.
- */
+/** Waits until a condition holds. Its long timeout serves only to report a hang. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 

@@ -52,7 +52,7 @@ function plain(units: Unit[]): { type: FrameType; payload: number[] }[] {
 }
 
 describe("frames", () => {
-  it("come out as they went in, however the stream is cut", () => {
+  it("round-trip however the stream is chunked", () => {
     const payloads = [bytesOf(0), bytesOf(1), bytesOf(100), bytesOf(7)];
     const stream = Buffer.concat(payloads.map((payload, at) => frame(at, payload)));
     const expected = payloads.map((payload) => ({ type: FrameType.messages, payload: [...payload] }));
@@ -64,7 +64,7 @@ describe("frames", () => {
     assert.deepEqual(plain(read(new FrameReader(Lane.bulk, limits), ...bytewise)), expected);
   });
 
-  it("of a long unit are put together a part at a time, if asked", () => {
+  it("of a large payload can be reassembled incrementally", () => {
     const parts = [bytesOf(2000), bytesOf(3000), bytesOf(1500), bytesOf(10)];
     const reader = new FrameReader(Lane.bulk, limits);
     parts.forEach((part, at) => reader.push(frame(at, part, at < 3 ? continuedFlag : 0)));
@@ -75,7 +75,7 @@ describe("frames", () => {
     assert.equal(reader.isJoining, false);
   });
 
-  it("with any single bit flipped are refused, or wait for more", () => {
+  it("with any single bit flipped are rejected or treated as incomplete", () => {
     const payload = bytesOf(40);
     const original = frame(0, payload);
     for (let bit = 0; bit < original.length * 8; bit++) {
@@ -90,7 +90,7 @@ describe("frames", () => {
     }
   });
 
-  it("above the limit are refused by their header alone", () => {
+  it("above the limit are rejected by their header alone", () => {
     const header = frame(0, bytesOf(10)).subarray(0, frameHeaderBytes);
     header.writeUInt32LE(limits.frameBytesMax + 1, 4);
     assert.equal(faultOf(header), "oversized");
@@ -106,7 +106,7 @@ describe("frames", () => {
     assert.equal(nextSequence(0xffff_ffff), 0);
   });
 
-  it("of another lane, type or with unknown flags are refused", () => {
+  it("of another lane, type or with unknown flags are rejected", () => {
     const payload = bytesOf(3);
     assert.equal(faultOf(makeFrame(FrameType.messages, Lane.urgent, 0, 0, payload, 0, 3)), "bad-frame");
     assert.equal(faultOf(makeFrame(FrameType.messages, Lane.bulk, 2, 0, payload, 0, 3)), "bad-frame");
@@ -115,7 +115,7 @@ describe("frames", () => {
     assert.equal(faultOf(unknown), "bad-frame");
   });
 
-  it("of a large unit are put together, and a small one may come between them", () => {
+  it("of a large payload are reassembled, even with a small payload between them", () => {
     const whole = bytesOf(3000);
     const parts = [
       frame(0, whole.subarray(0, 1024), continuedFlag),
@@ -132,7 +132,7 @@ describe("frames", () => {
     ]);
   });
 
-  it("of a unit above its limit, of two units at once, or in tiny parts are refused", () => {
+  it("of an oversized payload, of two interleaved payloads, or in tiny fragments are rejected", () => {
     const part = bytesOf(4096);
     const parts = [0, 1, 2].map((at) => frame(at, part, continuedFlag));
     assert.equal(faultOf(...parts.slice(0, 2)), null);
@@ -142,7 +142,7 @@ describe("frames", () => {
     assert.equal(faultOf(frame(0, bytesOf(10), continuedFlag)), "bad-frame");
   });
 
-  it("out of arbitrary bytes are nothing, or a WireError", () => {
+  it("parsed from arbitrary bytes yield nothing or a WireError", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 5 }), (pieces) => {
         faultOf(...pieces);

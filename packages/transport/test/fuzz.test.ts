@@ -127,7 +127,7 @@ fuzz("peer-frames", { cases: 1500, rejections: [WireError] }, () => {
   };
 });
 
-test("a pong whose times are not times is rejected", () => {
+test("a pong with invalid timestamps is rejected", () => {
   const valid = { sentAtMs: 1, sentWallMs: 2, receivedWallMs: 3, answeredWallMs: 4 };
   for (const name of Object.keys(valid)) {
     for (const time of [Number.NaN, Number.NEGATIVE_INFINITY, 1e308])

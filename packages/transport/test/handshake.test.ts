@@ -65,7 +65,7 @@ function parseOrRefuse(bytes: Uint8Array): Handshake | null {
 }
 
 describe("handshake", () => {
-  it("gives back what was said, and tells where it ends", () => {
+  it("round-trips and reports its length", () => {
     fc.assert(
       fc.property(anyHandshake, (handshake) => {
         const bytes = encodeHandshake(handshake);
@@ -79,7 +79,7 @@ describe("handshake", () => {
     );
   });
 
-  it("with any bit flipped is refused or incomplete", () => {
+  it("with any bit flipped is rejected or incomplete", () => {
     const original = encodeHandshake(helloOf({ addresses: ["127.0.0.1:2380"] }));
     for (let bit = 0; bit < original.length * 8; bit++) {
       const flipped = original.slice();
@@ -88,7 +88,7 @@ describe("handshake", () => {
     }
   });
 
-  it("is a reply only for whoever asked, however long it is", () => {
+  it("accepts a reply of any allowed length, but only when one is expected", () => {
     for (const length of [0, 1, 900, 1001, replyBytesMax]) {
       const bytes = encodeHandshake({ kind: "reply", bytes: new Uint8Array(length).fill(7) });
       assert.throws(() => parseHandshake(bytes), { fault: "garbage" });
@@ -101,7 +101,7 @@ describe("handshake", () => {
     assert.throws(() => encodeHandshake(tooLong), RangeError);
   });
 
-  it("does not ask more than an inquiry may", () => {
+  it("limits the size of an inquiry", () => {
     const versions = { min: 1, max: 1 };
     const long = {
       kind: "inquiry",
@@ -118,7 +118,7 @@ describe("handshake", () => {
     }
   });
 
-  it("has no control characters left in texts", () => {
+  it("strips control characters from text fields", () => {
     const bytes = encodeHandshake({ kind: "refusal", cause: 1, detail: "a\nb\u001b[31m" });
     const parsed = parseHandshake(bytes)?.handshake;
     assert.equal(parsed?.kind === "refusal" ? parsed.detail : "", "a?b?[31m");
@@ -155,7 +155,7 @@ describe("admission", () => {
     isNameAllowed: () => true,
   };
 
-  it("lets in a member of the cluster, known or not", () => {
+  it("admits a member of the cluster, known or not", () => {
     assert.deepEqual(admit(helloOf(), policy), { admitted: true, version: 1 });
     assert.deepEqual(admit(helloOf({ versions: { min: 2, max: 7 } }), policy), {
       admitted: true,
@@ -183,7 +183,7 @@ describe("admission", () => {
     }
   });
 
-  it("names causes by stable numbers", () => {
+  it("encodes rejection causes as stable numbers", () => {
     assert.deepEqual(
       [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0].map((cause) => refusalCauseName(cause)),
       [

@@ -1,6 +1,4 @@
-/**
- * Asking without an identity: what is answered, what is refused, and what somebody who means harm can do with it.
- */
+/** Inquiries, which are requests without a member ID: responses, rejections and limits. */
 
 import assert from "node:assert/strict";
 import { createServer, type Server, type Socket } from "node:net";
@@ -51,8 +49,8 @@ function test(
   });
 }
 
-describe("inquiries", () => {
-  test("are answered, as long as may be, and leave nothing behind", {}, async (one) => {
+describe("inquiries (requests without a member ID)", () => {
+  test("get responses up to the maximum size, and leave no state behind", {}, async (one) => {
     assert.deepEqual(await ask(one.address), { ok: true, bytes: question });
     for (const length of [0, inquiryBytesMax]) {
       const bytes = new Uint8Array(length).fill(9);
@@ -69,7 +67,7 @@ describe("inquiries", () => {
     );
   });
 
-  test("are refused with the cause", {}, async (one) => {
+  test("are rejected with the cause", {}, async (one) => {
     const refusal = async (cluster = clusterId): Promise<unknown> => {
       const answer = await ask(one.address, { cluster });
       return answer.ok ? "answered" : [answer.cause, answer.text];
@@ -90,12 +88,12 @@ describe("inquiries", () => {
     assert.equal(one.of("inquiry-refused").length, 5);
   });
 
-  test("in a version that is not spoken are refused", { versions: { min: 7, max: 9 } }, async (one) => {
+  test("with an unsupported version are rejected", { versions: { min: 7, max: 9 } }, async (one) => {
     const answer = await ask(one.address);
     assert.deepEqual([answer.ok, answer.ok ? null : answer.cause], [false, "noCommonVersion"]);
   });
 
-  test("are so many in a second", { limits: { inquiriesPerSecondMax: 2 } }, async (one) => {
+  test("are rate-limited", { limits: { inquiriesPerSecondMax: 2 } }, async (one) => {
     assert.equal((await ask(one.address)).ok, true);
     assert.equal((await ask(one.address)).ok, true);
     const third = await ask(one.address);
@@ -104,7 +102,7 @@ describe("inquiries", () => {
     assert.equal((await ask(one.address)).ok, true);
   });
 
-  test("are so many at a time", { limits: { inquiriesMax: 1 } }, async (one) => {
+  test("are limited in concurrency", { limits: { inquiriesMax: 1 } }, async (one) => {
     const { promise, resolve } = Promise.withResolvers<Uint8Array>();
     let isAsked = false;
     one.inquiryHandler = () => {
@@ -121,7 +119,7 @@ describe("inquiries", () => {
   });
 
   test(
-    "that are not answered end by time, on both sides",
+    "without a response time out on both sides",
     { limits: { inquiryTimeoutMs: 700 } },
     async (one, dial) => {
       let asked = 0;
@@ -150,7 +148,7 @@ describe("inquiries", () => {
     },
   );
 
-  test("may be followed by nothing", {}, async (one, dial) => {
+  test("must not be followed by more data", {}, async (one, dial) => {
     const dialer = await dial();
     dialer.socket.write(Buffer.concat([inquiry(), Buffer.from("more")]));
     await eventually(() => dialer.closed);
@@ -171,7 +169,7 @@ describe("inquiries", () => {
     assert.deepEqual(one.transport.peers(), []);
   });
 
-  test("with anything wrong in them are dropped", {}, async (one, dial) => {
+  test("are dropped if malformed", {}, async (one, dial) => {
     const whole = inquiry();
     const corrupt = Buffer.from(whole);
     corrupt[20] = (corrupt[20] ?? 0) ^ 1;
@@ -193,7 +191,7 @@ describe("inquiries", () => {
   });
 
   test(
-    "that come byte by byte have a handshake's time",
+    "that arrive byte by byte are subject to the handshake timeout",
     { limits: { handshakeTimeoutMs: 500 } },
     async (one, dial) => {
       const dialer = await dial();
@@ -205,7 +203,7 @@ describe("inquiries", () => {
     },
   );
 
-  it("at addresses where no member is say so", { timeout: 30_000 }, async () => {
+  it("report an address where no member listens", { timeout: 30_000 }, async () => {
     const refused = await ask("127.0.0.1:1");
     assert.match(refused.ok ? "" : refused.text, /ECONNREFUSED/);
     const nonsense = await ask("nonsense");
@@ -227,7 +225,7 @@ describe("inquiries", () => {
     }
   });
 
-  it("in memory are answered by the member that is asked, or not at all", async () => {
+  it("on the memory network get a response only from the addressed member", async () => {
     const network = new MemoryNetwork();
     const clock = new ManualClock();
     const transport = network.attach({ self: 1, incarnation: 1, clock, wallNow: () => 0 });

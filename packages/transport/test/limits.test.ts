@@ -4,14 +4,14 @@ import { formatAddress, parseAddress } from "../src/address.ts";
 import { completeLimits, type TcpLimits, tcpLimitsDefault } from "../src/limits.ts";
 
 describe("limits", () => {
-  it("are complete by default, with the stated times", () => {
+  it("all have defaults, with the documented timeouts", () => {
     const limits = completeLimits({});
     assert.deepEqual(limits, tcpLimitsDefault);
     const { dialTimeoutMs, requestTimeoutMs, keepAliveMs } = limits;
     assert.deepEqual([dialTimeoutMs, requestTimeoutMs, keepAliveMs], [200, 500, 30_000]);
   });
 
-  it("that cannot work are refused", () => {
+  it("are rejected if invalid", () => {
     const wrong: Partial<TcpLimits>[] = [
       { chunkBytes: 100 },
       { chunkBytes: 2 << 20 },
@@ -29,7 +29,7 @@ describe("limits", () => {
 });
 
 describe("peer addresses", () => {
-  it("are host and port", () => {
+  it("are parsed as host and port", () => {
     for (const [host, port] of [
       ["127.0.0.1", 1],
       ["member-1.example", 65_535],
@@ -39,7 +39,7 @@ describe("peer addresses", () => {
     }
   });
 
-  it("of any other form are refused", () => {
+  it("of any other form are rejected", () => {
     for (const address of [
       "",
       "host",

@@ -72,7 +72,7 @@ describe("memory network", () => {
     return { network: all.network, one, two, all };
   }
 
-  it("moves nothing by itself", async () => {
+  it("delivers nothing until the caller requests it", async () => {
     const { network, one, two } = await pair();
     one.transport.send([heartbeat(1, 2, 1)]);
     await turns();
@@ -83,7 +83,7 @@ describe("memory network", () => {
     );
   });
 
-  it("delivers in the order of the caller, and what it doubles twice", async () => {
+  it("delivers in the caller's order, and delivers a duplicated message twice", async () => {
     const { network, one, two } = await pair();
     one.transport.send([1, 2, 3].map((at) => heartbeat(1, 2, at)));
     const [first, second, third] = network.inFlight() as [Envelope, Envelope, Envelope];
@@ -99,7 +99,7 @@ describe("memory network", () => {
     assert.throws(() => network.deliver(first), RangeError);
   });
 
-  it("loses silently or with a report", async () => {
+  it("drops messages silently or with a report", async () => {
     const { network, one } = await pair();
     one.transport.send([heartbeat(1, 2, 1), heartbeat(1, 2, 2)]);
     const [first, second] = network.inFlight() as [Envelope, Envelope];
@@ -127,7 +127,7 @@ describe("memory network", () => {
     assert.equal(one.transport.stats(2)?.connected, true);
   });
 
-  it("a lost request is indefinite, and so is a lost answer", async () => {
+  it("a lost request or response gives an indeterminate error", async () => {
     const { network, one, two, all } = await pair();
     const codes: string[] = [];
     const ask = (): void => {
@@ -153,7 +153,7 @@ describe("memory network", () => {
     await all.close();
   });
 
-  it("a snapshot that was cut goes on where it stopped", async () => {
+  it("an interrupted snapshot resumes where it stopped", async () => {
     const source = new MemorySource(contentOf(300_000));
     const sink = new MemorySink();
     const { network, one, two } = await pair({ source, sink });
@@ -168,7 +168,7 @@ describe("memory network", () => {
     assert.equal(Buffer.compare(sink.complete.get("snapshot-1") ?? new Uint8Array(0), source.content), 0);
   });
 
-  it("a receiver that ends while it waits for its disk fails the transfer, as a connection would", async () => {
+  it("a receiver that stops while it waits for its disk fails the transfer, as a connection would", async () => {
     const sink = new MemorySink();
     const writing = Promise.withResolvers<void>();
     sink.afterWrite = () => {
@@ -185,7 +185,7 @@ describe("memory network", () => {
     assert.deepEqual(one.snapshotResults, [{ peer: 2, ok: false }]);
   });
 
-  it("tells of every envelope as it takes off", async () => {
+  it("reports every envelope as it is sent", async () => {
     const seen: Envelope[] = [];
     const network = new MemoryNetwork({ onEnvelope: (envelope) => seen.push(envelope) });
     const clock = new ManualClock();

@@ -1,6 +1,4 @@
-/**
- * Snapshot content in memory: a source and a sink by the rules of the seam, CRC-32 as their checksum.
- */
+/** An in-memory snapshot source and sink, with CRC-32 as their checksum. */
 
 import { crc32 } from "node:zlib";
 import type { NodeId, Snapshot } from "@quorate/raft";

@@ -32,7 +32,7 @@ function decodeOrRefuse(bytes: Uint8Array): Message | null {
 }
 
 describe("message codec", () => {
-  it("gives back every message", () => {
+  it("round-trips every message", () => {
     fc.assert(
       fc.property(anyMessage, (message) => {
         assert.deepEqual(decodeMessage(encode(message)), message);
@@ -49,7 +49,7 @@ describe("message codec", () => {
     assert.deepEqual(Object.entries(decodeMessage(Buffer.from(released, "hex"))), Object.entries(message));
   });
 
-  it("gives back every message of a batch, in order", () => {
+  it("round-trips every message of a batch, in order", () => {
     fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 5 }), (messages) => {
         const writer = new ByteWriter();
@@ -61,7 +61,7 @@ describe("message codec", () => {
     );
   });
 
-  it("is the same whether long entries are copied or lent", () => {
+  it("gives the same bytes whether large entries are copied or referenced", () => {
     const lengths = fc.array(fc.constantFrom(0, 10, 65_535, 65_536, 200_000), { maxLength: 4 });
     fc.assert(
       fc.property(fc.array(lengths, { maxLength: 3 }), (batch) => {
@@ -82,7 +82,7 @@ describe("message codec", () => {
     );
   });
 
-  it("never takes more bytes than it is accounted for", () => {
+  it("never exceeds its size estimate", () => {
     fc.assert(
       fc.property(anyMessage, (message) => {
         const writer = new ByteWriter();
@@ -93,7 +93,7 @@ describe("message codec", () => {
     );
   });
 
-  it("refuses arbitrary bytes by a WireError only, and what it takes is canonical", () => {
+  it("rejects arbitrary bytes only with WireError, and accepts only canonical encodings", () => {
     const firstByte = fc.nat(23).map((type) => type | (messageCodecVersion << 5));
     const likely = fc
       .tuple(firstByte, fc.uint8Array({ maxLength: 60 }))
@@ -107,7 +107,7 @@ describe("message codec", () => {
     );
   });
 
-  it("refuses or understands every one-byte change of a message", () => {
+  it("rejects or decodes every one-byte change of a message", () => {
     const entries = [1, 2, 3].map((at) => makeEntry(EntryType.normal, 7, 200 + at, Uint8Array.of(at, at)));
     const message = makeMessage(MessageType.MsgApp, { from: 1, to: 300, term: 7, index: 200, entries });
     for (const original of [encode(message), encode(snapshotMessage(1, 2))]) {
@@ -122,7 +122,7 @@ describe("message codec", () => {
     }
   });
 
-  it("refuses every proper prefix and every extension", () => {
+  it("rejects truncated messages and trailing bytes", () => {
     const bytes = encode(snapshotMessage(1, 2));
     for (let length = 0; length < bytes.length; length++) {
       assert.equal(decodeOrRefuse(bytes.subarray(0, length)), null);
@@ -130,7 +130,7 @@ describe("message codec", () => {
     assert.equal(decodeOrRefuse(Uint8Array.of(...bytes, 0)), null);
   });
 
-  it("refuses counts that the bytes cannot hold, without making room for them", () => {
+  it("rejects counts that exceed the input, without allocating for them", () => {
     // An append (type 3) with entries only: 2^52 of them, then nothing.
     const head = [3 | (messageCodecVersion << 5), 0x00, 0x10];
     const huge = [0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x08];

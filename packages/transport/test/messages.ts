@@ -1,6 +1,4 @@
-/**
- * Messages for tests: a few by hand, and any at all for properties.
- */
+/** Messages for tests: fixed examples, and generators for property tests. */
 
 import {
   type Entry,

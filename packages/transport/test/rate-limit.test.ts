@@ -4,14 +4,14 @@ import { RateLimit } from "../src/snapshots/rate-limit.ts";
 import { fc } from "./property.ts";
 
 describe("rate limit", () => {
-  it("lets a tenth of a second's worth through, then makes wait", () => {
+  it("allows a burst of 100 ms of traffic, then imposes a delay", () => {
     const rate = new RateLimit(1000, 0);
     assert.equal(rate.take(100, 0), 0);
     assert.equal(rate.take(50, 0), 50);
     assert.equal(rate.take(100, 50), 100);
   });
 
-  it("never lets more through than its rate and one burst, if waits are kept", () => {
+  it("never exceeds its rate plus one burst if callers honour the delays", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(500), { minLength: 1, maxLength: 50 }), (sizes) => {
         const rate = new RateLimit(1000, 0);
@@ -31,7 +31,7 @@ describe("rate limit", () => {
     assert.equal(rate.take(200, 1_000_000), 100);
   });
 
-  it("may be absent", () => {
+  it("can be disabled", () => {
     assert.equal(new RateLimit(Number.POSITIVE_INFINITY, 0).take(1e12, 0), 0);
   });
 });

@@ -1,6 +1,4 @@
-/**
- * The far end of a connection, played by a test byte by byte: to be wrong in ways in which no member is.
- */
+/** The remote end of a connection, scripted byte by byte, for sending what no real member would. */
 
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { tcpLimitsDefault } from "../src/limits.ts";

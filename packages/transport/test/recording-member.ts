@@ -1,6 +1,4 @@
-/**
- * A member that only remembers what its transport tells it.
- */
+/** A member that only records its transport's callbacks. */
 
 import type { Message, NodeId } from "@quorate/raft";
 import type { SnapshotSink, SnapshotSource, Transport, TransportHandlers } from "../src/transport.ts";

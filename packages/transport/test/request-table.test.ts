@@ -1,11 +1,11 @@
-/** Requests that wait for their answers. */
+/** Requests that wait for their responses. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RequestTable } from "../src/requests.ts";
 import { ManualClock } from "./manual-clock.ts";
 
-test("requests that a silent peer does not answer take no room from those to others", async () => {
+test("pending requests to an unresponsive peer do not use up the limit for other peers", async () => {
   const table = new RequestTable(new ManualClock(), 2);
   const ask = (peer: number): Promise<string> =>
     table

@@ -25,7 +25,7 @@ const anySteps: fc.Arbitrary<Step[]> = fc.array(
 
 describe("send queue", () => {
   for (const rule of ["oldest", "newest"] as const) {
-    it(`does as a plain array does that drops the ${rule}`, () => {
+    it(`behaves like an array that drops the ${rule}`, () => {
       fc.assert(fc.property(anySteps, (steps) => compare(rule, steps)));
     });
   }

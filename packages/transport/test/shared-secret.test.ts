@@ -70,7 +70,7 @@ for (const [what, other] of [
   });
 }
 
-test("a server with a certificate in place of the secret gets no question", {
+test("no inquiry is sent to a server that has a certificate instead of the shared secret", {
   timeout: 30_000,
 }, async (context) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-secret-"));

@@ -1,6 +1,4 @@
-/**
- * Snapshots over TCP: cuts, limits, conflicts. What both implementations share is in the contract.
- */
+/** Snapshots over TCP: interruptions, limits, conflicts. What both implementations share is in the contract. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -50,7 +48,7 @@ function assertStored(sink: MemorySink, source: MemorySource): void {
 }
 
 describe("snapshot transfer", () => {
-  test("goes on from the byte where the connection was cut", async (network) => {
+  test("resumes at the byte where the connection broke", async (network) => {
     const source = new MemorySource(contentOf(4 * mebibyte));
     const sink = new MemorySink();
     const one = await network.add(1, { source });
@@ -88,7 +86,7 @@ describe("snapshot transfer", () => {
     await eventually(() => (one.transport.stats(2)?.sentBytes ?? 0) >= source.content.length);
   });
 
-  test("goes on after the receiver restarted", async (network) => {
+  test("resumes after the receiver restarted", async (network) => {
     const source = new MemorySource(contentOf(2 * mebibyte));
     const sink = new MemorySink();
     const one = await network.add(1, { source });
@@ -115,7 +113,7 @@ describe("snapshot transfer", () => {
     assert.equal(again.messages.length, 1);
   });
 
-  test("keeps to its rate", async (network) => {
+  test("respects its rate limit", async (network) => {
     const bytesPerSecond = mebibyte;
     const limits = { ...patient, snapshotBytesPerSecond: bytesPerSecond, chunkBytes: 16_384 };
     const source = new MemorySource(contentOf(mebibyte));
@@ -148,7 +146,7 @@ describe("snapshot transfer", () => {
     assert.deepEqual(one.progress, [0, mebibyte, 2 * mebibyte, 3 * mebibyte]);
   });
 
-  test("that the receiver cannot store waits at its source, and holds up no urgent messages", async (network) => {
+  test("waits at the sender while the receiver is blocked, without delaying urgent messages", async (network) => {
     const gate = new Gate();
     const sink = new MemorySink();
     sink.afterWrite = () => gate.passed;
@@ -168,7 +166,7 @@ describe("snapshot transfer", () => {
     await eventually(() => one.snapshotResults.length === 1);
   });
 
-  test("fails when the receiver stores nothing any more", async (network) => {
+  test("fails when the receiver stops making progress", async (network) => {
     const limits = { stallMs: 1000, silenceMs: 1e9, snapshotAttemptsMax: 2 };
     const gate = new Gate();
     const sink = new MemorySink();
@@ -215,7 +213,7 @@ describe("snapshot transfer", () => {
     );
   });
 
-  test("of the same content from another member is refused while one is under way", async (network) => {
+  test("of the same content from another member is rejected while one is under way", async (network) => {
     const gate = new Gate();
     const sink = new MemorySink();
     sink.afterWrite = () => gate.passed;
@@ -235,7 +233,7 @@ describe("snapshot transfer", () => {
     assert.equal(one.snapshotResults[0]?.ok, true);
   });
 
-  test("whose verification takes long is waited for", async (network) => {
+  test("waits for a slow verification", async (network) => {
     const gate = new Gate();
     const sink = new MemorySink();
     sink.beforeFinish = () => gate.passed;
@@ -256,7 +254,7 @@ describe("snapshot transfer", () => {
     assert.deepEqual(one.snapshotResults, [{ peer: 2, ok: true }]);
   });
 
-  test("under way is over, on both sides, when close resolves", async (network) => {
+  test("has stopped on both sides when close resolves", async (network) => {
     const gate = new Gate();
     const sink = new MemorySink();
     sink.afterWrite = () => gate.passed;
@@ -290,7 +288,7 @@ describe("snapshot transfer", () => {
     assert.equal(one.of("snapshot-failed")[0]?.text, "file is gone");
   });
 
-  test("to a removed member fails, and nothing goes on behind its back", async (network) => {
+  test("to a removed member fails, and does not continue in the background", async (network) => {
     const sink = new MemorySink();
     const gate = new Gate();
     sink.afterWrite = () => gate.passed;
@@ -306,7 +304,7 @@ describe("snapshot transfer", () => {
     gate.open();
   });
 
-  test("with a chunk that is not due ends the connection and keeps what was stored", async (network) => {
+  test("with an out-of-order chunk closes the connection and keeps what was stored", async (network) => {
     const sink = new MemorySink();
     const one = await network.add(1, { sink });
     const dialer = new RawDialer(one.tcp.port);

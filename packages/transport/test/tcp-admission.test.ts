@@ -1,6 +1,4 @@
-/**
- * Who gets in, and what happens to those who do not.
- */
+/** Which connections are admitted, and how the others are refused. */
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
@@ -37,7 +35,7 @@ function test(title: string, options: TcpMemberOptions, body: Body): void {
 
 describe("TCP admission", () => {
   test(
-    "a member of another cluster is refused, and both sides say why and what to do",
+    "a member of another cluster is refused, and both sides report the cause and the remedy",
     {},
     async (network, one) => {
       const two = await network.add(2, { clusterId: 0xbadn });
@@ -105,7 +103,7 @@ describe("TCP admission", () => {
     assert.equal(two.transport.stats(1)?.protocolVersion, 3);
   });
 
-  test("a member of a version without notes gets the messages alone", {}, async (network, one) => {
+  test("a peer whose version lacks message annotations gets only the messages", {}, async (network, one) => {
     const two = await network.add(2, { versions: { min: 1, max: 1 } });
     one.transport.setPeers(new Map([[2, [two.address]]]));
     await eventually(() => one.transport.stats(2)?.connected === true);
@@ -116,7 +114,7 @@ describe("TCP admission", () => {
     assert.equal(one.transport.stats(2)?.connected, true);
   });
 
-  test("garbage is cut off at its first byte", {}, async (_network, one, dial) => {
+  test("garbage closes the connection at its first byte", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.socket.write("G");
     await eventually(() => dialer.closed);
@@ -125,7 +123,7 @@ describe("TCP admission", () => {
   });
 
   test(
-    "a hello that never ends is cut off by time",
+    "an incomplete hello times out",
     { limits: { handshakeTimeoutMs: 500 } },
     async (_network, one, dial) => {
       const dialer = await dial();
@@ -141,25 +139,29 @@ describe("TCP admission", () => {
     },
   );
 
-  test("a hello that claims too much is cut off by its length", {}, async (_network, one, dial) => {
+  test("a hello that declares an excessive length closes the connection", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.socket.write(Buffer.from([0x51, 0x52, 0x4d, 0x31, 1, 0, 0xff, 0xff]));
     await eventually(() => dialer.closed);
     assert.equal(one.of("stranger-dropped")[0]?.cause, "oversized");
   });
 
-  test("more than a hello before the answer is too much", {}, async (_network, one, dial) => {
-    const dialer = await dial();
-    dialer.socket.cork();
-    dialer.hello();
-    dialer.socket.write(Buffer.alloc(handshakeBytesMax));
-    dialer.socket.uncork();
-    await eventually(() => dialer.closed);
-    assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
-  });
+  test(
+    "data sent before the response to the hello closes the connection",
+    {},
+    async (_network, one, dial) => {
+      const dialer = await dial();
+      dialer.socket.cork();
+      dialer.hello();
+      dialer.socket.write(Buffer.alloc(handshakeBytesMax));
+      dialer.socket.uncork();
+      await eventually(() => dialer.closed);
+      assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
+    },
+  );
 
   test(
-    "only so many strangers at a time",
+    "the number of unidentified connections is limited",
     { limits: { unauthenticatedMax: 2 } },
     async (_network, one, dial) => {
       const [first, second] = [await dial(), await dial()];
@@ -190,18 +192,22 @@ describe("TCP admission", () => {
     assert.deepEqual([disconnected?.peer, disconnected?.lane, disconnected?.cause], [2, "urgent", "corrupt"]);
   });
 
-  test("an oversized frame ends the connection by its header", {}, async (_network, one, dial) => {
-    const dialer = await dial();
-    dialer.hello();
-    await eventually(() => dialer.answer() !== null);
-    const header = dialer.frame(FrameType.messages, new Uint8Array(1)).subarray(0, frameHeaderBytes);
-    header.writeUInt32LE(0x7fff_ffff, 4);
-    dialer.socket.write(header);
-    await eventually(() => dialer.closed);
-    assert.equal(one.of("disconnected").find((event) => event.direction === "in")?.cause, "oversized");
-  });
+  test(
+    "an oversized frame closes the connection as soon as its header arrives",
+    {},
+    async (_network, one, dial) => {
+      const dialer = await dial();
+      dialer.hello();
+      await eventually(() => dialer.answer() !== null);
+      const header = dialer.frame(FrameType.messages, new Uint8Array(1)).subarray(0, frameHeaderBytes);
+      header.writeUInt32LE(0x7fff_ffff, 4);
+      dialer.socket.write(header);
+      await eventually(() => dialer.closed);
+      assert.equal(one.of("disconnected").find((event) => event.direction === "in")?.cause, "oversized");
+    },
+  );
 
-  test("a peer may speak for itself only, and only to this member", {}, async (_network, one, dial) => {
+  test("a message with the wrong sender or recipient is rejected", {}, async (_network, one, dial) => {
     const { ByteWriter } = await import("@quorate/bytes");
     const { encodeBatched } = await import("../src/wire/message-codec.ts");
     for (const message of [
@@ -226,7 +232,7 @@ describe("TCP admission", () => {
   });
 
   test(
-    "answers are not for a dialer to send, nor snapshots outside their lane",
+    "responses from a dialer and snapshots on the wrong lane are rejected",
     {},
     async (_network, one, dial) => {
       for (const type of [
@@ -273,7 +279,7 @@ describe("TCP admission", () => {
     await eventually(() => one.transport.peers().length === 0);
   });
 
-  test("a tombstone ends what is open", {}, async (_network, one, dial) => {
+  test("marking a peer as removed closes its connections", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.hello();
     await eventually(() => dialer.answer() !== null);

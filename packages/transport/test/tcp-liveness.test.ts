@@ -1,6 +1,4 @@
-/**
- * Connections that die, stall or come back, in a time that the tests move.
- */
+/** Connections that die, stall or come back, under a manual clock. */
 
 import assert from "node:assert/strict";
 import { createServer, type Socket } from "node:net";
@@ -61,7 +59,7 @@ describe("TCP liveness", () => {
     );
   });
 
-  test("the echo gives round trip and clock offset", {}, async (one, acceptor) => {
+  test("a pong gives round trip and clock offset", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     const urgent = acceptor.lane(Lane.urgent);
     await eventually(() => urgent?.units.length === 1);
@@ -81,7 +79,7 @@ describe("TCP liveness", () => {
     );
   });
 
-  test("silence ends both lanes, and they are dialed again", {}, async (one, acceptor) => {
+  test("both connections to a silent peer are closed and redialed", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     for (let atMs = 0; atMs < 1500; atMs += 100) one.clock.advance(100);
     assert.equal(one.of("disconnected").length, 0);
@@ -98,7 +96,7 @@ describe("TCP liveness", () => {
     await eventually(() => one.of("connected").length === 4);
   });
 
-  test("after a pause of this process, silence proves nothing", {}, async (one, acceptor) => {
+  test("a peer is not timed out for silence while this process was paused", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     one.clock.jump(60_000);
     assert.equal(one.of("disconnected").length, 0);
@@ -126,25 +124,21 @@ describe("TCP liveness", () => {
 
   // So few pings that the next timer is always that of the back-off.
   const quiet = { heartbeatMs: 1e6, silenceMs: 4e6 };
-  test(
-    "only a connection that lived long begins the delays anew",
-    { limits: quiet },
-    async (one, acceptor) => {
-      const delays: (number | null)[] = [];
-      one.transport.setPeers(new Map([[2, [acceptor.address]]]));
-      for (const livedMs of [0, 999, 10, 1000]) {
-        const open = (): number => acceptor.incoming.filter((each) => !each.isClosed).length;
-        await eventually(() => open() === 2 && one.of("connected").length === 2 * (delays.length + 1));
-        one.clock.advance(livedMs);
-        for (const { socket } of acceptor.incoming) socket.destroy();
-        await eventually(() => open() === 0 && one.of("disconnected").length === 2 * (delays.length + 1));
-        const nextMs = one.clock.nextInMs();
-        delays.push(nextMs);
-        one.clock.advance(nextMs ?? 0);
-      }
-      assert.deepEqual(delays, [50, 100, 200, 50]);
-    },
-  );
+  test("only a long-lived connection resets the back-off", { limits: quiet }, async (one, acceptor) => {
+    const delays: (number | null)[] = [];
+    one.transport.setPeers(new Map([[2, [acceptor.address]]]));
+    for (const livedMs of [0, 999, 10, 1000]) {
+      const open = (): number => acceptor.incoming.filter((each) => !each.isClosed).length;
+      await eventually(() => open() === 2 && one.of("connected").length === 2 * (delays.length + 1));
+      one.clock.advance(livedMs);
+      for (const { socket } of acceptor.incoming) socket.destroy();
+      await eventually(() => open() === 0 && one.of("disconnected").length === 2 * (delays.length + 1));
+      const nextMs = one.clock.nextInMs();
+      delays.push(nextMs);
+      one.clock.advance(nextMs ?? 0);
+    }
+    assert.deepEqual(delays, [50, 100, 200, 50]);
+  });
 
   test(
     "a peer that ends a long silence is dialed at once, with the delays reset",
@@ -178,21 +172,25 @@ describe("TCP liveness", () => {
     },
   );
 
-  test("while a peer is known to be away, sending is reported at once", {}, async (one, acceptor) => {
-    const address = acceptor.address;
-    acceptor.close();
-    await turns();
-    one.transport.setPeers(new Map([[2, [address]]]));
-    await eventually(() => one.of("dial-failed").length === 2);
-    one.transport.send([heartbeat(1, 2, 1), append(1, 2, 1)]);
-    await eventually(() => one.unreachable.length > 0);
-    assert.equal(one.transport.stats(2)?.droppedMessages, 2);
-    await assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
-      return error instanceof TransportError && error.code === "unreachable" && !error.indefinite;
-    });
-  });
+  test(
+    "a send to a peer that is known to be down is reported as failed at once",
+    {},
+    async (one, acceptor) => {
+      const address = acceptor.address;
+      acceptor.close();
+      await turns();
+      one.transport.setPeers(new Map([[2, [address]]]));
+      await eventually(() => one.of("dial-failed").length === 2);
+      one.transport.send([heartbeat(1, 2, 1), append(1, 2, 1)]);
+      await eventually(() => one.unreachable.length > 0);
+      assert.equal(one.transport.stats(2)?.droppedMessages, 2);
+      await assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
+        return error instanceof TransportError && error.code === "unreachable" && !error.indefinite;
+      });
+    },
+  );
 
-  test("an acceptor that never answers is given up by time", {}, async (one) => {
+  test("a dial times out if the peer accepts but never responds", {}, async (one) => {
     const silent = createServer();
     const sockets: Socket[] = [];
     silent.on("connection", (socket) => sockets.push(socket));
@@ -241,7 +239,7 @@ describe("TCP liveness", () => {
     },
   );
 
-  test("a refusal of a later version is understood as one", {}, async (one, acceptor) => {
+  test("a refusal from a newer protocol version is still recognized", {}, async (one, acceptor) => {
     acceptor.answer = () => ({ kind: "refusal", cause: 99, detail: "of a later version" });
     one.transport.setPeers(new Map([[2, [acceptor.address]]]));
     await eventually(() => one.of("refused-by-peer").length === 2);
@@ -254,21 +252,25 @@ describe("TCP liveness", () => {
     );
   });
 
-  test("several addresses are tried in turns, and the one that works is kept", {}, async (one, acceptor) => {
-    const dead = await RawAcceptor.listen();
-    const deadAddress = dead.address;
-    dead.close();
-    await turns();
-    one.transport.setPeers(new Map([[2, [deadAddress, acceptor.address]]]));
-    await eventually(() => one.of("dial-failed").length === 2);
-    one.clock.advance(50);
-    await eventually(() => acceptor.incoming.length === 2);
-    for (const { socket } of acceptor.incoming) socket.destroy();
-    await eventually(() => one.of("disconnected").length === 2);
-    one.clock.advance(100);
-    await eventually(() => acceptor.incoming.length === 4);
-    assert.equal(one.of("dial-failed").length, 2);
-  });
+  test(
+    "several addresses are tried in rotation, and the one that works is kept",
+    {},
+    async (one, acceptor) => {
+      const dead = await RawAcceptor.listen();
+      const deadAddress = dead.address;
+      dead.close();
+      await turns();
+      one.transport.setPeers(new Map([[2, [deadAddress, acceptor.address]]]));
+      await eventually(() => one.of("dial-failed").length === 2);
+      one.clock.advance(50);
+      await eventually(() => acceptor.incoming.length === 2);
+      for (const { socket } of acceptor.incoming) socket.destroy();
+      await eventually(() => one.of("disconnected").length === 2);
+      one.clock.advance(100);
+      await eventually(() => acceptor.incoming.length === 4);
+      assert.equal(one.of("dial-failed").length, 2);
+    },
+  );
 
   test("a peer that moved is dialed at its new address", {}, async (one, acceptor) => {
     await connect(one, acceptor);
@@ -292,19 +294,23 @@ describe("TCP liveness", () => {
     await eventually(() => one.transport.stats(2)?.connected === true);
   });
 
-  test("a request that was sent when the connection ended is indefinite", {}, async (one, acceptor) => {
-    await connect(one, acceptor);
-    const failed = assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
-      return error instanceof TransportError && error.code === "unreachable" && error.indefinite;
-    });
-    const urgent = acceptor.lane(Lane.urgent);
-    await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.request) === true);
-    urgent?.socket.destroy();
-    await failed;
-  });
+  test(
+    "a request in flight when the connection closes gets an indeterminate error",
+    {},
+    async (one, acceptor) => {
+      await connect(one, acceptor);
+      const failed = assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
+        return error instanceof TransportError && error.code === "unreachable" && error.indefinite;
+      });
+      const urgent = acceptor.lane(Lane.urgent);
+      await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.request) === true);
+      urgent?.socket.destroy();
+      await failed;
+    },
+  );
 
   test(
-    "after a pause of this process, answers are read before requests time out",
+    "after a pause of this process, responses are read before requests time out",
     {},
     async (one, acceptor) => {
       await connect(one, acceptor);
@@ -330,7 +336,7 @@ describe("TCP liveness", () => {
     },
   );
 
-  test("naming the same peers again changes nothing", {}, async (one, acceptor) => {
+  test("setting the same peers again changes nothing", {}, async (one, acceptor) => {
     const address = acceptor.address;
     acceptor.close();
     await turns();
@@ -344,7 +350,7 @@ describe("TCP liveness", () => {
   });
 
   test(
-    "an overflow is one event with its count",
+    "a queue overflow emits one event with the number of dropped messages",
     { limits: { urgentQueue: { messagesMax: 2, bytesMax: 1e6 } } },
     async (one, acceptor) => {
       await connect(one, acceptor);
@@ -355,7 +361,7 @@ describe("TCP liveness", () => {
     },
   );
 
-  test("an answer to nobody's request is ignored", {}, async (one, acceptor) => {
+  test("a response to an unknown request is ignored", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     const urgent = acceptor.lane(Lane.urgent);
     const answer = encodeResponse({ id: 77, status: ResponseStatus.ok, bytes: Uint8Array.of(1) });
@@ -367,7 +373,7 @@ describe("TCP liveness", () => {
 });
 
 describe("TCP lanes", () => {
-  test("an urgent message passes a bulk transfer that is stuck", {}, async (one, acceptor) => {
+  test("an urgent message overtakes a bulk transfer that is stuck", {}, async (one, acceptor) => {
     // The peer reads nothing of the bulk lane: 50 MiB fill the socket's buffers and wait.
     acceptor.reads = (lane) => lane !== Lane.bulk;
     await connect(one, acceptor);

@@ -85,7 +85,7 @@ function dialEachOther(...members: TcpMember[]): void {
 }
 
 describe("TLS", () => {
-  test("members of one authority talk", async (network) => {
+  test("members with certificates from one CA exchange messages", async (network) => {
     const [one, two] = [await network.add(1), await network.add(2)];
     dialEachOther(one, two);
     await eventually(() => one.transport.stats(2)?.connected === true);
@@ -95,7 +95,7 @@ describe("TLS", () => {
     assert.deepEqual(two.messages.at(-1), large);
   });
 
-  test("who asks without identity needs a member's certificate all the same", async (network) => {
+  test("an inquiry without a member ID still needs a member's certificate", async (network) => {
     const tls = await network.files("strict", authority, local, authority.cert);
     const one = await network.add(1, { tls: { ...tls, allowedNames: ["member"] } });
     one.inquiryHandler = async () => Uint8Array.of(7);
@@ -129,7 +129,7 @@ describe("TLS", () => {
     assert.equal(one.of("inquiry-answered").length, 1);
   });
 
-  test("a certificate of another authority is refused by the acceptor", async (network) => {
+  test("a certificate from another CA is rejected by the acceptor", async (network) => {
     const one = await network.add(1);
     const tls = await network.files("stranger", otherAuthority, local, authority.cert);
     const two = await network.add(2, { tls });
@@ -139,7 +139,7 @@ describe("TLS", () => {
     assert.equal(two.of("connected").length, 0);
   });
 
-  test("a certificate of another authority is refused by the dialer", async (network) => {
+  test("a certificate from another CA is rejected by the dialer", async (network) => {
     const tls = await network.files("stranger", otherAuthority, local, authority.cert);
     const one = await network.add(1, { tls });
     const two = await network.add(2);
@@ -149,7 +149,7 @@ describe("TLS", () => {
     assert.match(two.of("dial-failed")[0]?.text ?? "", /certificate|self.signed|verify/i);
   });
 
-  test("why a certificate is refused is told by who refuses it, and to whom it belongs", async (network) => {
+  test("both the verifier and the owner report why a certificate was rejected", async (network) => {
     const one = await network.add(1);
     const cases: readonly (readonly [string, TestAuthority, Partial<CertificateFields>, RegExp])[] = [
       ["foreign", otherAuthority, {}, /unknown CA \(CN=Other CA\)/],
@@ -175,7 +175,7 @@ describe("TLS", () => {
     assert.equal(one.of("connected").length, 0);
   });
 
-  test("a revoked certificate is refused in both directions, by an old list, too", async (network) => {
+  test("a revoked certificate is rejected in both directions, even by an outdated revocation list", async (network) => {
     const mine = await network.files("mine", authority, local, authority.cert);
     const bad = await network.files("bad", authority, local, authority.cert);
     const crlFile = join(network.directory, "crl");
@@ -194,7 +194,7 @@ describe("TLS", () => {
     );
   });
 
-  test("a member may show another certificate when it dials", async (network) => {
+  test("a member may present a separate certificate when it dials", async (network) => {
     const serving = { ...local, usages: ["server"] } as const;
     const server = await network.files("server", authority, serving, authority.cert);
     const client = await network.files("client", authority, { commonName: "dialer" }, authority.cert);
@@ -210,7 +210,7 @@ describe("TLS", () => {
     );
   });
 
-  test("allowed hosts are looked for among DNS names and addresses, allowed common names are not", async (network) => {
+  test("allowed hosts match a certificate's DNS names and addresses, but allowed common names do not", async (network) => {
     const files = await network.files("one", authority, local, authority.cert);
     const byHost = await network.add(1, { tls: { ...files, allowedHosts: ["good.example", "10.0.0.9"] } });
     const byName = await network.add(2, { tls: { ...files, allowedCommonNames: ["good.example"] } });
@@ -236,7 +236,7 @@ describe("TLS", () => {
     assert.equal(await answers(byName), "in out out");
   });
 
-  test("a certificate for another address is refused by the dialer", async (network) => {
+  test("a certificate for another address is rejected by the dialer", async (network) => {
     const elsewhere = { commonName: "member", addresses: ["10.0.0.1"] };
     const one = await network.add(1, {
       tls: await network.files("one", authority, elsewhere, authority.cert),
@@ -247,7 +247,7 @@ describe("TLS", () => {
     assert.match(two.of("dial-failed")[0]?.text ?? "", /127\.0\.0\.1/);
   });
 
-  test("plain TCP gets nowhere", async (network) => {
+  test("a plain TCP connection is refused", async (network) => {
     const one = await network.add(1);
     const dialer = new RawDialer(one.tcp.port);
     dialer.hello();
@@ -256,7 +256,7 @@ describe("TLS", () => {
     assert.equal(one.of("connected").length, 0);
   });
 
-  test("a peer that never begins TLS is cut off by time", async (network) => {
+  test("a peer that never starts the TLS handshake times out", async (network) => {
     const one = await network.add(1);
     const dialer = new RawDialer(one.tcp.port);
     await eventually(() => dialer.connected);
@@ -266,7 +266,7 @@ describe("TLS", () => {
     assert.equal(one.of("stranger-dropped")[0]?.cause, "timeout");
   });
 
-  test("only allowed names are let in", async (network) => {
+  test("only certificates with allowed names are admitted", async (network) => {
     const files = await network.files("one", authority, local, authority.cert);
     const one = await network.add(1, { tls: { ...files, allowedNames: ["good", "good.example"] } });
     const named = async (name: string, fields: CertificateFields): Promise<TlsOptions> =>
@@ -282,7 +282,7 @@ describe("TLS", () => {
     await eventually(() => [common, dns].every((member) => member.transport.stats(1)?.connected === true));
   });
 
-  test("without requireClientCert a peer needs no certificate of the authority", async (network) => {
+  test("without requireClientCert a peer needs no certificate from the CA", async (network) => {
     const files = await network.files("one", authority, local, authority.cert);
     const one = await network.add(1, { tls: { ...files, requireClientCert: false } });
     const two = await network.add(2, {
@@ -292,7 +292,7 @@ describe("TLS", () => {
     await eventually(() => two.transport.stats(1)?.connected === true);
   });
 
-  test("a new authority and new certificates are used without a restart, found by polling", async (network) => {
+  test("a new CA and new certificates are used without a restart, found by polling", async (network) => {
     const [one, two] = [await network.add(1), await network.add(2)];
     // Both trust both authorities from now on, and show certificates of the new one.
     const both = authority.cert + otherAuthority.cert;
@@ -314,7 +314,7 @@ describe("TLS", () => {
     await eventually(() => three.transport.stats(1)?.connected === true);
   });
 
-  test("an authority that is not trusted any more is refused after a reload", async (network) => {
+  test("a CA that was removed from the trusted set is rejected after a reload", async (network) => {
     const [one, two] = [await network.add(1), await network.add(2)];
     await network.files("member-1", authority, local, otherAuthority.cert);
     assert.equal(await one.tcp.reloadTls(), true);
@@ -344,7 +344,7 @@ describe("TLS", () => {
     assert.equal(await one.tcp.reloadTls(), false);
   });
 
-  test("files that cannot work stop the start with what is wrong", async (network) => {
+  test("invalid credential files fail startup with the reason", async (network) => {
     const files = await network.files("one", authority, local, authority.cert);
     const expired = { ...local, validTo: new Date("1970-01-01T00:10:00Z") };
     const old = await network.files("old", authority, expired, authority.cert);

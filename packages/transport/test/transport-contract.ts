@@ -52,7 +52,7 @@ function messageTests(test: Test): void {
     }
   });
 
-  test("a note comes before the messages that it is about", async (network) => {
+  test("an annotation arrives before the messages that it describes", async (network) => {
     const [one, two] = await pair(network);
     // A lane that is not open yet takes messages, but no notes.
     one.transport.send([append(1, 2, 1, 100)]);
@@ -87,14 +87,14 @@ function messageTests(test: Test): void {
     assert.notDeepEqual(received, message.entries[0]?.data);
   });
 
-  test("a forwarded proposal keeps the name of the member that asked", async (network) => {
+  test("a forwarded proposal keeps its original sender", async (network) => {
     const [one, two] = await pair(network);
     one.transport.send([makeMessage(MessageType.MsgTransferLeader, { from: 3, to: 2 })]);
     await network.settle(() => two.messages.length === 1);
     assert.equal(two.messages[0]?.from, 3);
   });
 
-  test("what is not for a peer is a programmer's error", async (network) => {
+  test("sending a local message is a programming error", async (network) => {
     const [one] = await pair(network);
     assert.throws(
       () => one.transport.send([makeMessage(MessageType.MsgHup, { to: 2, from: 1 })]),
@@ -104,7 +104,7 @@ function messageTests(test: Test): void {
     assert.throws(() => one.transport.send([heartbeat(1, -1, 1)]), RangeError);
   });
 
-  test("a message to nobody known is reported, but not from inside send", async (network) => {
+  test("a message to an unknown peer is reported asynchronously", async (network) => {
     const [one] = await pair(network);
     one.transport.send([heartbeat(1, 9, 1), heartbeat(1, 9, 2)]);
     assert.deepEqual(one.unreachable, []);
@@ -119,7 +119,7 @@ function boundTests(test: Test): void {
     bulkQueue: { messagesMax: 4, bytesMax: 1 << 20 },
   };
 
-  test("the urgent lane drops its oldest at the bound and reports it", async (network) => {
+  test("a full urgent lane drops its oldest message and reports it", async (network) => {
     const [one, two] = await pair(network, { limits });
     one.transport.send([1, 2, 3, 4, 5, 6].map((at) => heartbeat(1, 2, at)));
     await network.settle(() => two.messages.length === 4 && one.unreachable.length === 1);
@@ -130,7 +130,7 @@ function boundTests(test: Test): void {
     assert.equal(one.transport.stats(2)?.droppedMessages, 2);
   });
 
-  test("the bulk lane drops its newest at the bound and reports it", async (network) => {
+  test("a full bulk lane drops its newest message and reports it", async (network) => {
     const [one, two] = await pair(network, { limits });
     one.transport.send([1, 2, 3, 4, 5, 6].map((at) => append(1, 2, at)));
     await network.settle(() => two.messages.length === 4 && one.unreachable.length === 1);
@@ -140,7 +140,7 @@ function boundTests(test: Test): void {
     );
   });
 
-  test("the bound in bytes counts as well, but one large message may pass alone", async (network) => {
+  test("queues are also limited in bytes, but accept a single large message", async (network) => {
     const bytes = { bulkQueue: { messagesMax: 100, bytesMax: 10_000 } };
     const [one, two] = await pair(network, { limits: bytes });
     one.transport.send([append(1, 2, 1, 50_000), append(1, 2, 2, 50_000)]);
@@ -158,7 +158,7 @@ function boundTests(test: Test): void {
 }
 
 function admissionTests(test: Test): void {
-  test("an unknown member is let in, and can be answered", async (network) => {
+  test("an unknown member is admitted and can receive replies", async (network) => {
     const one = await network.add(1);
     const two = await network.add(2);
     one.transport.setPeers(network.addresses());
@@ -170,7 +170,7 @@ function admissionTests(test: Test): void {
     assert.deepEqual(two.transport.peers(), [1]);
   });
 
-  test("unknown members are let in up to a bound", async (network) => {
+  test("unknown members are admitted up to a limit", async (network) => {
     const two = await network.add(2, { limits: { provisionalPeersMax: 1 } });
     const one = await network.add(1);
     one.transport.setPeers(network.addresses());
@@ -185,7 +185,7 @@ function admissionTests(test: Test): void {
     assert.deepEqual(two.transport.peers(), [1]);
   });
 
-  test("a removed member neither gets in nor is sent to", async (network) => {
+  test("a removed member can neither connect nor receive messages", async (network) => {
     const [one, two] = await pair(network);
     one.transport.tombstone(2);
     two.transport.send([heartbeat(2, 1, 1)]);
@@ -198,7 +198,7 @@ function admissionTests(test: Test): void {
     assert.equal(isConnected(two, one), false);
   });
 
-  test("tombstones given at the start count", async (network) => {
+  test("removed IDs passed at startup are enforced", async (network) => {
     const one = await network.add(1, { tombstones: [2] });
     const two = await network.add(2);
     for (const member of [one, two]) member.transport.setPeers(network.addresses());
@@ -208,7 +208,7 @@ function admissionTests(test: Test): void {
     assert.deepEqual(one.messages, []);
   });
 
-  test("a peer that is not named any more is not sent to", async (network) => {
+  test("a peer dropped from the peer list gets no messages", async (network) => {
     const [one, two] = await pair(network);
     one.transport.setPeers(new Map());
     one.transport.send([heartbeat(1, 2, 1)]);
@@ -219,7 +219,7 @@ function admissionTests(test: Test): void {
 }
 
 function absenceTests(test: Test): void {
-  test("an isolated member hears and says nothing until it is connected again", async (network) => {
+  test("an isolated member receives and sends nothing until it is connected again", async (network) => {
     const [one, two] = await pair(network);
     one.transport.isolate(true);
     await network.settle(() => !isConnected(one, two) && !isConnected(two, one));
@@ -235,7 +235,7 @@ function absenceTests(test: Test): void {
     assert.equal(two.messages[0]?.commit, 2);
   });
 
-  test("a member that comes back is heard again, as another incarnation", async (network) => {
+  test("a restarted member reconnects with a new incarnation", async (network) => {
     const [one, two] = await pair(network);
     two.transport.send([heartbeat(2, 1, 1)]);
     await network.settle(() => one.messages.length === 1);

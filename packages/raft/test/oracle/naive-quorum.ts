@@ -1,6 +1,4 @@
-/**
- * Quorums as one would explain them to a child: try every index, count hands. Slow on purpose.
- */
+/** A naive quorum implementation that tries every index and counts votes. Slow on purpose. */
 
 import type { NodeId } from "../../src/index.ts";
 
