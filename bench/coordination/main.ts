@@ -182,7 +182,7 @@ async function startSides(scratch: string, stack: AsyncDisposableStack): Promise
   return sides;
 }
 
-/** The sides take turns, so that a busy machine slows all of them. The first round of each load is a warm-up. */
+/** The sides alternate, so that a busy machine slows all of them. The first round of each load is a warm-up. */
 async function measureCost(scratch: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const sides = await startSides(scratch, stack);

@@ -28,7 +28,7 @@ export function cpuUs(cluster: ProcessCluster): number {
   });
 }
 
-/** Of one member, without the pages of mapped files. */
+/** One member's memory, excluding mapped files. */
 export function memoryMiB({ cluster }: Side): number {
   return ofMembers(cluster, "status", (text) => Number(/RssAnon:\s*(\d+)/.exec(text)?.[1])) / 3 / 1024;
 }
@@ -62,7 +62,7 @@ export async function inRounds(
       const [beforeUs, beganMs] = [cpuUs(side.cluster), performance.now()];
       const result = await run(side);
       const calls = result.calls ?? (result.perSecond * (performance.now() - beganMs)) / 1000;
-      // What is still to be applied and committed is part of its cost, and not of the next one's.
+      // Wait for pending applies and commits, so that they count for this load and not the next.
       await settle(side.cluster);
       if (round > 0) results[place]?.push({ ...result, us: (cpuUs(side.cluster) - beforeUs) / calls });
     }
@@ -79,7 +79,7 @@ export async function inRounds(
   );
 }
 
-/** What is measured once; less is better. */
+/** Prints a row for a value that is measured once. Lower is better. */
 export async function amount(
   sides: readonly Side[],
   name: string,

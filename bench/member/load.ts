@@ -9,7 +9,7 @@ import type { CountingMachine } from "./counting-machine.ts";
 import type { Observer } from "./observer.ts";
 import type { FirstWrite, Load, LoadStatistics } from "./protocol.ts";
 
-/** Stale reads are answered without waiting; after so many the event loop gets its turn, as in a real program. */
+/** Stale reads resolve without I/O, so yield to the event loop after this many, as a real program would. */
 const readsPerTurn = 256;
 const pauseAfterFailureMs = 10;
 
@@ -58,8 +58,8 @@ const attemptTimeoutMs = 2_000;
 const seekTimeoutMs = 30_000;
 
 /**
- * Writes again and again until one is accepted by a leader of a later term than `afterTerm`. A new attempt is made every
- * 5 ms without waiting for the ones before, because an attempt that was on its way to the dead leader is lost.
+ * Retries a write until it is accepted by a leader of a later term than `afterTerm`. A new attempt is made every 5 ms
+ * without waiting for the ones before, because an attempt that was in flight to the dead leader is lost.
  */
 export function seekFirstWrite(
   member: Member<number>,

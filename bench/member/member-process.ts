@@ -1,5 +1,5 @@
 /**
- * One process with one member, told what to do by the benchmark over the IPC channel. Ends with its parent.
+ * A process with one member, which the benchmark controls over the IPC channel. It exits with its parent.
  */
 
 import { errorMessage } from "@quorate/foundation";

@@ -8,7 +8,7 @@ import { allCheckers, type Plan, runPlan, swarmPlan } from "@quorate/sim";
 export type Measurement = {
   readonly runs: number;
   readonly virtualUs: number;
-  /** Processor time of the process, with garbage collection and compilation. */
+  /** CPU time of the process, with garbage collection and compilation. */
   readonly cpuUs: number;
   readonly steps: number;
   readonly observations: number;

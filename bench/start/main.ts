@@ -102,7 +102,7 @@ async function clusterSeconds(program: string, dataDir: string): Promise<number>
   }
 }
 
-/** What is measured in a round, by its name in the table. */
+/** Runs one round, and returns its results by row name. */
 async function measure(program: string, dataDir: string): Promise<Record<string, number>> {
   return {
     version: commandSeconds(program, "version"),

@@ -40,7 +40,7 @@ export class ByteReader {
     return this;
   }
 
-  /** Lets go of the bytes. */
+  /** Releases the reference to the input. */
   close(): void {
     this.open(noBytes);
   }

@@ -3,7 +3,7 @@
  * call would cost more than it saves.
  */
 
-/** An array of more bytes than this lies outside of the heap. A view of a smaller one moves that out too, and costs as much. */
+/** V8 stores larger arrays off the heap. Creating a view of a smaller array moves it there too, at the same cost. */
 export const heapBytesMax = 64;
 
 /** The one empty byte string. */

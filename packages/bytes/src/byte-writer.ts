@@ -18,13 +18,13 @@ const floatBytes = new Uint8Array(float.buffer);
 
 /** Options of a `ByteWriter`. */
 export type ByteWriterOptions = {
-  /** Bytes that are expected; more may come, but growing copies. Default 64: more lies outside of the heap. */
+  /** The initial capacity. Growing copies the buffer. Default 64, the largest size that V8 keeps on the heap. */
   readonly capacityBytes?: number;
   /** Long byte strings are not copied but referred to; then only {@link ByteWriter.takePieces} has everything. Default false. */
   readonly mayLend?: boolean;
 };
 
-/** Bytes that belong to others, and how much of the buffer stands before them. */
+/** Borrowed bytes, and their position in the buffer. */
 type Lent = { readonly at: number; readonly bytes: Uint8Array };
 
 /**
@@ -34,7 +34,7 @@ type Lent = { readonly at: number; readonly bytes: Uint8Array };
 export class ByteWriter {
   /** The buffer; only `[0, length)` is written. Replaced when it grows. */
   bytes: Uint8Array<ArrayBuffer>;
-  /** Bytes written so far, without what is lent. */
+  /** Bytes written so far, excluding borrowed bytes. */
   length = 0;
   private readonly capacityBytes: number;
   private readonly mayLend: boolean;
@@ -49,7 +49,7 @@ export class ByteWriter {
     this.mayLend = mayLend;
   }
 
-  /** Everything that was written: the buffer's part, and what is lent. */
+  /** Bytes written so far, including borrowed bytes. */
   get totalBytes(): number {
     return this.length + this.lentBytes;
   }
@@ -198,7 +198,7 @@ export class ByteWriter {
     return bytes;
   }
 
-  /** Hands over everything in order, what is lent as it is, and starts with a new buffer. */
+  /** Returns all pieces in order, without copying borrowed ones, and starts a new buffer. */
   takePieces(): readonly Uint8Array[] {
     const lent = this.lent ?? [];
     this.lent = null;
@@ -236,7 +236,7 @@ export class ByteWriter {
   }
 }
 
-/** So few bytes are copied by a loop: that is faster than a call, and than the view that it may need. */
+/** Up to this size, copying in a loop is faster than creating a view and calling `set`. */
 const loopBytesMax = 24;
 
 function copyBytes(source: Uint8Array, from: number, count: number, target: Uint8Array, to: number): void {

@@ -50,8 +50,8 @@ function makeTables(polynomial: number): Int32Array {
 }
 
 /**
- * CRC-32 of `bytes[from, to)`, going on from `before`: the checksum of what stands before, or any number that the bytes are
- * to be bound to. Returns an unsigned number.
+ * CRC-32 of `bytes[from, to)`, continuing from `before`: the checksum of the preceding bytes, or any number that the
+ * bytes are to be bound to. Returns an unsigned number.
  */
 export function crc32(bytes: Uint8Array, before = 0, from = 0, to: number = bytes.length): number {
   if (native === null || to - from < nativeBytesMin) return checksum(ieee, bytes, before, from, to);

@@ -54,7 +54,7 @@ export function writeU32be(target: Uint8Array, at: number, value: number): numbe
 
 /** Writes the low 64 bits of a number, big endian; returns the position behind them. */
 export function writeU64be(target: Uint8Array, at: number, value: bigint): number {
-  // Mostly there is none: no lease.
+  // Fast path: most keys have no lease.
   if (value === 0n) return writeU32be(target, writeU32be(target, at, 0), 0);
   writeU32be(target, at, Number((value >> 32n) & 0xffffffffn));
   return writeU32be(target, at + 4, Number(value & 0xffffffffn));

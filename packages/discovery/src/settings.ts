@@ -81,8 +81,8 @@ export type Context = {
 const dialTimeoutMs = 1_000;
 const requestTimeoutMs = 5_000;
 /**
- * A member that is gone without a word is noticed within these together. Servers send away who pings sooner than after 5 s, and a
- * timer may ring a millisecond early.
+ * An unresponsive member is detected within the sum of these two. Servers disconnect clients that ping more often than
+ * every 5 s, and a timer may fire a millisecond early.
  */
 const keepaliveTimeMs = 5_500;
 const keepaliveTimeoutMs = 2_000;

@@ -193,7 +193,7 @@ export class LogReader {
   private meaningOf(line: Line, author: Author, product: Product): Meaning | null {
     if (author === "other") return null;
     if (author !== "system") return this.vocabularies[product].meaningOf(line);
-    // The catalogue of known problems may have more to say than that the process ended.
+    // The catalogue of known problems may identify the cause of the exit.
     const known = this.vocabularies[product].meaningOf(line);
     return known !== null && known.problem !== "" ? known : this.vocabularies.system.meaningOf(line);
   }

@@ -9,7 +9,7 @@ import { JsonError } from "./json-error.ts";
 import type { Field, MessageType } from "./message-type.ts";
 import { defaultDecodeLimits } from "./wire-reader.ts";
 
-/** Where a number of sixteen digits or with an exponent may stand; in a string it does no harm. */
+/** Matches possible numbers with sixteen digits or an exponent. A match inside a string is harmless. */
 const longNumber = /(?:^|[\s:[,])-?(?:[\d.]{16}|[\d.]{1,15}[eE])/;
 
 type Parse = (
@@ -204,7 +204,7 @@ function longBytes(text: string, path: string): Uint8Array {
   const digits = text.length - padding;
   const bytes = Buffer.from(text, "base64");
   const isWhole = digits % 4 !== 1 && bytes.length === Math.floor((digits * 3) / 4);
-  // It takes some other characters for digits.
+  // The decoder accepts some non-ASCII characters as digits.
   const isAscii = Buffer.byteLength(text) === text.length;
   if (!isWhole || !isAscii || (padding > 0 && text.length % 4 !== 0)) throw new JsonError(path, "not base64");
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);

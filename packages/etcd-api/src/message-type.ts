@@ -31,7 +31,7 @@ export type EnumValues = Readonly<Record<string, number>>;
 
 /** One field of a message. */
 export type Field = {
-  /** As in the definition, and in JSON that goes out. */
+  /** The name in the definition and in JSON output. */
   readonly name: string;
   /** In lower camel case, which JSON that comes in may use too. */
   readonly jsonName: string;

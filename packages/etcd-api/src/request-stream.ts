@@ -24,7 +24,7 @@ export async function* untilAborted<Request>(
     }
   } finally {
     signal.removeEventListener("abort", abort);
-    // Not waited for: a generator takes it only after the message that it is waiting for.
+    // Not awaited: a generator handles `return` only after its pending message arrives.
     iterator.return?.().catch(() => undefined);
   }
 }

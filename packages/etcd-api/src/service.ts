@@ -8,7 +8,7 @@ import type { MessageType } from "./message-type.ts";
 export type Method<Request extends object = object, Response extends object = object> = {
   /** As in the definition: `Range`. */
   readonly name: string;
-  /** Of the HTTP/2 request: `/etcdserverpb.KV/Range`. */
+  /** The HTTP/2 request path: `/etcdserverpb.KV/Range`. */
   readonly path: string;
   readonly request: MessageType<Request>;
   readonly response: MessageType<Response>;

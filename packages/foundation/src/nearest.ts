@@ -1,5 +1,5 @@
 /**
- * What somebody probably meant by a word that is not known.
+ * Suggests the known word that is closest to a misspelled one.
  */
 
 /** The nearest of the known words, by the number of letters to change; null if all are far off. */

@@ -12,7 +12,7 @@ export type AckedIndexes = {
   ackedIndex(id: NodeId): number;
 };
 
-/** How a vote stands. */
+/** The state of a vote. */
 export const VoteResult = { pending: 0, won: 1, lost: 2 } as const;
 export type VoteResult = (typeof VoteResult)[keyof typeof VoteResult];
 
@@ -69,7 +69,7 @@ export function majorityVote(voters: readonly NodeId[], votes: ReadonlyMap<NodeI
   return granted + missing >= needed ? VoteResult.pending : VoteResult.lost;
 }
 
-/** How a vote stands that must be won in both halves. */
+/** The state of a vote that needs a majority in both halves of a joint configuration. */
 export function jointVote(
   voters: readonly NodeId[],
   votersOutgoing: readonly NodeId[],

@@ -73,7 +73,7 @@ export class RaftLog {
     return term;
   }
 
-  /** Term of the entry at `index`; `compacted` or `unavailable` outside of what is kept. */
+  /** Term of the entry at `index`; `compacted` or `unavailable` outside the retained log. */
   term(index: number): number | "compacted" | "unavailable" {
     const held = this.unstable.term(index);
     if (held >= 0) return held;
@@ -409,7 +409,7 @@ export class UnstableLog {
     this.snapshotInProgress = false;
   }
 
-  /** Appends, replacing what is held from the first new index on. */
+  /** Appends, replacing existing entries from the first new index on. */
   append(entries: readonly Entry[]): void {
     const from = (entries[0] as Entry).index;
     const end = this.offset + this.entries.length;

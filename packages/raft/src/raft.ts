@@ -89,16 +89,16 @@ export class Raft implements AckedIndexes, CoreView {
 
   // --- state (figure 2)
 
-  // Of every member, and durable before any message leaves that rests on it:
+  // Persistent state, durable before any message that depends on it is sent:
 
   /** The latest term seen. Never falls. */
   private currentTerm = 0;
   /** The member that has this member's vote in `currentTerm`, or none. Only a new term resets it. */
   private votedFor: NodeId = none;
-  /** The entries, and how far they are committed and applied. Its own invariants stand there. */
+  /** The entries, and how far they are committed and applied. `RaftLog` lists its invariants. */
   readonly log: RaftLog;
 
-  // Of every member, and lost in a crash:
+  // Volatile state of every member:
 
   private currentRole: Role = Role.follower;
   /** The leader of `currentTerm` as far as this member knows, or none. One term never has two different leaders. */
@@ -124,7 +124,7 @@ export class Raft implements AckedIndexes, CoreView {
   /** Distinguishes read responses to this incarnation from those to an earlier one. */
   private readonly readNonce: number;
 
-  // Of a candidate:
+  // Volatile state of a candidate:
 
   /** The votes of the current (pre-)campaign, including this member's own. Empty in every other role. */
   private readonly votes = new Map<NodeId, boolean>();
@@ -510,7 +510,7 @@ export class Raft implements AckedIndexes, CoreView {
     if (this.currentRole === Role.leader) this.heartbeatElapsed += ticks;
   }
 
-  /** Does what is due by the ticks counted so far. */
+  /** Handles the timeouts that have expired. */
   actOnTime(): void {
     if (this.currentRole === Role.leader) this.actAsLeader();
     else this.actAsFollower();
@@ -535,7 +535,7 @@ export class Raft implements AckedIndexes, CoreView {
       }
     }
     if (this.currentRole !== Role.leader || this.heartbeatElapsed < this.settings.heartbeatTicks) return;
-    // Of several ticks that came together the rest counts for the next one, or a busy member would beat more slowly.
+    // Carry surplus ticks over to the next interval, or a busy member would send heartbeats less often.
     this.heartbeatElapsed %= this.settings.heartbeatTicks;
     this.step(makeMessage(MessageType.MsgBeat, { from: this.id }));
   }
@@ -585,7 +585,7 @@ export class Raft implements AckedIndexes, CoreView {
 
   // --- elections (§5.2, §5.4.1; pre-vote: thesis §9.6)
 
-  /** Not as leader, only as a voter without pending snapshot, and not with an unapplied membership change. */
+  /** Campaigns if this member is a voter, is not the leader, and has no pending snapshot or unapplied membership change. */
   private campaignIfAllowed(kind: CampaignKind): void {
     if (this.currentRole === Role.leader) {
       this.emit?.({ kind: "campaign-refused", cause: "already-leader" });
@@ -770,7 +770,7 @@ export class Raft implements AckedIndexes, CoreView {
     });
   }
 
-  // --- replication: what is proposed (§5.3)
+  // --- replication: proposals (§5.3)
 
   private handleProposal(message: Message): Outcome {
     const { entries } = message;
@@ -943,7 +943,7 @@ export class Raft implements AckedIndexes, CoreView {
     if (index < log.committed) {
       const overlap = entries[Math.min(entries.length, log.committed - index) - 1];
       log.assertAgreesAt(overlap?.index ?? index, overlap?.term ?? logTerm);
-      // Old news; what is committed is acknowledged as far as it goes.
+      // The append is outdated: acknowledge up to the commit index.
       this.acknowledgeAfterAppend(from, log.committed);
       return;
     }
@@ -1070,7 +1070,7 @@ export class Raft implements AckedIndexes, CoreView {
 
   // --- membership (§6; thesis §4)
 
-  /** Examines a proposed change that is to stand `position` entries behind the present end of the log. */
+  /** Validates a proposed change that would be appended `position` entries after the current end of the log. */
   private examineChange(type: EntryType, data: Uint8Array, position: number): Refusal | null {
     const change = tryDecodeChange(type, data);
     // A peer may forward what only a newer version understands, or garbage; in the log it would stop every member.
@@ -1158,7 +1158,7 @@ export class Raft implements AckedIndexes, CoreView {
     }
   }
 
-  /** A leader leaves a joint configuration that is to be left by itself, once nothing is pending. */
+  /** A leader leaves a joint configuration with `autoLeave` once no change is pending. */
   private leaveJointIfDue(): void {
     const { config } = this.membership;
     if (this.currentRole !== Role.leader || !config.autoLeave) return;

@@ -79,9 +79,9 @@ export class RawNode {
   }
 
   /**
-   * Ticks that have passed, without what they make due: {@link actOnTime} does that. For an application whose inputs waited
-   * while time passed: count first, then step what came in, then act. Leases and promises are dated and judged by this count,
-   * so they must know the time; but whether an election is due may depend on a heartbeat among those inputs.
+   * Counts elapsed ticks without handling timeouts: {@link actOnTime} does that. For an application whose inputs waited
+   * while time passed: count first, then step the inputs, then act. Leases and promises are measured by this count, so
+   * it must be current, but whether an election is due may depend on a heartbeat among those inputs.
    */
   elapse(ticks: number): Outcome {
     return this.guard(() => {
@@ -90,7 +90,7 @@ export class RawNode {
     });
   }
 
-  /** Does what is due by now: a heartbeat, a campaign, a check of the quorum. */
+  /** Handles expired timeouts: a heartbeat, a campaign, a check of the quorum. */
   actOnTime(): Outcome {
     return this.guard(() => {
       this.raft.actOnTime();

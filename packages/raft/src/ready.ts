@@ -156,7 +156,7 @@ export class ReadyBuilder {
     return request;
   }
 
-  /** Only while something is unstable must the core hear how far the append thread has come. */
+  /** The core needs the append thread's progress only while entries or a snapshot are unstable. */
   private needsAppendResponse(ready: Ready): boolean {
     return this.raft.log.unstable.entries.length > 0 || ready.snapshot !== null;
   }
@@ -184,7 +184,7 @@ export class ReadyBuilder {
     return response;
   }
 
-  /** Synchronous mode: what is to be stepped now that the Ready is done. */
+  /** Synchronous mode: the messages to step now that the Ready is done. */
   takeSteps(): readonly Message[] {
     const { steps } = this;
     if (steps.length > 0) this.steps = [];

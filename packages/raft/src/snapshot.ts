@@ -16,7 +16,7 @@ export type ConfState = {
   readonly learners: readonly NodeId[];
   /** Outgoing voters that become learners when the joint configuration is left. */
   readonly learnersNext: readonly NodeId[];
-  /** Whether the leader leaves the joint configuration by itself. */
+  /** Whether the leader leaves the joint configuration automatically. */
   readonly autoLeave: boolean;
 };
 

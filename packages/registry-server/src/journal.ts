@@ -45,9 +45,9 @@ export type OpenJournal = {
     readonly savedMs: number;
     readonly reservedIndex: number;
   };
-  /** What it holds now, including what is pending. */
+  /** The journal's current contents, including pending records. */
   contents(): OpenJournal["restored"];
-  /** Writes what is pending, durably, and closes the file. */
+  /** Writes and syncs pending records, and closes the file. */
   close(): Promise<void>;
 };
 
@@ -265,7 +265,7 @@ class JournalWriter implements RegistryJournal {
       text += line;
     }
     if (this.bytes === startBytes && file.writeDurably !== undefined) {
-      // One call to the system instead of two. Only a full disk says that it was the write that failed.
+      // One system call instead of two. Only a full disk proves that the write failed, rather than the sync.
       const bytes = Buffer.from(text);
       await file.writeDurably(bytes, this.bytes).catch((error: unknown) => {
         if (!(error instanceof DiskError && error.code === "full")) this.fail(error);

@@ -79,7 +79,7 @@ export class Ownership {
     const { recordStore, links } = this.deps;
     const instance = recordStore.instance(key);
     if (instance === null || checkerOf(instance) === links.self) return;
-    // Two steps: a member that hears the instance wins over the verdict of one that does not.
+    // Two steps: a member that reaches the instance wins over the verdict of one that does not.
     if (hostMemberOf(instance) === null) recordStore.write(instance, 2);
     else if (livesByHeartbeats(instance)) recordStore.write({ ...instance, isAdopted: true }, 2);
   }

@@ -619,7 +619,7 @@ export class RegistryNode {
     this.healthChecker.resume();
   }
 
-  /** Has the member that checks an instance apply an order, so that it meets no other change on its way, and commits it. */
+  /** Applies and commits an order at the member that checks the instance, so that it cannot race with another change. */
   private async order(key: string, order: Order): Promise<boolean> {
     // A member of an earlier release ignores the fence.
     if (!isMeant(this.recordStore.instance(key), order)) return false;

@@ -5,7 +5,7 @@
 import { crc32 as checksum } from "@quorate/bytes";
 
 /**
- * Checksum of `bytes[from, to)`, going on from `seed`: the checksum of what stands before, or any number that the
+ * Checksum of `bytes[from, to)`, continuing from `seed`: the checksum of the preceding bytes, or any number that the
  * bytes are to be bound to. Returns an unsigned 32-bit integer.
  */
 export function crc32(bytes: Uint8Array, from: number, to: number, seed: number): number {

@@ -32,7 +32,7 @@ export function getNumber(view: DataView, offset: number): number {
   return Number.isSafeInteger(value) ? value : Number.NaN;
 }
 
-/** Magic numbers: four letters each, as they stand in the file. */
+/** Magic numbers: four letters each, as they appear in the file. */
 export const Magic = {
   identity: magic("QIDN"),
   state: magic("QSTA"),

@@ -71,7 +71,7 @@ export type LogStoreOptions = {
 export type LogWrite = {
   /** Term, vote and commit, if they changed. */
   readonly hardState: HardState | null;
-  /** Entries; they replace what is stored from the first one's index on. */
+  /** Entries; they replace the stored entries from the first one's index on. */
   readonly entries: readonly Entry[];
   /** Whether a change of the commit index alone is worth a write; default false. Anything else always is. */
   readonly mustSync?: boolean;
@@ -164,7 +164,7 @@ export class LogStore {
   }
 
   /**
-   * The place of a log, before it is known whether there is one: `open` gives null if there is none, `create` makes a new one and
+   * The location of a log that may not exist yet: `open` gives null if there is none, `create` makes a new one and
    * opens it. Either throws what {@link open} and {@link initialize} throw.
    */
   static place(
@@ -363,7 +363,7 @@ async function openDeps(
   );
   const recovered = await recover({ disk, directory, logSeed, names, snapshots: survey, index });
   const files = await openSegments(disk, directory, recovered, opened);
-  // A process that was killed may have left a name that it did not sync; what is written from here on counts on it.
+  // A killed process may have left an unsynced directory entry, on which later writes depend.
   await disk.syncDirectory(directory);
   await repairSegment((files.at(-1) as { file: DiskFile }).file, recovered);
   const states = await repairStates(disk, directory, recovered, logSeed);

@@ -69,7 +69,7 @@ export class LeaseCalls {
       );
     }
     const call = beginCall<KeptAlive>(clock, options.timeoutMs ?? requestTimeoutMs, options, noLeader);
-    // The revision is taken before the renewal: a lease that a client sees alive at a revision was not gone at it.
+    // The revision is taken before the renewal: a lease that a client sees alive at a revision existed at that revision.
     this.waiting.push({ ...call, id, revision: store.revision });
     this.count++;
     this.schedule();

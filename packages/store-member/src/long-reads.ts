@@ -204,7 +204,7 @@ export function finishedJob<Value>(value: Value): DigestJob<Value> {
   return { step: () => true, result: () => value, close: () => undefined };
 }
 
-/** A job that the store may have declined to start, as one whose result says so. */
+/** Wraps a job that the store may have rejected, so that the rejection becomes the job's result. */
 export function resultJob<Value>(started: Result<DigestJob<Value>>): DigestJob<Result<Value>> {
   if (!started.ok) return finishedJob(started);
   const job = started.response;

@@ -70,7 +70,7 @@ export class RangePages {
     return this.page(request, { after: null, bytesMax: pageBytesMax });
   }
 
-  /** See {@link RangePage}. One of the past is a job: any number of keys that did not live then may lie between its rows. */
+  /** See {@link RangePage}. A historical page is a job, because it may skip any number of keys that did not exist then. */
   page(request: RangeRequest, { after, bytesMax }: RangePage): BegunRead {
     const limit = request.limit > 0 ? Math.min(request.limit, this.pageRows) : this.pageRows;
     const wanted = { ...request, key: after === null ? request.key : successorOf(after), limit };

@@ -83,7 +83,7 @@ export type StoreMemberDeps = {
 const applyLagMax = 5000;
 /** A random 63-bit id that is taken twice in a row means that something else is wrong. */
 const leaseIdTries = 8;
-/** Commands that cost more than this are encoded in several turns. */
+/** Commands that cost more than this are encoded in several event-loop iterations. */
 const longCommandBytes = 2 * 1024 * 1024;
 
 /** One running member with the store. */
@@ -192,7 +192,7 @@ export class StoreMember {
    * @throws MemberError `too-large`, `too-many-requests` (apply lags more than 5000 entries behind the commit), …
    */
   execute(command: Command, options: StoreCallOptions = {}): Promise<Outcome> {
-    // Not an async function: with a thousand calls in flight, each promise on their way shows.
+    // Not an async function: with a thousand calls in flight, every extra promise has a measurable cost.
     try {
       const code = checkCommand(command) ?? this.admit(command, options);
       if (code !== null) return Promise.resolve({ ok: false, code });
@@ -345,7 +345,7 @@ export class StoreMember {
   async leaseTime(id: bigint, withKeys: boolean, options: CallOptions = {}): Promise<LeaseTime> {
     const { remainingSeconds, grantedSeconds } = await this.calls.remaining(id, options);
     const wantsKeys = withKeys && remainingSeconds >= 0;
-    // What the leader told of may not be applied here yet.
+    // The state that the leader reported may not be applied here yet.
     if (wantsKeys) await this.confirm(options);
     let { revision } = this.store;
     const start = () => {
@@ -377,8 +377,8 @@ export class StoreMember {
   // --- maintenance
 
   /**
-   * CRC-32C of what is visible at a revision (0: current), computed in steps. @throws MemberError `stopped`,
-   * `too-many-requests`
+   * CRC-32C of the keys at a revision (0: current), computed in steps.
+   * @throws MemberError `stopped`, `too-many-requests`
    */
   hashKv(revision: number): Promise<Result<KvHash>> {
     return this.hashKvAs("hash", revision);

@@ -62,7 +62,7 @@ export function finish<Result>(steps: Steps<Result>): Result {
   }
 }
 
-/** A read of a pinned state, in bounded steps. `close` gives up, or ends what is done; it must be called. */
+/** A read of a pinned state, in bounded steps. `close` cancels or releases it, and must always be called. */
 export type DigestJob<R> = {
   /** Processes up to `versionsMax` versions, fewer if they are large; true when finished. */
   step(versionsMax: number): boolean;

@@ -33,7 +33,7 @@ export type StoreEvent =
   | AuthEvent
   /** A lease exists from now on, or its checkpoint moved. */
   | { readonly kind: "lease-changed"; readonly lease: Lease; readonly isNew: boolean }
-  /** A lease and its keys are gone. */
+  /** A lease and its keys were deleted. */
   | { readonly kind: "lease-removed"; readonly id: bigint; readonly keys: number }
   | { readonly kind: "alarm-raised"; readonly alarm: Alarm }
   | { readonly kind: "alarm-cleared"; readonly alarm: Alarm }

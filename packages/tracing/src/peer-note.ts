@@ -10,7 +10,7 @@ import { contextBytes, readContext, writeContext } from "./trace-context.ts";
 /** Which message, and its span. */
 export type PeerNote = {
   readonly type: MessageType;
-  /** Of an append the entry's index, of a read its number, of a snapshot its index; of a vote the term. */
+  /** The index of an append or snapshot, the number of a read, or the term of a vote. */
   readonly number: number;
   readonly context: Context;
 };

@@ -13,7 +13,7 @@ import { encodeNote } from "./peer-note.ts";
 import { endSpan, memberName, nowMs, type SpanMaker, type Traced } from "./span-maker.ts";
 import { contextBytes, readContext, writeContext } from "./trace-context.ts";
 
-/** So many are followed at a time; others are not traced. */
+/** The most proposals that are traced at a time. */
 const followedMax = 1000;
 
 /** A proposal of a caller here; `stage` is `queue`, then nothing, then `apply`. */

@@ -78,7 +78,7 @@ export class RequestTable {
     });
   }
 
-  /** It was written: the peer may see it from now on. */
+  /** Records that the request was written, so the peer may have received it. */
   markSent(id: number, carrier: object): void {
     const pending = this.pending.get(id);
     if (pending !== undefined) pending.carrier = carrier;

@@ -201,7 +201,7 @@ async function keepPlan(plan: ClusterPlan, dataDir: string, file: string): Promi
  * Ports of this machine's loopback interface.
  */
 
-/** Those of the ports that are in use. */
+/** Returns the ports that are in use. */
 export async function takenPorts(ports: readonly number[]): Promise<readonly number[]> {
   const areFree = await Promise.all(ports.map(isFree));
   return ports.filter((_, at) => areFree[at] !== true);

@@ -39,7 +39,7 @@ export class StopRequest {
         controller.abort();
       });
     }
-    // `quorate cluster` holds a channel to its members: when it is gone, even by kill -9, they stop.
+    // `quorate cluster` holds a channel to its members: when it closes, even by kill -9, they stop.
     process.once("disconnect", () => {
       if (controller.signal.aborted) return;
       log.write("parent-exited", "the parent process exited: shutting down");

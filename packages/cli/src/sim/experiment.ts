@@ -23,7 +23,7 @@ import { logFiles } from "./member-logs.ts";
 import { isWholeStack, type SimOptions } from "./sim-options.ts";
 import { type Exports, loadUserModules } from "./user-modules.ts";
 
-/** What is run, and how. */
+/** The description of a simulation task. */
 export type SimTask = {
   readonly options: SimOptions;
   readonly experiment: Experiment;

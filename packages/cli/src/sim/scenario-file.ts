@@ -10,7 +10,7 @@ import { parseScenarios, readScenarios, type Scenario, ScenarioError } from "@qu
 import { failure } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
 
-/** @throws ScenarioError for what is wrong in the file; CommandError if it cannot be read */
+/** @throws ScenarioError if the file is invalid; CommandError if it cannot be read */
 export async function readScenarioFile(path: string): Promise<readonly Scenario[]> {
   const bytes = await (isStandardInput(path) ? buffer(process.stdin) : readFile(path)).catch(
     (cause: unknown) => {

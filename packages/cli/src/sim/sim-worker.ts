@@ -45,7 +45,7 @@ async function take(message: ToWorker): Promise<void> {
     const experiment = await loadExperiment(options);
     campaign = makeCampaignOptions({ options, experiment, takeStrays: rejections.take });
     if (countsLines(options)) {
-      // Every campaign loads the same modules, so that their figures can be compared.
+      // Every campaign loads the same modules, so that their results can be compared.
       await import("@quorate/stack-sim");
       await (await loadRecorder()).endLoading();
     }

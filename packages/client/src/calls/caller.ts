@@ -176,7 +176,7 @@ export class Caller {
         return;
       } catch (cause) {
         const error = toClientError(cause);
-        // An attempt that the deadline has cut short says less than the one before it.
+        // An attempt that hit the deadline has a less informative error than the previous one.
         if (earlier?.code === error.code && this.leftMs(plan) <= 0) throw earlier;
         earlier = error;
         if (!mayTryAgain(error, plan)) throw error;

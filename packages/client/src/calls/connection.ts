@@ -31,7 +31,7 @@ export type OpenStream<Request> = {
 export type DuplexStream<Request, Response> = AsyncIterable<Response> & {
   /** Nothing happens if the stream has ended. */
   send(request: Request): void;
-  /** No more will be sent; the server may still answer. */
+  /** Half-closes the stream. The server may still respond. */
   end(): void;
   /** Ends it; a loop over it ends, too, without an error. */
   cancel(): void;
@@ -40,7 +40,7 @@ export type DuplexStream<Request, Response> = AsyncIterable<Response> & {
 /** Receives the messages and the end of an open stream. */
 export type StreamListener<Response> = {
   onMessage(response: Response): void;
-  /** Once, when the stream has ended by itself; null if the server ended it in good order. */
+  /** Called once when the stream ends without being cancelled. `error` is null after a normal end. */
   onEnd(error: ClientError | null): void;
 };
 

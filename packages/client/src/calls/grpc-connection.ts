@@ -49,7 +49,7 @@ class GrpcConnection implements Connection {
   private client: Client;
   private createdAtMs: number;
   private readonly settings: Settings;
-  /** Ends of the calls that are under way: closing the library's client does not end them. */
+  /** Functions that end the calls in flight, which closing the gRPC client does not do. */
   private readonly enders = new Set<() => void>();
   private isClosed = false;
 
@@ -89,7 +89,7 @@ class GrpcConnection implements Connection {
     }
   }
 
-  /** One answer to one message, already encoded. Throws ClientError. */
+  /** Makes a unary call with an encoded request. Throws ClientError. */
   unary<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
@@ -177,7 +177,7 @@ class GrpcConnection implements Connection {
     };
   }
 
-  /** The messages of an answer that is a stream, at the pace at which they are taken. Throws ClientError. */
+  /** Yields the responses of a server stream, with backpressure. Throws ClientError. */
   async *serverStream<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     message: Buffer,
@@ -260,7 +260,7 @@ class GrpcConnection implements Connection {
     this.client.close();
   }
 
-  /** An own copy of the message, so that what is kept of it does not keep the network's chunk. */
+  /** Decodes a copy of the message, so that retained fields do not keep the network buffer alive. */
   private read<Response extends object>(
     method: Method<object, Response> | Method<never, Response>,
     bytes: Buffer,
@@ -295,7 +295,7 @@ class GrpcConnection implements Connection {
     return true;
   }
 
-  /** Why there is no connection: the library tells it only to a call, which it then does not send. */
+  /** The reason why the connection failed. gRPC reports it only as the error of a call, which is not sent. */
   private connectionError(): Promise<ClientError> {
     return new Promise((resolve) => {
       const probe = this.client.makeUnaryRequest(

@@ -53,7 +53,7 @@ export function isRepeatable(method: Pick<Method, "path">, request: object): boo
   return false;
 }
 
-/** Those of the lease and cluster services that need no leader are local to a member, or have to work without. */
+/** The methods that need a leader. The other lease and cluster methods are local, or must work without one. */
 const leaderPaths: ReadonlySet<string> = new Set(
   [
     kvService.methods.range,

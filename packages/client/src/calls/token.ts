@@ -20,7 +20,7 @@ export class TokenSource {
   private token: Promise<string> | null = null;
   private isFetching = false;
 
-  /** `authenticate` asks a server for a token; throws ClientError. */
+  /** `authenticate` requests a token from a server; throws ClientError. */
   constructor(authenticate: () => Promise<string>) {
     this.authenticate = authenticate;
     conceal(this, "token");

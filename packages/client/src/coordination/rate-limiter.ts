@@ -1,10 +1,10 @@
 /**
  * A rate limit with fixed windows, decided in memory from permits that are taken from the store in batches.
  *
- * Each replica writes the number of permits that it has asked for to a key of its own, and reads all replicas' numbers in
- * the same transaction. It gets what the others have left of the limit, so no replica can lose a race and starve. A batch
- * grows with the replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of the limit
- * and few permits are stranded. One transaction serves many keys, and only one is in flight.
+ * Each replica writes the number of permits that it has requested to a key of its own, and reads all replicas' numbers
+ * in the same transaction. It gets what the others have left of the limit, so no replica can lose a race and starve. A
+ * batch grows with the replica's use and shrinks as the window's permits run out, so writes grow with the logarithm of
+ * the limit and few permits are stranded. One transaction serves many keys, and only one is in flight.
  */
 
 import { createHash } from "node:crypto";
@@ -84,7 +84,7 @@ type Request = {
 type Bucket = {
   readonly key: string;
   readonly startMs: number;
-  /** Permits that all replicas have asked for, and this one's part, as of `revision`. */
+  /** Permits that all replicas have requested, and this one's part, as of `revision`. */
   taken: number;
   takenHere: number;
   /** When this replica last read or wrote the key; 0 if never. */
@@ -136,7 +136,7 @@ export class RateLimiter {
   }
 
   /**
-   * Asks for `cost` permits of a key, such as a user or an address. A rejected request uses none.
+   * Requests `cost` permits of a key, such as a user or an address. A rejected request uses none.
    * @throws {ClientError} `no-quorum` if the decision needs the store and cannot reach it; `busy`, `invalid`, `closed`
    */
   async consume(key = "", cost = 1): Promise<RateLimitResult> {

@@ -45,7 +45,7 @@ const acquireOptionNames: OptionNames<AcquireOptions> = { weight: true, waitMs: 
 
 /** How long a closing client waits for the work of `run` to end. */
 const stopTimeoutMs = 5_000;
-/** The least time for the requests that tell `busy` from `no-quorum`, however short the wait. */
+/** The minimum timeout for the requests that distinguish `busy` from `no-quorum`, however short the wait. */
 const callTimeoutMsMin = 2_000;
 
 /** The queues that have users, by client and prefix. */

@@ -148,7 +148,7 @@ const sortTargets = {
 /** The request of a read. */
 export function rangeRequest(selection: Bytes | Selection, options: RangeOptions): RangeRequest {
   const { sortBy, order } = options;
-  // The default order of keys is asked for as none, which lets the server stop at the limit.
+  // Request no sorting for the default key order, so that the server can stop at the limit.
   const isDefault = (sortBy ?? "key") === "key" && order !== "descending";
   const sortOrder = order === "descending" ? SortOrder.DESCEND : SortOrder.ASCEND;
   return RangeRequest.create({

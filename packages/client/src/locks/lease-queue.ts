@@ -13,7 +13,7 @@ export type Place = {
   readonly isBehind: boolean;
   /** Resolves when all tasks ahead have left: to true if the key may still be in the store because its deletion failed. */
   readonly reached: Promise<boolean>;
-  /** Lets the next task go on, once the place is reached. `isKeyLeft` defaults to what `reached` said. Only the first call counts. */
+  /** Lets the next task continue, once the place is reached. `isKeyLeft` defaults to the result of `reached`. Only the first call counts. */
   leave(isKeyLeft?: boolean): void;
 };
 

@@ -79,7 +79,7 @@ export class Watch implements AsyncIterable<WatchBatch>, AsyncDisposable {
 export type WatchResponsesOptions = {
   /** Closes the watch without an error. */
   readonly signal?: AbortSignal;
-  /** Called once for each interruption, with the error that ended the stream. The watch then resumes by itself. */
+  /** Called once for each interruption, with the error that ended the stream. The watch then resumes automatically. */
   readonly onInterrupted?: (error: ClientError) => void;
 };
 

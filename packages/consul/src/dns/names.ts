@@ -28,7 +28,7 @@ export type QueryTarget =
       readonly kind: "service";
       readonly namespace: string;
       readonly service: string;
-      /** Null: whatever its tags. */
+      /** Null matches any tags. */
       readonly tag: string | null;
     }
   | { readonly kind: "node"; readonly node: string }
@@ -115,14 +115,14 @@ function readReverse(name: string): QueryTarget {
   return address === null ? foreign : { kind: "owner", address };
 }
 
-/** An IP address in hexadecimal digits; null if it is none. */
+/** An IP address in hexadecimal digits; null if the text is not an address. */
 export function hexOf(address: string): string | null {
   if (isIPv4(address)) {
     const number = address.split(".").reduce((sum, part) => sum * 256 + Number(part), 0);
     return number.toString(16).padStart(8, "0");
   }
   if (!isIPv6(address)) return null;
-  // The parser of URLs turns the ways to write it into one, without dots.
+  // The URL parser normalizes the notation, and removes dotted parts.
   const { hostname } = new URL(`http://[${address.replace(/%.*/s, "")}]`);
   const [head = [], tail = []] = hostname
     .slice(1, -1)

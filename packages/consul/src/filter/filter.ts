@@ -150,7 +150,7 @@ function textOf(value: unknown): string {
   return typeof value === "string" ? value : "";
 }
 
-/** As Go reads it. */
+/** Parses a number as Go does. */
 function numberOf(text: string): number | null {
   return /^[+-]?(\d+|0x[\dA-Fa-f]+)$/.test(text) ? Number(text) : null;
 }

@@ -163,7 +163,7 @@ function ofMember({ code, definite, message }: MemberError): ConsulError {
   }
 }
 
-/** What etcd's error says, in Consul's terms. */
+/** Translates an etcd error into a Consul error. */
 function ofStore({ code, message }: RpcError): ConsulError {
   const text = message.replace(/^etcdserver: /, "");
   if (text === "revision of auth store is old")

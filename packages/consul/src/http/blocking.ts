@@ -155,7 +155,7 @@ export class BlockingQueries {
     return (await this.look(resource).look).index;
   }
 
-  /** The answer with its index: never below what the client knows already, where nothing has changed since. */
+  /** Adds the index to a response. If nothing has changed, it is at least the client's index. */
   private async finish(request: ConsulRequest, resource: Resource, after: number): Promise<ConsulResponse> {
     const shared = this.look(resource);
     const { index, answer } = await shared.look;

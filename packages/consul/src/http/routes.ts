@@ -42,7 +42,7 @@ const elsewhere =
 /** All routes of a server. */
 export class Routes {
   private readonly exact = new Map<string, Methods>();
-  /** By what stands before the name, with the slash. */
+  /** Keyed by the path before the name, including the slash. */
   private readonly named = new Map<string, Methods>();
 
   constructor(routes: readonly Route[]) {

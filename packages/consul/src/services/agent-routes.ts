@@ -155,7 +155,7 @@ function ownServices(catalog: ServiceCatalog): readonly Instance[] {
     .filter(({ attributes, seq }) => attributes[attributeNames.external] === undefined && seq > 0);
 }
 
-/** Checks of this agent: of its services and of the host, without what only the catalog says of it. */
+/** The checks of this agent's services and host, excluding those that exist only in the catalog. */
 function ownChecks(catalog: ServiceCatalog): readonly HealthCheck[] {
   const { nodes } = catalog;
   const { Node } = nodes.self;
@@ -277,5 +277,5 @@ function maintenanceOf(request: ConsulRequest, kind: string): string | null {
   return reason || `Maintenance mode is enabled for this ${kind}, but no reason was provided.`;
 }
 
-/** As long as the registry's notes may be, with the words for a node before it. */
+/** The registry's limit on notes, minus the prefix for node maintenance. */
 const reasonCharsMax = 480;

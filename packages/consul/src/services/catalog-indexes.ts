@@ -46,7 +46,7 @@ type View = { readonly definition: object; readonly checks: readonly HealthCheck
 type NodeView = View & { readonly isInDoubt?: boolean };
 type InstanceView = View & { readonly instance: Instance; readonly node: string };
 
-/** Of one that does not exist. */
+/** The view of an instance that does not exist. */
 const hidden: View = { definition: {}, checks: [] };
 
 /** Raises the topics of one front end, and wakes the queries that wait for them. */

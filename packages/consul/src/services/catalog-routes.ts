@@ -42,7 +42,7 @@ export type CatalogRoutesDeps = {
 type Read = {
   /** The topics that the response depends on; only one if it asks for a service. */
   readonly topics: readonly [string, ...string[]];
-  /** The service that it asks for. Without one, the caller must be allowed to read all. */
+  /** The requested service. Without one, the caller must be allowed to read all. */
   readonly service?: string;
   /** `spellings`: the names of that service which the caller may read. */
   readonly value: (spellings: readonly string[]) => unknown;

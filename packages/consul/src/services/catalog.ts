@@ -151,7 +151,7 @@ export class ServiceCatalog {
     this.notifier.ring();
   }
 
-  /** `index`: that of the record that has changed a member; 0: there is none. */
+  /** `index` is the index of the record that changed a member, or 0. */
   private refresh(index: number): void {
     const changed = this.nodes.refresh();
     if (changed.length === 0) return;

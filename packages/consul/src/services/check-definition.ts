@@ -90,7 +90,7 @@ export function textOf(fields: Fields, name: string): string {
   return fields.text(name) ?? "";
 }
 
-/** As much of an output as is kept. */
+/** Truncates a check's output to the stored length. */
 export function shortened(output: string): string {
   return output.slice(0, outputCharsMax).toWellFormed();
 }

@@ -34,7 +34,7 @@ export type CatalogNode = {
 
 type ConsulEndpoint = { readonly Address: string; readonly Port: number };
 
-/** A service as its agent knows it, and within answers about health. */
+/** A service as it appears in agent and health responses. */
 export type AgentService = {
   readonly ID: string;
   readonly Service: string;
@@ -85,7 +85,7 @@ export function withoutAddress(id: string): string {
   return id.split("@", 1)[0] ?? id;
 }
 
-/** `nodeAddress`: that of the node on which the answer shows it. */
+/** `nodeAddress` is the address of the node under which the response lists the service. */
 export function describeService(instance: Instance, { Address, Datacenter }: CatalogNode): AgentService {
   const { attributes, weights, zone } = instance;
   const taggedAddresses = taggedAddressesOf(instance);
@@ -129,7 +129,7 @@ function taggedAddressesOf({
   return { [`lan_ipv${family}`]: own, [`wan_ipv${family}`]: own, ...taggedAddresses };
 }
 
-/** An instance in `catalog/service`: a flat list, where the node's facts stand beside the service's. */
+/** An instance in `catalog/service`: one flat object with the fields of the node and the service. */
 export function describeCatalogService(instance: Instance, node: CatalogNode): object {
   const service = describeService(instance, node);
   return {
@@ -209,7 +209,7 @@ export function describeNodeChecks(record: Instance): readonly HealthCheck[] {
   return [...checks, { ...maintenance, ...of }];
 }
 
-/** Of members only: whether they are there. */
+/** The liveness check of a node that is a member. */
 export function describeMemberCheck(
   { Node, CreateIndex, ModifyIndex }: CatalogNode,
   status: Health,

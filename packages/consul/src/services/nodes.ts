@@ -61,7 +61,7 @@ export type NodesDeps = {
 type Member = MemberNode & {
   readonly node: CatalogNode;
   readonly isLost: boolean;
-  /** All that answers show of it. */
+  /** Everything that responses show about the node. */
   readonly facts: string;
 };
 
@@ -182,7 +182,7 @@ export class Nodes {
     return found ?? this.unknown(node === "" ? `member-${member}` : node, address);
   }
 
-  /** What is known of a host in the registry. */
+  /** The registry's record of a host. */
   record(name: string): Instance | null {
     return this.directory.instance(keyOf({ namespace: nodeNamespace, id: name }));
   }

@@ -46,12 +46,12 @@ export function keep<Item>(request: ConsulRequest, shape: Shape, items: readonly
   }
 }
 
-/** Whether a host has all the metadata that is asked for: `node-meta=rack:7`. */
+/** Whether a host has all the requested metadata: `node-meta=rack:7`. */
 export function hasNodeMeta(request: ConsulRequest, { Meta }: CatalogNode): boolean {
   return wantedNodeMeta(request).every(([name, value]) => Meta[name] === value);
 }
 
-/** Whether an instance has all the tags that are asked for; their case does not matter. */
+/** Whether an instance has all the requested tags; their case does not matter. */
 export function hasTags(request: ConsulRequest, { tags }: Instance): boolean {
   const wanted = wantedTags(request);
   if (wanted.length === 0) return true;

@@ -39,7 +39,7 @@ export type RegistryAccess = Pick<
   | "standing"
 >;
 
-/** What `catalog/register` says of a host. */
+/** The description of a host in `catalog/register`. */
 export type HostDefinition = Parameters<typeof nodeRegistration>[0];
 
 /** What a {@link Registrar} depends on. */

@@ -26,10 +26,10 @@ export const attributeNames = {
   enableTagOverride: "enableTagOverride",
   socketPath: "socketPath",
   region: "region",
-  /** Of hosts: their UUID, and the member's ID in the cluster if it is one. */
+  /** A host's UUID, and its member ID if it is a member. */
   nodeId: "nodeId",
   member: "member",
-  /** Of proxies that others run; as JSON. */
+  /** The fields of external proxies, as JSON. */
   kind: "kind",
   proxy: "proxy",
   connect: "connect",

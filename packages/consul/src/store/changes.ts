@@ -114,7 +114,7 @@ export class Changes {
     return last?.revision ?? Math.min(this.floor, atRevision);
   }
 
-  /** Takes in what is applied here. */
+  /** Processes the changes that this member has applied. */
   catchUp(): void {
     for (let taken = 0; taken < batchesPerTurn; taken++) {
       const batch = this.watch.poll();

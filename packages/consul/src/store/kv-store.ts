@@ -144,7 +144,7 @@ export class KvStore {
     }
   }
 
-  /** Null: the revision at which it began was compacted before it was done. */
+  /** Returns null if the starting revision was compacted during the read. */
   private async entriesAtOnce(
     caller: Caller,
     prefix: string,

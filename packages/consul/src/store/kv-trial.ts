@@ -73,7 +73,7 @@ const listedBytesMax = 128 * 1024 * 1024;
 type Draft = {
   readonly stored: Stored;
   entry: Entry | null;
-  /** What depends on the entry as it was: all of it, or only what is beside the value. */
+  /** The part of the entry that must be unchanged at the commit: all of it, or only its metadata. */
   guard: "none" | "meta" | "entry";
 };
 
@@ -116,7 +116,7 @@ export class KvTrial {
     }
   }
 
-  /** What is to be written; null: nothing. @throws ConsulError 413 */
+  /** The transaction to commit, or null if nothing changed. @throws ConsulError 413 */
   request(): TxnRequest | null {
     const success = this.writes();
     if (success.length === 0 || this.failures.length > 0) return null;

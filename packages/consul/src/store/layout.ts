@@ -65,7 +65,7 @@ export type Meta = {
   readonly holder: Holder | null;
 };
 
-/** Of a key that has nothing but a value. */
+/** The metadata of a key that has only a value. */
 export const noMeta: Meta = { flags: 0n, lockIndex: 0, holder: null };
 
 export function encodeMeta({ flags, lockIndex, holder }: Meta): Uint8Array {

@@ -46,7 +46,7 @@ const pageBytes = 1024 * 1024;
 
 const releaseFailed = "the locks of ended sessions could not be released; trying again";
 
-/** As the cluster itself. */
+/** These requests run with the cluster's own permissions. */
 const options = { principal: systemPrincipal };
 
 /** The locks that sessions hold, and what becomes of them. */

@@ -85,7 +85,7 @@ const nodeLeaseSeconds = 15;
 const renewEveryMs = (nodeLeaseSeconds * 1000) / 3;
 /** A member that has just started may not have heard of all checks yet. */
 const graceMs = 10_000;
-/** As the cluster itself. */
+/** Runs a request with the cluster's own permissions. */
 const asCluster = { principal: systemPrincipal };
 
 /** All sessions. */
@@ -158,7 +158,7 @@ export class Sessions {
       await locks.releaseEnded(id);
       if (lease !== 0n) await storeMember.execute({ kind: "lease-revoke", id: lease }, asCluster);
     } catch (error) {
-      // The session has ended; what is left will be done when there is a leader again.
+      // The session has ended; the clean-up continues when there is a leader again.
       if (!(error instanceof MemberError)) throw error;
     }
   }
@@ -281,7 +281,7 @@ function hasChecks({ nodeChecks, serviceChecks }: SessionChecks): boolean {
   return nodeChecks.length + serviceChecks.length > 0;
 }
 
-/** Whether a session depends on nothing but its member: then it lives while that renews it. */
+/** Whether a session depends only on its member, and so lasts while that member renews it. */
 function isForMember({ nodeChecks, serviceChecks }: SessionChecks): boolean {
   return serviceChecks.length === 0 && nodeChecks.every((check) => check === nodeCheck);
 }

@@ -78,7 +78,7 @@ export async function memberSettings(
     // The links' own bound is enough for all but very long commands.
     ...(unitBytes > unitBytesDefault ? { linkLimits: { unitBytesMax: unitBytes } } : {}),
     ...{ leaseReads, autoCompaction, corruptCheckMs, initialCorruptCheck },
-    // For the store 0 is none.
+    // For the store, 0 means no quota.
     quotaBytes: Math.max(0, effectiveQuotaBytes(settings)),
     compactHashCheck: true,
     autoRepair: settings.autoRepair ?? true,

@@ -123,7 +123,7 @@ export class FlagValues {
   }
 }
 
-/** A whole number as Go reads it: `0x10`, `0o17` or `017`, `0b11`, `1_000`. NaN if it is none. */
+/** A whole number as Go reads it: `0x10`, `0o17` or `017`, `0b11`, `1_000`. NaN if the text is invalid. */
 function parseWhole(text: string): number {
   const [, sign = "", digits = ""] = /^([+-]?)([0-9][0-9a-zA-Z]*(?:_[0-9a-zA-Z]+)*)$/.exec(text) ?? [];
   const plain = digits.replaceAll("_", "");

@@ -267,8 +267,8 @@ export class EventLog {
 }
 
 /**
- * Members that cannot elect anybody go on trying, several times a second. What makes a line of theirs another one than the
- * last: real votes and candidacies have a term of their own each; pre-votes are all alike. Null: it has an end by itself.
+ * Without a quorum, elections repeat several times a second. Returns the key by which their lines are deduplicated:
+ * votes and candidacies differ by term, and pre-votes are all alike. Null if the event cannot repeat indefinitely.
  */
 function endlessName(event: Extract<SourcedEvent, { source: "raft" }>["event"]): string | null {
   switch (event.kind) {

@@ -94,8 +94,8 @@ export class LogSink {
     }
     const old = this.fd;
     this.fd = fd;
-    // The write that is on its way has the old one.
-    // A network file system may report a failed write only on close; the member keeps running.
+    // The write in flight uses the old descriptor. A network file system may report a failed write only on close; the
+    // member keeps running.
     void this.drain().then(() => close(old, () => undefined));
   }
 
@@ -105,7 +105,7 @@ export class LogSink {
       for (const resolve of this.drained.splice(0)) resolve();
       return;
     }
-    // The bytes on their way still count.
+    // The bytes in flight still count.
     this.current = Buffer.concat(this.queue);
     this.queue = [];
     this.writeCurrent(this.current, this.fd);

@@ -1,5 +1,5 @@
 /**
- * The flags of a member that finds its cluster by itself, and the peers' shared secret.
+ * The flags of a member that discovers its cluster, and the peers' shared secret.
  */
 
 import { hostname } from "node:os";

@@ -13,7 +13,7 @@ import { RegistryBackend } from "./registry-backend.ts";
 const answerMs = 2_000;
 const words: Readonly<Record<NamespaceMode, string>> = { ap: "always available", cp: "consistent" };
 
-/** Throws ClientError: `failed-precondition` if the namespace is not what was asked for. */
+/** Throws ClientError: `failed-precondition` if the namespace does not have the requested mode. */
 export async function openBackend(context: Context): Promise<Backend> {
   const { client, namespace, mode } = context;
   const present = await modeOf(context);
@@ -31,7 +31,7 @@ export async function openBackend(context: Context): Promise<Backend> {
   return new RegistryBackend(context, present);
 }
 
-/** Null: there is no registry, only keys. */
+/** Returns null if the server has no registry. */
 async function modeOf({ client, namespace }: Context): Promise<NamespaceMode | null> {
   try {
     const { namespaces } = await client.rpc(

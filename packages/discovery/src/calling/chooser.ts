@@ -28,7 +28,7 @@ export type ChooserDeps = {
   readonly onRestore: (instance: ServiceInstance) => void;
 };
 
-/** Below this part of an even share a zone, or what is not in doubt, does not serve alone. */
+/** Below this fraction of an even share, a zone or the unsuspected instances do not get all calls. */
 const evenShareMin = 0.5;
 /** An instance that failed too often gets no calls for so long. */
 const ejectionMs = 5_000;

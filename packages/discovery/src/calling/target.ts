@@ -12,7 +12,7 @@ import {
 } from "cockatiel";
 import type { ServiceInstance } from "../instance.ts";
 
-/** So many failures in a row, … */
+/** This many consecutive failures, … */
 const failuresMax = 5;
 /** … or this share of so many calls, and the instance gets none for a while. */
 const failureShare = { threshold: 0.49, size: 40, minimumNumberOfCalls: 20 };

@@ -27,7 +27,7 @@ export class ListFile {
   private last: Promise<void> = Promise.resolve();
   private next: readonly ServiceInstance[] | null = null;
 
-  /** `cluster` tells registries apart that have services of the same name. */
+  /** `cluster` distinguishes registries that have services of the same name. */
   constructor(directory: string, cluster: string, namespace: string, service: string) {
     const digest = createHash("sha256").update([cluster, namespace, service].join("\n")).digest("hex");
     this.directory = directory;
@@ -37,7 +37,7 @@ export class ListFile {
     );
   }
 
-  /** Null: there is none that can be used. Throws nothing. */
+  /** Returns null if there is no usable list. Never throws. */
   async read(): Promise<KeptList | null> {
     try {
       const [text, { mtimeMs }] = await Promise.all([readFile(this.path, "utf8"), stat(this.path)]);

@@ -158,7 +158,7 @@ export class ServiceList {
     this.told = standing;
     const isLoss = instances.length === 0 && this.present.some(({ isOffered }) => isOffered);
     if (isLoss && !standing.hasQuorum) {
-      // Not confirmed either: calls still go where they went.
+      // The list is not confirmed either, because calls still go to the previous instances.
       if (this.doubted === null)
         this.context.emit({ type: "list-kept", service: this.service, member: standing.member });
       this.doubted = { confirm };
@@ -167,7 +167,7 @@ export class ServiceList {
     this.adopt(instances, standing, confirm);
   }
 
-  /** Whoever knows a leader again knows what there is. */
+  /** A member's list is trusted again once it knows a leader. */
   private judge(standing: Staleness): void {
     this.noteTime();
     this.told = standing;
@@ -205,7 +205,7 @@ export class ServiceList {
     this.noteTime();
     this.trouble = error;
     this.isFollowed = false;
-    // The next member says what it knows.
+    // The next member sends its own list.
     this.doubted = null;
   }
 

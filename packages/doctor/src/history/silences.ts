@@ -94,7 +94,7 @@ export function isLostContact({ complaints }: Silence): boolean {
   return complaints.some(({ kind }) => kind === "unheard");
 }
 
-/** When the silent member was last heard, as far as the first complaint says. */
+/** The last contact with the silent member, according to the first warning. */
 export function lastContactOf({ begin }: Silence): number {
   return begin.atMs - begin.ms;
 }

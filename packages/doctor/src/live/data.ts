@@ -89,7 +89,7 @@ export function differentData(cluster: Cluster): readonly Draft[] {
   ];
 }
 
-/** Hashes that look different and mean nothing. */
+/** Reports hashes that differ but are not comparable. */
 export function incomparableHashes(cluster: Cluster): readonly Draft[] {
   const comparisons = comparisonsOf(cluster);
   const members = comparisons.flatMap((comparison) => comparison.members);

@@ -13,7 +13,7 @@ import { crashStart, type Line } from "../lines/line.ts";
 export type Author = "member" | "system" | "possible" | "other";
 
 const memberProgram = /^(?!.*(?:ctl|operator|backup|defrag|metrics|readyz)).*(?:etcd|quorate)/i;
-/** Programs whose name may stand in front of a member's output. */
+/** Programs whose name may precede a member's output. */
 const launcher = /^(?:|docker.*|podman|conmon|rkt|(?:ba)?sh|env|node|[\da-f]{12})$/;
 const embedder = /^(?:k3s|rke2|k0s)/;
 const aboutEtcd = /etcd|\bmvcc\b|\braft\b|:23(?:79|80)\b/i;

@@ -8,7 +8,7 @@ import type { Section } from "./section.ts";
 /** The sections of one member. */
 export type Group = { readonly id: string; readonly sections: Section[]; firstMs: number; lastMs: number };
 
-/** Groups sections, including those that have no lines in the requested time span but tell an ID or a name. */
+/** Groups sections, including those that have no lines in the requested time span but contain an ID or a name. */
 export function groupSections(all: readonly Section[]): readonly Group[] {
   const sections = withoutCopies(all);
   const groups = new Map<Section, Group>();

@@ -1,11 +1,11 @@
 /**
- * What lines say about who wrote them, and about the names of other members.
+ * Extracts the writer's identity and other members' names from log lines.
  */
 
 import type { Line } from "../lines/line.ts";
 import { ownText } from "../own-text.ts";
 
-/** What a line says about its writer. Empty strings: nothing. */
+/** The writer's identity according to one line. Unknown fields are empty. */
 export type Identity = {
   readonly id: string;
   readonly name: string;
@@ -79,7 +79,7 @@ export class PeerNames {
   private readonly namesByUrl = new Map<string, string>();
   private readonly urlsById = new Map<string, string>();
 
-  /** Notes what a line says. */
+  /** Records the names in a line. */
   learn({ message, fields }: Line): void {
     const [, addedId, addedUrl, list] = urlOfMember.exec(message) ?? [];
     const cluster = list ?? fields["initial-cluster"];

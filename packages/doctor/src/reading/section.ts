@@ -53,7 +53,7 @@ export type Section = {
   endsUnclearly: boolean;
   gaps: Gap[];
   drafts: Draft[];
-  /** What is left of the events that did not fit in memory: see `summarize`. */
+  /** A summary of the events that did not fit in memory: see `summarize`. */
   summary: Draft[];
 };
 

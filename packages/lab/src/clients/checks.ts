@@ -49,7 +49,7 @@ export async function awaitResponses(
   return null;
 }
 
-/** S12: every write that was acknowledged stands at its revision, unless that is compacted. Says which does not. @throws ClientError */
+/** S12: checks that every acknowledged write exists at its revision, unless compacted. Describes any loss. @throws ClientError */
 export async function findLost(client: Client, writes: readonly Acknowledged[]): Promise<string | null> {
   const isKept = async ({ key, value, revision }: Acknowledged): Promise<boolean> => {
     try {
@@ -92,7 +92,7 @@ export async function digestsOf(
   return digests;
 }
 
-/** Whether one order explains all answers; of a history that has none, a page that shows where. */
+/** Checks that a history is linearizable. If it is not, also returns a page that shows the violation. */
 export function judgeHistory(
   name: string,
   history: readonly Operation<Input, RegisterOutput>[],

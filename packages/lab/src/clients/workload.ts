@@ -16,10 +16,10 @@ import type {
 } from "@quorate/sim";
 import { type LiveMember, orNull } from "../members/live-member.ts";
 
-/** What is asked of one key. No value is written twice. */
+/** An operation on one key. No value is written twice. */
 export type Input = RegisterInput & { readonly key: string };
 
-/** A write that its client was told of. */
+/** A write that was acknowledged to its client. */
 export type Acknowledged = {
   readonly key: string;
   readonly value: number;
@@ -34,7 +34,7 @@ type CallResult = { readonly output: RegisterOutput; readonly revision: number }
 export type WorkloadDeps = {
   readonly plan: Plan["workload"];
   readonly members: readonly LiveMember[];
-  /** Of all their keys. */
+  /** The prefix of all keys. */
   readonly prefix: string;
   readonly nowMs: () => number;
   readonly see: (seen: Seen) => void;
@@ -98,7 +98,7 @@ export class Workload {
     burdens.add(write);
   }
 
-  /** Says whether it was answered. */
+  /** Returns whether the call got a response. */
   private async call(client: number, member: LiveMember, kind: Input["kind"], key: string): Promise<boolean> {
     const { nowMs, see } = this.parts;
     const call = ++this.calls;

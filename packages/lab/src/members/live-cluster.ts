@@ -14,9 +14,9 @@ import { WallClock } from "./wall-clock.ts";
 export class LiveCluster {
   /** By name. */
   readonly machines = new Map<string, LiveMember>();
-  /** Of those members whose clocks the plan may set. */
+  /** The clocks of the members whose time the plan may change. */
   readonly clocks = new Map<LiveMember, WallClock>();
-  /** Null: the members are elsewhere. */
+  /** Null for a remote cluster. */
   network: PeerNetwork | null = null;
 
   get members(): readonly LiveMember[] {
@@ -69,7 +69,7 @@ export class LiveCluster {
   }
 }
 
-/** Both get the same election timeout, and ask before they campaign: what is compared is not a default. */
+/** Both systems get the same election timeout and pre-vote, so that their defaults do not affect the comparison. */
 function timingFlags({ kind }: LocalTarget, { settings }: Plan): readonly string[] {
   const timing = (settings["timing"] ?? {}) as {
     readonly heartbeatMs?: number;

@@ -96,7 +96,7 @@ class Flow {
     sink.on("drain", this.pump);
   }
 
-  /** Hands on what is due. */
+  /** Forwards the data whose delay has passed. */
   readonly pump = (): void => {
     const { queue, sink } = this;
     clearTimeout(this.timer);

@@ -43,7 +43,7 @@ export class Namespaces implements PeerNetwork {
     const table = `ip fault${this.tables++}`;
     const isAll = isCut || isClogged || lossPerMillion >= 1_000_000;
     const share = isAll ? "" : `numgen random mod 1000000 < ${lossPerMillion}`;
-    // Where they arrive: a sender whose own rules drop a packet is told so.
+    // Drop packets at the receiver, because a sender gets an error if its own rules drop them.
     const receivers = Map.groupBy(ways, ([, to]) => `netns exec ${this.name}-${to} nft`);
     for (const [nft, own] of receivers) {
       const senders = [...new Set(own.map(([from]) => this.addressOf(from)))].join(",");

@@ -6,15 +6,15 @@ import type { LinkFault } from "@quorate/sim";
 
 /** Where one member runs. */
 export type Seat = {
-  /** What stands before its command. */
+  /** The prefix of the member's command line. */
   readonly prefix: readonly string[];
   readonly clientUrl: string;
-  /** Where it listens for peers, and where those are told to find it. */
+  /** The member's listening and advertised peer URLs. */
   readonly peerUrl: string;
   readonly advertisedUrl: string;
 };
 
-/** From whom to whom, by their places, from 0. */
+/** The zero-based positions of the sender and the receiver. */
 export type LinkDirection = readonly [from: number, to: number];
 
 export type PeerNetwork = {

@@ -123,7 +123,7 @@ export class Autopilot {
       const isStopping = this.stopping.get(id) === this.incarnationOf(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= limits.promotionLagMax);
       const isVoter = node.config.voters.includes(id);
-      // An isolated standby is silent on purpose. Without a leader, this member may be the one that is cut off.
+      // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
       const isSilent = !isAlive && (isVoter || !conditions.isPeerIsolated(id)) && !conditions.hasLostQuorum;
       return {
         ...{ id, label: labelOf(member), isVoter, placement, failingMs },
@@ -153,7 +153,7 @@ export class Autopilot {
     await this.change(changes, { members: [] }, reason);
   }
 
-  /** Asks a standby before it gets a vote: it may have just died, or be stopping. @throws MemberError */
+  /** Probes a standby before it gets a vote: it may have just died, or be stopping. @throws MemberError */
   private async confirm(id: NodeId): Promise<void> {
     const { transport, replica, node } = this.deps.engine;
     const [config, term] = [replica.config, node.term];

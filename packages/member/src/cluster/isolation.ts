@@ -88,7 +88,7 @@ export class Isolation {
     }
   }
 
-  /** As leader: what speaks against isolating a member now; empty: nothing, or it is isolated already. */
+  /** On the leader: the reasons not to isolate a member now. Empty if there are none, or it is already isolated. */
   async plan({ id }: PlanIsolationRequest): Promise<readonly string[]> {
     if (this.deps.engine.node.role !== Role.leader)
       throw definiteError("no-leader", "this member is not the leader");

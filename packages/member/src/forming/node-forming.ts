@@ -24,7 +24,7 @@ import { isRemovalProven } from "./identity-rules.ts";
 import { decodePromises } from "./messages.ts";
 import { advertisedMax, type Forming } from "./settings.ts";
 
-/** The settings that say where a node is and how it authenticates. */
+/** The settings for a node's addresses and authentication. */
 export type PeerAccess = {
   readonly listen?: string;
   readonly advertise?: readonly string[];
@@ -35,7 +35,7 @@ export type PeerAccess = {
 const portDefault = 2380;
 const listenDefault = `0.0.0.0:${portDefault}`;
 const idMax = 2 ** 52 - 1;
-/** How long a start waits for a member to say whether this one was removed. */
+/** How long a start waits for a member to report whether this one was removed. */
 const removalCheckMs = 1000;
 
 /** The ID in the join record, or else a new one. An ID thus belongs to one disk, and dies with it. */

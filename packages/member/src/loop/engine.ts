@@ -404,7 +404,7 @@ export class Engine implements LoopContext {
     this.deliver(finished);
   }
 
-  /** Steps what is for this member, sends the rest. */
+  /** Passes this member's messages to the core, and sends the others. */
   private deliver(responses: readonly Message[]): void {
     const outgoing: Message[] = [];
     for (const message of responses) {

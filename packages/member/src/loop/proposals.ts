@@ -78,7 +78,7 @@ export class Proposals {
   /** Proposes, and resolves with the result; see docs/member.md for the outcomes, and `Engine.read` for the time that it may take. */
   submit(body: EnvelopeBody, timeoutMs?: number): Promise<unknown> {
     const serial = this.nextSerial++;
-    // One promise for each proposal: what is thrown in here rejects it.
+    // One promise for each proposal: an exception in here rejects it.
     return new Promise((resolve, reject) => {
       const data = encodeEnvelope(this.origin(serial), body);
       this.admit(body, data.length);

@@ -120,7 +120,7 @@ export class Snapshotter {
     return null;
   }
 
-  /** The full snapshot, if the log still continues from it. Each call prolongs its life. */
+  /** The full snapshot, if the log still continues from it. Each call extends its retention. */
   fullToSend(): Snapshot | null {
     const { full } = this;
     if (full === null || full.metadata.index + 1 < this.loop.log.storage.firstIndex()) return null;

@@ -154,7 +154,7 @@ export class ImportWriter {
 type Planned = {
   readonly action: "write" | "unchanged" | "keep";
   readonly record: ExportRecord;
-  /** Of the key in the target; 0 if it is absent. */
+  /** The key's revision in the target; 0 if it is absent. */
   readonly modRevision: number;
 };
 

@@ -397,7 +397,7 @@ export class HealthChecker {
     if (dueMs < Number.POSITIVE_INFINITY) this.due.set(key, dueMs);
   }
 
-  /** Does what is due for an instance, one thing at a time: each may change or end it. */
+  /** Runs an instance's due actions one at a time, because each may change or remove it. */
   private runDue(key: string): void {
     const { awake, recordStore } = this.deps;
     for (const { id } of recordStore.instance(key)?.checks ?? []) this.runDueCheck(key, id);
@@ -628,7 +628,7 @@ function isProbed({ probe }: Check): boolean {
   return probe.kind !== "ttl" && probe.kind !== "alias" && probe.kind !== "none";
 }
 
-/** The state after one more result: changes need as many in a row as the check says. */
+/** The status after one more result. A change needs the check's configured number of consecutive results. */
 function settledStatus(check: Check, known: CheckState, result: Health): Health {
   const status = reportedStatusOf(check);
   if (result !== "critical") {

@@ -1,7 +1,7 @@
 /**
  * Counts the instances of each service that recently went silent, and decides when they are too many to be plausible.
  *
- * Each service is judged separately. Deregistrations do not count, so scaling a service down leaves no losses behind.
+ * Each service is evaluated separately. Deregistrations do not count, so scaling a service down leaves no losses behind.
  */
 
 /** Times in milliseconds. */

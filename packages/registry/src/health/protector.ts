@@ -40,7 +40,7 @@ export type ProtectorDeps = {
   readonly probe: (instance: Instance) => Promise<ProbeResult | null>;
   /** Whether a second member gets no response from an instance either; true if there is no member to ask. */
   readonly isSilentElsewhere: (instance: Instance) => Promise<boolean>;
-  /** Whether this member hears fewer than a majority of the members. */
+  /** Whether this member is in contact with fewer than a majority of the members. */
   readonly isInMinority: () => boolean;
   /** The reason that a protected instance shows. */
   readonly describeLosses: (excess: Excess) => string;

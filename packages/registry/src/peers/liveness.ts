@@ -31,7 +31,7 @@ export class Liveness {
   private readonly deps: LivenessDeps;
   private readonly lost = new Set<NodeId>();
   private readonly asking = new Set<NodeId>();
-  /** Until when a member that is silent here counts as living, since another hears it. */
+  /** The time until which an unreachable member counts as alive, because another member reaches it. */
   private readonly vouchedUntilMs = new Map<NodeId, number>();
   private readonly startedAtMs: number;
   /** The cluster's other members, as of the last tick. */

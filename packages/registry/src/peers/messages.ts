@@ -215,7 +215,7 @@ export function readMarks(fields: FieldReader): readonly (readonly [string, Mark
   });
 }
 
-/** Longest wait that a question may ask for. */
+/** The longest wait that a request may specify. */
 const waitMsMax = 600_000;
 const keyCharsMax = nameCharsMax * 2 + 1;
 

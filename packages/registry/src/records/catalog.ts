@@ -78,7 +78,7 @@ export class Catalog {
     return this.records.values();
   }
 
-  /** Takes a record if it is greater than what is known. */
+  /** Stores a record if it is greater than the known one. */
   merge(record: RegistryRecord): Merged {
     const key = keyOf(record);
     const former = this.records.get(key) ?? null;
@@ -119,7 +119,7 @@ export class Catalog {
     return this.compared.differences(sums);
   }
 
-  /** What is in a bucket: keys and marks. */
+  /** The keys and marks in a bucket. */
   marksIn(bucket: number): readonly (readonly [string, Mark])[] {
     const keys = this.buckets.get(bucket) ?? [];
     return Array.from(keys, (key) => [key, markOf(this.records.get(key) as RegistryRecord)] as const);

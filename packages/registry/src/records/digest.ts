@@ -14,7 +14,7 @@ export function bucketOf(key: string): number {
   return hashText(key, 0x9e37_79b9) & (bucketCount - 1);
 }
 
-/** 64 bits per bucket: the exclusive or over hashes of what is in it, so that adding and taking away are the same. */
+/** 64 bits per bucket: the XOR of its records' hashes, so that adding and removing are the same operation. */
 export class Digest {
   readonly sums = new Uint32Array(digestLength);
 

@@ -40,7 +40,7 @@ export function excessOf(registration: Registration): string | null {
   }
 }
 
-/** Whether a draft says nothing new. Both are plain values; the order of their fields is that of `draft`. */
+/** Whether a draft changes nothing. Both are plain values; the order of their fields is that of `draft`. */
 export function isSame(draft: object, former: Instance): boolean {
   const known = former as unknown as Readonly<Record<string, unknown>>;
   return Object.entries(draft).every(

@@ -146,7 +146,7 @@ function joined(one: Stamps, other: Stamps): Stamps {
   return stamps;
 }
 
-/** Gives `content` a version above `winner`. It keeps its owner, so a hash tells apart what members make of different pairs. */
+/** Gives `content` a version above `winner`. It keeps its owner, so a hash distinguishes the results of merging different pairs. */
 function above(
   winner: RegistryRecord,
   loser: RegistryRecord,

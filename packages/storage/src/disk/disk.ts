@@ -55,13 +55,13 @@ export type DiskFile = {
   /** Writes all of `bytes` at `position`, or rejects; then any part may be there. Durable only after `datasync()`. */
   write(bytes: Uint8Array, position: number): Promise<void>;
   /**
-   * As `write()` and then `datasync()`, for these bytes alone and in one call to the system. The file must still have the name under
-   * which it was opened. Left out where that saves nothing, or promises less.
+   * As `write()` and then `datasync()`, for these bytes alone and in one system call. The file must still have the name
+   * under which it was opened. Absent where it is no faster, or less durable.
    */
   readonly writeDurably?: ((bytes: Uint8Array, position: number) => Promise<void>) | undefined;
   /**
    * Extends the file to `bytes` with zeros for which space is really allocated, so that later writes there need none.
-   * Does nothing to what is there. Durable only after `datasync()`.
+   * Existing data is unchanged. Durable only after `datasync()`.
    */
   preallocate(bytes: number): Promise<void>;
   /** Cuts the file to `bytes`. Durable only after `datasync()`. */

@@ -341,7 +341,7 @@ export class MemoryDisk implements Disk, OperationTarget {
     return fault === null ? this.pass(operation, request) : this.spoil(operation, request, fault);
   }
 
-  /** Runs an operation that nothing goes wrong with, but what is wrong with itself. */
+  /** Runs an operation without an injected fault. */
   private pass<T>(operation: DiskOperation, { life, effect, after }: DiskRequest<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
       let value: T;

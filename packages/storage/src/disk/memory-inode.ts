@@ -10,7 +10,7 @@
 
 import { sectorBytes } from "../layout.ts";
 
-/** Large, because every new array costs more than what is in it. */
+/** Pages are large, because allocating an array costs more than filling it. */
 const pageBytes = 16 * 1024;
 
 /** Bytes with holes: pages that were never written are zero and take no memory, so that preallocation is cheap. */
@@ -54,7 +54,7 @@ class SparseBytes {
     this.size = Math.max(this.size, position + bytes.length);
   }
 
-  /** A copy of what stands in a range, without the zeros behind everything; null if nothing else is there. */
+  /** A copy of a range without its trailing zeros; null if it has only zeros. */
   copy(position: number, bytes: number): Uint8Array | null {
     const length = Math.min(bytes, this.filled - position);
     if (length <= 0) return null;

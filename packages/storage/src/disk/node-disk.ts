@@ -202,7 +202,7 @@ export class NodeDisk implements HostDisk {
     }
   }
 
-  /** Removes a directory with everything in it, or a file; fine if there is none. */
+  /** Removes a directory with everything in it, or a file. A missing path is not an error. */
   removeTree(path: string): Promise<void> {
     return withDiskError(
       path,

@@ -22,7 +22,7 @@ export const recordHeaderBytes = 28;
 
 /** What a record is. The numbers are stable. */
 export const RecordKind = {
-  /** A log entry; replaces what is stored from its index on. */
+  /** A log entry; replaces the stored entries from its index on. */
   entry: 1,
   /** The log is empty and begins behind (index, term). */
   reset: 2,
@@ -317,7 +317,7 @@ export function visitIntactRecords(
 }
 
 /**
- * Reads one entry's record that stands at `position`; null unless it is valid and the one expected. The data is copied.
+ * Reads one entry's record at `position`; null unless it is valid and the one expected. The data is copied.
  */
 export function decodeEntryRecord(
   bytes: Uint8Array,

@@ -62,7 +62,7 @@ export class EntryCache {
     return makeEntry(fields[at + Field.type] as EntryType, fields[at + Field.term] as number, index, data);
   }
 
-  /** Adds the entry behind the last, or any if there is none; the oldest make room. */
+  /** Appends the next entry, or any entry to an empty cache, and evicts the oldest as needed. */
   push(entry: Entry): void {
     const { length } = entry.data;
     this.bytes += length + entryOverheadBytes;

@@ -13,7 +13,7 @@ import { type Entry, entryBytes, noEntries, type StorageFault } from "@quorate/r
 import { decodeEntryRecord, type LogStart, recordHeaderBytes } from "./batch-format.ts";
 import { EntryCache } from "./entry-cache.ts";
 
-/** Where an entry's record stands. */
+/** The location of an entry's record. */
 export type EntryLocation = { readonly segmentId: number; readonly offset: number; readonly seed: number };
 
 /** Reads from a segment, at once; returns how much there was, or the fault. */
@@ -70,7 +70,7 @@ export class LogIndex {
     return this.terms[this.slot(index)] as number;
   }
 
-  /** Bytes of log from the entry at `index` to the end, in segments of `segmentBytes`; what is not kept counts as nothing. */
+  /** Bytes of log from the entry at `index` to the end, in segments of `segmentBytes`; compacted entries do not count. */
   bytesFrom(index: number, segmentBytes: number): number {
     if (index > this.lastIndex) return 0;
     const first = this.slot(Math.max(index, this.firstIndex));

@@ -155,8 +155,8 @@ export class LogWriter {
   }
 
   /**
-   * Writes the durable mark, so that the last batch has a proof; also what is left to do for the vote and the commit
-   * index. Does nothing while a write is in flight, or if there is nothing to prove.
+   * Writes the durable mark, which proves that the last batch was synced, and any pending vote and commit index. Does
+   * nothing while a write is in flight, or if there is nothing to prove.
    */
   confirm(): Promise<void> {
     if (this.running !== null || this.queue.length > 0) return Promise.resolve();

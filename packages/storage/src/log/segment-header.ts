@@ -30,7 +30,7 @@ export type SegmentHeader = {
   readonly id: number;
   /** The file's size, from its first day on. */
   readonly sizeBytes: number;
-  /** Sequence number of the first batch here: everything before stands in earlier segments, and was durable. */
+  /** Sequence number of the first batch here: all earlier batches are durable in earlier segments. */
   readonly firstSequence: number;
   /** The end of the log when the segment was begun. */
   readonly last: LogStart;

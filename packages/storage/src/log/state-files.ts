@@ -44,7 +44,7 @@ export type StateRecord = {
   readonly isClosed?: boolean;
 };
 
-/** One of the two as found: its generation, or what is wrong with it. */
+/** The result of reading one of the two files: its generation, or its damage. */
 export type FoundState =
   | { readonly ok: true; readonly path: string; readonly generation: number; readonly record: StateRecord }
   | { readonly ok: false; readonly path: string; readonly error: StorageError };
@@ -172,7 +172,7 @@ export class StateFiles {
   private readonly logSeed: number;
   private generation: number;
   private running: Promise<void> = Promise.resolve();
-  /** What is being written; a file has it only until its write is settled, and the next begins after that. */
+  /** The write buffer. It can be shared, because each write starts after the previous one has finished. */
   private readonly sector = new Uint8Array(sectorBytes);
   private buffer: StateRecord = { hardState: emptyHardState, sequence: 0, durable: 0 };
 
@@ -182,7 +182,7 @@ export class StateFiles {
     this.logSeed = logSeed;
   }
 
-  /** Opens both, making what is missing. `first` is the slot that may be overwritten first: the damaged or older one. */
+  /** Opens both files, creating missing ones. `first` is the slot that may be overwritten first: the damaged or older one. */
   static async open(
     disk: Disk,
     directory: string,

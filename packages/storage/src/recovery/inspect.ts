@@ -38,7 +38,7 @@ export type Inspection = {
     readonly firstIndex: number;
     readonly lastIndex: number;
   } | null;
-  /** What recovery would deal with by itself. */
+  /** Problems that recovery would fix automatically. */
   readonly warnings: readonly RecoveryWarning[];
   /** Why a member must not run on this, and damaged snapshots. Empty if all is well. */
   readonly problems: readonly StorageError[];

@@ -46,7 +46,7 @@ export type Recovered = {
   readonly states: readonly FoundState[];
   /** Where the next batch goes in the last segment. */
   readonly endOffset: number;
-  /** What is to be cleared in the last segment, or null. */
+  /** The range to clear in the last segment, or null. */
   readonly torn: { readonly offset: number; readonly end: number } | null;
   /** The last batch, if nothing proves that it is durable. */
   readonly unproven: LastBatch | null;
@@ -213,7 +213,7 @@ function scanSegment({ path, bytes: written, header, next, logSeed, replay }: Sc
     if (batch === null) break;
     const end = Math.min(header.sizeBytes, position + batchBytes(batch.bodyBytes));
     if (end > bytes.length) {
-      // It ends in zeros: its own, or those that it should have been written over.
+      // The batch ends in zeros, which are either its own or unwritten preallocated space.
       bytes = withZeros(bytes, end);
       view = viewOf(bytes);
     }
@@ -283,7 +283,7 @@ function settleHardState(
       );
     }
     hardState = merged;
-    // Its commit index is about the log with its batch: without that, other entries may stand at the same places.
+    // The record's commit index is valid only with its batch. Without that, other entries may be at those indexes.
     if (state.record.sequence <= replay.sequence)
       commitProven = Math.max(commitProven, state.record.hardState.commit);
   }

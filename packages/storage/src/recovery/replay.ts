@@ -41,7 +41,7 @@ export class Replay {
   beginSegment(path: string, header: SegmentHeader): void {
     const isEnd = ({ index, term }: LogStart): boolean =>
       index === header.last.index && term === header.last.term;
-    // Earlier releases began a segment for the batch that sets the log behind a snapshot as if it stood there already.
+    // Earlier releases wrote the header of a segment that starts with a reset as if the reset were already applied.
     const isAnew = header.last.index > this.index.last.index && this.snapshots.some(isEnd);
     if (isAnew) this.index.reset(header.last);
     if (header.firstSequence !== this.sequence + 1 || !isEnd(this.index.last)) {
@@ -62,7 +62,7 @@ export class Replay {
       entry: (type, term, index, data, at) => {
         const location = { segmentId: segmentIdOf(view, position), offset: at, seed: batch.crc };
         this.place(path, at, term, index);
-        // A truncation to before the start leaves nothing to stand on: this entry becomes the start.
+        // A truncation to before the start leaves no preceding entry: this entry becomes the start.
         if (index <= this.index.last.index && index < this.index.firstIndex) {
           this.index.reset({ index, term });
         } else {

@@ -28,7 +28,7 @@ export type Verdict =
 /** Stray bits that may be in an unused sector before it counts as a destroyed header. */
 const strayBytesMax = 12;
 
-/** Judges what stands in a segment from `position` (a sector's beginning) on, where batch `sequence` is not, or not whole. */
+/** Classifies a segment's bytes from `position` (a sector boundary), where batch `sequence` is missing or incomplete. */
 export function judgeTail(
   bytes: Uint8Array,
   position: number,

@@ -1,5 +1,5 @@
 /**
- * Reads what is intact in a damaged log, without changing any file. Where recovery stops at the first damage, this goes on, and
+ * Reads what is intact in a damaged log, without changing any file. Where recovery stops at the first damage, this continues, and
  * never mistakes damaged entries for absent ones: each gap ends a fragment, and a gap at the end leaves the last entry unknown.
  */
 
@@ -31,7 +31,7 @@ export type LogFragment = {
   readonly entries: readonly Entry[];
 };
 
-/** What is left of a log. */
+/** The intact parts of a log. */
 export type Salvaged = {
   /** In the order in which they were written. */
   readonly fragments: readonly LogFragment[];

@@ -29,8 +29,8 @@ const wholeBlockBytes = blockHeadBytes + blockBytes;
 const writtenBlocks = 3;
 const readBlocks = 16;
 /**
- * Bytes after which what was written is synced. A snapshot may have gigabytes: synced only at its end, all of them would
- * stand before the log's next sync, and the member would be without a disk for that long.
+ * The bytes between two syncs. Syncing a snapshot of gigabytes only at its end would block the log's next sync for a
+ * long time.
  */
 const syncBytes = 8 * 1024 * 1024;
 
@@ -121,7 +121,7 @@ export class SnapshotFileWriter {
     await this.flush();
   }
 
-  /** Writes what is left and the trailer, and makes the file durable; it stays open. */
+  /** Writes the remaining data and the trailer, and makes the file durable; it stays open. */
   async seal(): Promise<SnapshotTrailer> {
     const { totalBytes } = this;
     if (this.filled > 0) this.finishBlock();
@@ -168,7 +168,7 @@ export class SnapshotFileWriter {
     const { gathered, filled } = this;
     const bytes = this.group.subarray(0, (gathered - 1) * wholeBlockBytes + this.lastBytes);
     await this.file.write(bytes, blockOffset(this.blocks - gathered));
-    // What is behind them comes to the front.
+    // Move the remaining bytes to the front.
     const from = gathered * wholeBlockBytes;
     if (filled > 0) this.group.copyWithin(0, from, from + blockHeadBytes + filled);
     this.gathered = 0;
@@ -327,7 +327,7 @@ function joined(pieces: readonly Uint8Array[], bytes: number): Uint8Array {
   return whole;
 }
 
-/** Removes a file; fine if there is none. */
+/** Removes a file if it exists. */
 export async function removeIfThere(disk: Disk, path: string): Promise<void> {
   try {
     await disk.remove(path);

@@ -106,7 +106,7 @@ export function encodeSnapshotTrailer(trailer: SnapshotTrailer, logSeed: number)
 }
 
 /**
- * Decodes the trailer that stands at `offset`, and checks that the file has the size that it implies.
+ * Decodes the trailer at `offset`, and checks that the file has the size that it implies.
  * @throws StorageError `corrupt`, `version`
  */
 export function decodeSnapshotTrailer(
@@ -139,7 +139,7 @@ export function blockOffset(block: number): number {
   return snapshotHeaderBytes + block * (blockHeadBytes + blockBytes);
 }
 
-/** Position behind the last block, where the trailer stands. */
+/** The position after the last block, where the trailer starts. */
 export function contentEnd(totalBytes: number): number {
   return snapshotHeaderBytes + totalBytes + Math.ceil(totalBytes / blockBytes) * blockHeadBytes;
 }

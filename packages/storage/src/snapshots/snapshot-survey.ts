@@ -13,9 +13,9 @@ export type SnapshotSurvey = {
   /** The good ones, oldest first. */
   readonly valid: readonly SnapshotMetadata[];
   readonly newest: SnapshotMetadata | null;
-  /** What is wrong with the others. */
+  /** The errors of the other snapshots. */
   readonly problems: readonly StorageError[];
-  /** What is wrong with the newest of them. */
+  /** The error of the newest of them. */
   readonly damaged: StorageError | null;
 };
 

@@ -110,7 +110,7 @@ export class ValueEncryption {
     if ((kind === "encryption-changed" || kind === "restored") && !this.isIdle) this.arm();
   }
 
-  /** Null: nothing is encrypted. */
+  /** Null if nothing is encrypted. */
   status(): EncryptionStatus | null {
     if (this.isIdle) return null;
     const { store, keys: own } = this.deps;

@@ -10,7 +10,7 @@ import { EventType, type KeyValue, prefixEnd, rangeRequest, successorOf } from "
 import type { StoreMember } from "../store-member.ts";
 import type { OpenWatch } from "../watch-pump.ts";
 
-/** Takes a key as it is now; null: it is gone. */
+/** Receives a key's current value, or null if it was deleted. */
 export type KeyListener = (key: string, kv: KeyValue | null) => void;
 
 const retryMs = 200;
@@ -40,7 +40,7 @@ export class KeyMirror {
     void this.load();
   }
 
-  /** Ends it, and says of every key that it is gone. */
+  /** Stops the mirror, and reports every key as deleted. */
   stop(): void {
     this.isStopped = true;
     this.watch?.cancel();

@@ -109,8 +109,8 @@ export class Authorizer {
   }
 
   /**
-   * Whether the user may do this now with all keys of the range, whatever revision its word was taken at: for watches that
-   * are open, on each change. True while authentication is off. An empty range is judged by its first key.
+   * Whether the user may do this now with all keys of the range, regardless of its token's revision. Open watches call
+   * it on each change. True while authentication is off. An empty range is checked by its first key.
    */
   permits(name: string, key: Uint8Array, rangeEnd: Uint8Array, access: Access): boolean {
     if (!this.enabled) return true;
@@ -148,7 +148,7 @@ export class Authorizer {
     }
   }
 
-  /** For what is not in the log: a watch (`read`), keys by name. */
+  /** Authorizes requests that bypass the log, such as a watch (`read`). */
   authorizeRange(
     principal: Principal | null,
     key: Uint8Array,

@@ -35,7 +35,7 @@ export class PermissionSet {
     return this.intervalAt(key.length === 0 ? firstKey : key) !== null;
   }
 
-  /** Whether it holds every key of a range. An empty range is judged by its first key, as it touches none. */
+  /** Whether it holds every key of a range. An empty range is checked by its first key, as it touches none. */
   covers(range: KeyRange): boolean {
     const low = range.low.length === 0 ? firstKey : range.low;
     const interval = this.intervalAt(low);
@@ -45,7 +45,7 @@ export class PermissionSet {
     return high !== null && compareBytes(high, interval.high) <= 0;
   }
 
-  /** What lies between its intervals, before and behind them, in order. */
+  /** The ranges that the set does not cover, in order. */
   gaps(): KeyRange[] {
     const gaps: KeyRange[] = [];
     let low: Uint8Array | null = firstKey;

@@ -12,8 +12,8 @@ export type Cursor = {
   /** Goes to the next entry; false at the end. */
   next(): boolean;
   /**
-   * Passes over a portion of the entries right ahead that were deleted and are still in the backend; `key` and `value` stay. Returns
-   * the key of the next such entry, or null if there is none: then `next()` is quick. Left out where it always is.
+   * Skips a bounded number of upcoming entries that were deleted but are still in the backend; `key` and `value` stay. Returns
+   * the key of the next such entry, or null if there is none: then `next()` is quick. Absent if it is always quick.
    */
   skipDeleted?(): Uint8Array | null;
   /** Gives up a walk before its end. May be called more than once. */
@@ -58,7 +58,7 @@ export type Changes = {
 /** One change of a commit. */
 export type Change = { readonly key: Uint8Array; readonly value: Uint8Array | null };
 
-/** Changes that stand in a list, in the order of their keys. */
+/** Wraps a list of changes that is sorted by key. */
 export function changesOf(list: readonly Change[]): Changes {
   return {
     forEach: (change) => {
@@ -107,7 +107,7 @@ export type Backend = BackendView & {
    * a commit in progress, since the order of the two is undefined. Used to restore snapshots.
    */
   commitNow(changes: Changes): void;
-  /** Pins what is committed now. */
+  /** Pins the current committed state. */
   pin(): PinnedView;
   /** @deprecated The store no longer calls it. */
   keyBehind?(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null;

@@ -44,7 +44,7 @@ export class ByteArena implements KeyStorage {
   private readonly pool: ChunkPool;
   private chunks: Chunk[] = [];
   private readonly lent: Uint8Array[] = [];
-  /** Of the last chunk. */
+  /** The bytes used in the last chunk. */
   private used = 0;
   private capacity = 0;
 
@@ -75,7 +75,7 @@ export class ByteArena implements KeyStorage {
     return place;
   }
 
-  /** So many words, all zero, until the arena ends. */
+  /** Allocates `count` zeroed words, which are valid for the arena's lifetime. */
   words(count: number): Uint32Array {
     const place = this.reserve(count * wordBytes);
     return new Uint32Array(this.chunkOf(place).buffer, place % chunkBytes, count).fill(0);
@@ -105,7 +105,7 @@ export class ByteArena implements KeyStorage {
     return copy;
   }
 
-  /** A string without a copy: something else stands there when the arena has ended. */
+  /** A view of a byte string, which is valid only for the arena's lifetime. */
   viewOf(place: number): Uint8Array {
     const { buffer, words } = this.chunkOf(place);
     const at = place % chunkBytes;

@@ -47,7 +47,7 @@ function inner<V>(owner: Owner, keys: Kept[], children: Node<V>[]): Node<V> {
   return { owner, keys, values: null, children };
 }
 
-/** As `splice`, which makes an array of what it took out, and costs more than to move some dozens. */
+/** Inserts without `splice`, whose result array costs more than moving a few dozen items. */
 function insertAt<Item>(items: Item[], at: number, item: Item): void {
   for (let to = items.push(item) - 1; to > at; to--) items[to] = items[to - 1] as Item;
   items[at] = item;

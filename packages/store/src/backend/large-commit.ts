@@ -29,7 +29,7 @@ const journalEnd = markKey;
 /** Walks changes in the order of their keys. */
 export type ChangeCursor = { readonly key: Uint8Array; readonly value: Uint8Array | null; next(): boolean };
 
-/** The record that is changed last, and what stands there in the meantime. */
+/** The record that is changed last, and its placeholder value until then. */
 export type Guard = { readonly key: Uint8Array; readonly closed: Uint8Array };
 
 /** Commits what `walk` gives (each time from the beginning) in parts; `done` is called once. */

@@ -74,7 +74,7 @@ export class Layer {
     if (!this.isCloned) this.arena.end();
   }
 
-  /** Of everything that is here, and one key more. */
+  /** Builds a filter of all keys in the layer, plus `key`. */
   private makeFilter(key: Uint8Array): Filter {
     const filter = this.arena.words(filterBits / 32);
     setBit(filter, key);
@@ -108,7 +108,7 @@ export class LayersCursor {
   isLending = false;
   private arena: ByteArena | null = null;
   private place = deleted;
-  /** Each stands on its next entry. */
+  /** Each walk is positioned at its next entry. */
   private readonly walks: Walk[] = [];
   private readonly sign: 1 | -1;
 
@@ -141,7 +141,7 @@ export class LayersCursor {
     const { walks } = this;
     let nearest = walks[0];
     if (nearest === undefined) return false;
-    // Of equal keys the newest layer's, which comes first.
+    // For equal keys, the newest layer wins, and it comes first.
     for (let at = 1; at < walks.length; at++) {
       const walk = walks[at] as Walk;
       if (compareBytes(walk.cursor.key, nearest.cursor.key) * this.sign < 0) nearest = walk;
@@ -204,7 +204,7 @@ export class LayeredView implements BackendView {
   }
 }
 
-/** Merges changes with what lies below them: for equal keys the change wins, and a null there hides the rest. */
+/** Merges changes with the underlying entries: for equal keys the change wins, and a null there hides the rest. */
 class MergedCursor implements Cursor {
   key: Uint8Array = noBytes;
   value: Uint8Array = noBytes;

@@ -6,7 +6,7 @@
 import { Slab } from "@quorate/bytes";
 
 const slab = new Slab();
-/** Whether lmdb has shown that it marks the memory that it uses again: then what is not marked was made for one long value. */
+/** Whether lmdb is known to mark the buffers that it reuses. An unmarked buffer then belongs to one long value. */
 let marksShared = false;
 
 const keyEncoder = {

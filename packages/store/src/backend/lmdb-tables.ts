@@ -80,7 +80,7 @@ export class LongKeyWriter {
   private readonly first: Table;
   private readonly second: Table;
   private readonly nextSpace: () => number;
-  /** Writes so far by space (0: the first table) and key; what is not here is in the tables. */
+  /** Writes so far by space (0: the first table) and key; other keys are in the tables. */
   private readonly writes = new Map<number, Map<string, RawWrite>>();
   /** Where something was removed: the space, and where its name is. */
   private readonly shrunk = new Map<number, { readonly parent: number; readonly name: Uint8Array }>();
@@ -254,7 +254,7 @@ export class TableView implements BackendView {
     return count;
   }
 
-  /** The key that `entries` others of `[low, high)` lie before, where a space of long keys is one. Skips without reading. */
+  /** The key at offset `entries` in `[low, high)`, counting a space of long keys as one entry. Skips without reading. */
   keyAtOffset(low: Uint8Array, high: Uint8Array, entries: number): Uint8Array | null {
     if (isVoid(low, high)) return null;
     const options = { ...bounds(low, high, false), ...this.options, offset: entries, limit: 1 };
@@ -268,7 +268,7 @@ type Entry = { key: Uint8Array; value: Uint8Array };
 /** A walk within one space. */
 type Level = { readonly iterator: Iterator<Entry>; readonly path: Uint8Array; readonly keyOffset: number };
 
-/** Walks the first table, and each space of long keys where its name stands. */
+/** Walks the first table, and each space of long keys at the position of its name. */
 class LmdbCursor implements Cursor {
   key: Uint8Array = noBytes;
   value: Uint8Array = noBytes;

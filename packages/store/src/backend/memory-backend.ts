@@ -27,8 +27,8 @@ export type MemoryBackendOptions = {
    */
   readonly settling?: "at-once" | "manual";
   /**
-   * Whether this object outlives the process that uses it, as a disk would: for simulated machines. Default false: what
-   * is in it is gone at the next start.
+   * Whether this object outlives the process that uses it, as a disk would: for simulated machines. Default false: its
+   * contents are lost at the next start.
    */
   readonly isPersistent?: boolean;
 };

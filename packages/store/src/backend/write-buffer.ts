@@ -42,7 +42,7 @@ export class WriteBuffer implements BackendView {
   pins = 0;
   /** For readers that find a damaged record, before they throw. */
   onDamage: (error: StoreError) => void = () => undefined;
-  /** A counter of the owner's that describes what is visible: a draft has its own. */
+  /** The owner's count of visible rows. A draft has its own. */
   rowCount = 0;
   /** The draft's count while it is closed, and the other one while it is open. */
   private hiddenRowCount = 0;
@@ -57,7 +57,7 @@ export class WriteBuffer implements BackendView {
   private frozen: readonly Layer[] = [];
   private draft: Layer | null = null;
   private isDraftOpen = false;
-  /** Takes what is written now: `active`, or the draft while it is open. */
+  /** The layer that receives writes: `active`, or the draft while it is open. */
   private target = this.active;
   private view: LayeredView;
   private activeBytes = 0;
@@ -101,7 +101,7 @@ export class WriteBuffer implements BackendView {
     return this.closed.reduce((sum, { records }) => sum + records, this.openEntries);
   }
 
-  /** Entries that the commit contains to which what is written now belongs. */
+  /** The number of entries in the commit that new writes join. */
   get openEntries(): number {
     return this.immutable.reduce((sum, { size }) => sum + size, this.active.size);
   }

@@ -14,8 +14,8 @@ import { type NumberedRecords, recordOf } from "./numbered-records.ts";
 const Field = { id: 0, stamp: 1, length: 2, count: 3 } as const;
 const chunkSlots = 32;
 /**
- * Only one in so many misses evicts another block. Copying into a slot that the processor has not cached is a third of a miss's cost,
- * and a scan or random lookups gain nothing from it.
+ * Only one in this many misses evicts another block. Copying into a slot that the CPU has not cached is a third of a
+ * miss's cost, and a scan or random lookups gain nothing from it.
  */
 const missesPerEviction = 8;
 

@@ -90,7 +90,7 @@ export function encodeCommand(command: Command, principal: Principal | null = nu
   }
   write(scratch.reset(), command, principal);
   const bytes = scratch.copyTo(slab.cut(scratch.length));
-  // It has grown, and would stay so.
+  // Release a buffer that has grown, because it never shrinks.
   if (bytes.length > scratchBytes) scratch = new ByteWriter({ capacityBytes: scratchBytes });
   return bytes;
 }
@@ -474,7 +474,7 @@ function readList<T>(reader: ByteReader, readElement: (reader: ByteReader) => T)
   return list;
 }
 
-/** Reads the length of a list. Every element takes a byte at least, so a count beyond what is left is a lie. */
+/** Reads the length of a list. Every element takes a byte at least, so a count beyond the remaining bytes is invalid. */
 function readCount(reader: ByteReader): number {
   const count = reader.varint();
   if (count > reader.remaining)

@@ -57,7 +57,7 @@ type Returned = { bytes: number; largest: number; isCut: boolean };
  */
 type Path = { readonly turns: boolean[]; at: number; hasReadEncrypted: boolean };
 
-/** What is written to, and what holds for encrypted values there. */
+/** The target of writes, and its rules for encrypted values. */
 type Target = {
   readonly keys: KeySpace;
   readonly lessor: Lessor;
@@ -86,8 +86,8 @@ export class OperationExecutor {
   private readonly open: Decryptor | null;
 
   /**
-   * `target` takes what is written; null: nothing may be. `open` opens encrypted values, for reads: what apply does must not depend on
-   * the keys that a member has.
+   * `target` receives the writes, or is null if none are allowed. `open` decrypts values, only for reads: apply must
+   * not depend on the keys that a member has.
    */
   constructor(
     keys: ReadableKeys,

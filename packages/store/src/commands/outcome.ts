@@ -159,7 +159,7 @@ export type AuthTokenResponse = {
   readonly kind: "auth-token";
   readonly revision: number;
   readonly authRevision: number;
-  /** Index of the entry: unique, known to all members; what stands behind the dot in etcd's simple tokens. */
+  /** Index of the entry: unique, known to all members; the part after the dot in etcd's simple tokens. */
   readonly index: number;
 };
 

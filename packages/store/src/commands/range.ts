@@ -50,7 +50,7 @@ export function executeRange(
   return open !== null && row.kvs[0]?.sealed === true ? { ...row, kvs: row.kvs.map(open) } : row;
 }
 
-/** As {@link executeRange}, in portions. What is behind the last portion may change only if the reader's view is pinned. */
+/** Like {@link executeRange}, in steps. The state may change between steps only if the reader's view is pinned. */
 export function* rangeInSteps(
   reader: VersionReader,
   request: RangeRequest,

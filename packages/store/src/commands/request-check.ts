@@ -24,7 +24,7 @@ export const txnOperationsMax = 128;
 /** Longest TTL of a lease, in seconds (etcd's bound). */
 export const leaseTtlSecondsMax = 9_000_000_000;
 
-/** What is wrong with a command by itself, or null. */
+/** Validates a command without the state. Returns the rejection, or null. */
 export function checkCommand(command: Command): RejectionCode | null {
   switch (command.kind) {
     case "put":
@@ -52,7 +52,7 @@ export function checkCommand(command: Command): RejectionCode | null {
   }
 }
 
-/** Only what no front can have meant: names and the rest are judged after the permission to change anything, as in etcd. */
+/** Rejects only malformed commands. As in etcd, names and the rest are validated after the permission check. */
 function checkAuthCommand(command: AuthCommand): RejectionCode | null {
   switch (command.kind) {
     case "auth-user-add":
@@ -68,7 +68,7 @@ function checkAuthCommand(command: AuthCommand): RejectionCode | null {
   }
 }
 
-/** What is wrong with a range request by itself, or null. */
+/** Validates a range request without the state. Returns the rejection, or null. */
 export function checkRange(request: RangeRequest): RejectionCode | null {
   if (request.key.length === 0) return "key-empty";
   const orderKnown = request.sortOrder >= 0 && request.sortOrder <= 2;
@@ -83,7 +83,7 @@ function checkPut(request: PutRequest): RejectionCode | null {
   return null;
 }
 
-/** What is wrong with a transaction by itself, or null. */
+/** Validates a transaction without the state. Returns the rejection, or null. */
 export function checkTxn(request: TxnRequest): RejectionCode | null {
   const malformed = checkTxnLists(request, txnOperationsMax);
   if (malformed !== null) return malformed;

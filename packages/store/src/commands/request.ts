@@ -114,7 +114,7 @@ export type TxnRequest = {
  */
 export type EncryptionSetCommand = EncryptionAgreement & {
   readonly kind: "encryption-set";
-  /** Of the state that this was made for; 0: there is none. */
+  /** The version of the state that this command was made for; 0 if there is none. */
   readonly version: number;
 };
 

@@ -93,7 +93,7 @@ export function leaseKeyKey(generation: number, id: bigint, key: Uint8Array): Ui
   return bytes;
 }
 
-/** Where the keys of a lease lie, as stored keys. */
+/** The range of stored keys that lists a lease's keys. */
 export function prefixOfLease(
   generation: number,
   id: bigint,

@@ -24,7 +24,7 @@ export function isEmptyRange({ low, high }: KeyRange): boolean {
   return high !== null && compareBytes(low, high) >= 0;
 }
 
-/** The upper end that lies further up. */
+/** The greater of two upper bounds. */
 export function higherEnd(left: Uint8Array | null, right: Uint8Array | null): Uint8Array | null {
   if (left === null || right === null) return null;
   return compareBytes(left, right) >= 0 ? left : right;

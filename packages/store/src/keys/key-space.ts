@@ -111,7 +111,7 @@ export class KeySpace implements ReadableKeys {
     this.write(kv, before, crc32c(kv.value, digestOfHead(kv, this.counters.applyDigest)));
   }
 
-  /** As {@link put}, for a long value, which enters the digest in portions. */
+  /** As {@link put}, for a long value, which enters the digest in steps. */
   *putInSteps(key: Uint8Array, before: IndexEntry | null, contents: PutContents, pace: Pace): Steps<void> {
     const kv = this.nextVersion(key, before, contents);
     let digest = digestOfHead(kv, this.counters.applyDigest);

@@ -132,7 +132,7 @@ export class Lessor {
     this.rows.put(leaseKey(this.generation, lease.id), times.copy());
   }
 
-  /** Removes a lease whose keys are gone already. */
+  /** Removes a lease whose keys are already deleted. */
   remove(id: bigint): void {
     this.byId.delete(id);
     this.rows.delete(leaseKey(this.generation, id));

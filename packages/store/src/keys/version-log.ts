@@ -214,8 +214,8 @@ export class VersionLog {
   }
 
   /**
-   * Replaces consecutive blocks with what `pack` makes of them. It returns whether to go on with the following row, which is
-   * nowhere at the end of the page.
+   * Replaces consecutive blocks with what `pack` makes of them. It returns whether to continue with the following row,
+   * which is nowhere at the end of the page.
    */
   private rewrite(
     first: Place,

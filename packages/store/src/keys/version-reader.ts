@@ -179,7 +179,7 @@ export class VersionReader {
   }
 }
 
-/** What is left of a range for a walk that is done with a key. */
+/** The part of a range that remains after a scan has passed a key. */
 function restBehind({ low, high }: KeyRange, key: Uint8Array, reverse: boolean): KeyRange {
   return reverse ? { low, high: key } : { low: successorOf(key), high };
 }

@@ -76,7 +76,7 @@ export class Versions {
     return finish(Versions.openInSteps(buffer, generation, tuning));
   }
 
-  /** As {@link open}, in portions. */
+  /** As {@link open}, in steps. */
   static *openInSteps(buffer: WriteBuffer, generation: number, tuning: StorageTuning): Steps<Versions> {
     const tables = blockTables(buffer, generation, tuning);
     const header = readHeader(tables, buffer);

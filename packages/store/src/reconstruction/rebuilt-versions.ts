@@ -94,7 +94,7 @@ export class RebuiltVersions {
     const { revision, compactRevision } = this.meta.counters;
     const before = this.versions.index.get(key);
     let fits = modRevision > (before?.modRevision ?? 0) && modRevision <= revision;
-    // What a change up to the compacted revision superseded may be gone.
+    // A version that was superseded at or before the compacted revision may have been removed.
     if (modRevision > compactRevision && isLive(before))
       fits &&=
         (change.previousRevision === 0 || change.previousRevision === before.modRevision) &&

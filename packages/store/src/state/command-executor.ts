@@ -83,7 +83,7 @@ export class CommandExecutor {
     return "ok" in begun ? begun : finish(begun);
   }
 
-  /** Begins a command: returns its outcome, or what is to be done step by step for one that may take long. */
+  /** Begins a command: returns its outcome, or the steps to run if it may take long. */
   begin(command: Command, principal: Principal | null, index: number, pace: Pace): Outcome | Steps<Outcome> {
     const isAlarmed = this.meta.alarms.length > 0;
     const code =

@@ -54,7 +54,7 @@ export function kvHashJob(
   const writer = new ByteWriter({ capacityBytes: 1024 });
   let hash = crc32c(Uint8Array.of(Table.current));
   let historyHash = 0;
-  /** What is left to hash of a long value, and whether its key has no later version. */
+  /** The unhashed remainder of a long value, and whether its key has no later version. */
   let value = noBytes;
   let at = 0;
   let isLiving = false;

@@ -22,7 +22,7 @@ export type ExportedVersion = {
   /** Its place among the changes of its revision. */
   readonly number: number;
   readonly isDeletion: boolean;
-  /** Of a deletion only the key. */
+  /** For a deletion, only the key is set. */
   readonly kv: KeyValue;
 };
 

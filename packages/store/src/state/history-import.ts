@@ -34,7 +34,7 @@ export type ImportedPlace = {
   readonly auth: AuthMeta;
 };
 
-/** Hears that something is in the backend, or why it is not. */
+/** Called when data is committed to the backend, or with the error. */
 export type ImportSink = (error: Error | null) => void;
 
 /** Fills an empty backend. Nothing of it counts before `finish`. */

@@ -22,7 +22,7 @@ const formatWithEncryption = 3;
 const formatWithAuth = 2;
 const firstFormat = 1;
 
-/** Stands in the place of the meta record while a large commit is made in parts: no program opens a state half-way. */
+/** Replaces the meta record during a multi-part commit, so that no program opens a partial state. */
 export const closedMeta: Uint8Array = Uint8Array.of(255);
 
 export type Meta = {

@@ -9,7 +9,7 @@ import { checkedCursor } from "../backend/checked-records.ts";
 const stepBytes = 256 * 1024;
 const stepRecords = 500;
 
-/** Yields the bytes of each step. `current` is asked each time, because a snapshot may replace the state. Throws `corrupt`. */
+/** Yields the bytes of each step. `current` is called each time, because a snapshot may replace the state. Throws `corrupt`. */
 export function* scrubRecords(
   current: () => { readonly view: BackendView; readonly generation: number },
 ): Generator<number, void> {

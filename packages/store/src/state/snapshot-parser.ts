@@ -28,7 +28,7 @@ const recordBytesMax = 1024 * 1024 * 1024;
 /** Room that is taken for a record as soon as its length is known; for a longer one no more than twice what has come. */
 const trustedBytes = 32 * 1024 * 1024;
 
-/** What is stored under a key. */
+/** A stored key and its value. */
 export type SnapshotRecord = { readonly key: Uint8Array; readonly value: Uint8Array };
 
 /** Takes a snapshot's bytes as they come, and gives back records with stored keys. Throws `corrupt` or `format`. */
@@ -227,7 +227,7 @@ export type SnapshotStatistics = {
   readonly crc: number;
 };
 
-/** Checks a snapshot and counts what is in it, without keeping anything. Throws `corrupt` or `format`. */
+/** Checks a snapshot and counts its contents, without keeping anything. Throws `corrupt` or `format`. */
 export class SnapshotSurvey {
   private readonly parser: SnapshotParser;
   private meta: Pick<SnapshotStatistics, "revision" | "appliedIndex"> | null = null;

@@ -24,7 +24,7 @@ export class SnapshotReader {
   private records = 0;
   private stage: "head" | "records" | "done" = "head";
   private closed = false;
-  /** What is left of a long value. */
+  /** The remainder of a long value. */
   private rest: Uint8Array = noBytes;
 
   /** `source` reads `view`, which is closed in the end. */

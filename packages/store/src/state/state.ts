@@ -23,7 +23,7 @@ import { currentGeneration, hasRecords, Sweeper } from "./generations.ts";
 import { decodeMeta, decodePortableMeta, freshMeta, isPortableMeta, type Meta, metaKey } from "./meta.ts";
 import { migrationSteps } from "./migration.ts";
 
-/** What is made of the current generation. */
+/** The components that are built from the current generation. */
 export type State = {
   readonly generation: number;
   readonly rows: RowTables;

@@ -29,7 +29,7 @@ export type CertificateText = {
   readonly hosts: readonly string[];
   readonly validFrom: Date;
   readonly validTo: Date;
-  /** Null: anything. */
+  /** Null allows every usage. */
   readonly usages: readonly CertificateUsage[] | null;
   readonly isAuthority: boolean;
   /** Adds what RFC 5280 requires of a CA and the certificates that it issues: key identifiers, key usage, critical flags. */

@@ -36,7 +36,7 @@ export type CertificateAndKey = { readonly cert: Buffer; readonly key: Buffer };
 /** What the files hold. */
 export type Credentials = CertificateAndKey & {
   readonly certificate: X509Certificate;
-  /** What is shown when dialling. */
+  /** The certificate for outgoing connections. */
   readonly client: CertificateAndKey;
   /** In PEM. */
   readonly ca: Buffer | null;
@@ -68,7 +68,7 @@ export type CredentialUser = {
 export class CredentialFiles {
   private readonly paths: CredentialPaths;
   private readonly user: CredentialUser;
-  /** Of the files as they were read last, used or not. */
+  /** Identifies the files at the last read, even if they were invalid. */
   private stamp = "";
   private digest = "";
   /** The digest of files that could not be used, if those were the last. */
@@ -87,7 +87,7 @@ export class CredentialFiles {
     this.user = user;
   }
 
-  /** Reads the files; `adopt` has been called then. @throws Error that names the file, what is wrong, and what to do */
+  /** Reads the files and calls `adopt`. @throws Error that names the file, the problem and the remedy */
   static async load(paths: CredentialPaths, user: CredentialUser): Promise<CredentialFiles> {
     const { certFile, keyFile, selfSigned = null } = paths;
     if (selfSigned !== null) await keepSelfSigned(certFile, keyFile, selfSigned, user.wallNow());
@@ -98,7 +98,7 @@ export class CredentialFiles {
     return files;
   }
 
-  /** Resolves when what is used is what the files held when this was called. Never rejects. */
+  /** Reloads the files if they have changed, and resolves when that is done. Never rejects. */
   look(): Promise<void> {
     this.next ??= this.run(() => {
       this.next = null;
@@ -150,7 +150,7 @@ export class CredentialFiles {
     }
   }
 
-  /** Null: it was closed meanwhile. */
+  /** Returns null if this object was closed meanwhile. */
   private async readAll(): Promise<X509Certificate | null> {
     // Taken before the contents, so that the next poll detects a change during the read. Kept even if the files turn
     // out to be invalid: a half-finished replacement is reported once, and its second half changes the stamp again.
@@ -213,7 +213,7 @@ async function contentsOf(file: string): Promise<Buffer> {
   return contents;
 }
 
-/** Of what is in the files; one that cannot be read counts as empty. */
+/** A digest of the files' contents. An unreadable file counts as empty. */
 async function digestOf(paths: CredentialPaths): Promise<string> {
   const hash = createHash("sha256");
   for (const file of filesOf(paths)) {

@@ -61,7 +61,7 @@ const pollMsDefault = 10_000;
 
 type Seams = { readonly clock: Clock; readonly wallNow: WallClock; readonly emit: TransportEventSink };
 
-/** What is used now, and the watch over it. */
+/** The current TLS credentials, which are reloaded when their files change. */
 export class TlsIdentity implements LinkSecurity {
   private readonly requireClientCert: boolean;
   private readonly options: TlsOptions;

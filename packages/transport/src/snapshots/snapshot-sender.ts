@@ -53,7 +53,7 @@ export class SnapshotSender {
   private readonly waker: Waker = new Waker();
   private readonly rate: RateLimit;
   private cancelled = false;
-  // Of the connection in use.
+  // The connection in use.
   private current: Connection | null = null;
   private resumeFrom: number | null = null;
   private result: SnapshotResultPayload | null = null;

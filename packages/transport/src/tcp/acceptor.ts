@@ -201,7 +201,7 @@ class PendingConnection {
     }, delayMs);
   }
 
-  /** Judges the certificate after the handshake, and begins to read if it is good. */
+  /** Verifies the certificate after the handshake, and starts reading if it is valid. */
   verify(socket: TLSSocket): void {
     const refusal = this.environment.tls?.checkClientCertificate(socket) ?? null;
     if (refusal === null) {

@@ -143,7 +143,7 @@ function showAlarms(output: Output, response: AlarmResponse): void {
   });
 }
 
-/** As protobuf's text form has it, with the space at the end. */
+/** Formats an alarm in protobuf's text format, including the trailing space. */
 function alarmText({ memberID, alarm }: AlarmMember): string {
   const name = Object.entries(AlarmType).find(([, number]) => number === alarm)?.[0] ?? String(alarm);
   return `${memberID === 0n ? "" : `memberID:${memberID} `}${alarm === AlarmType.NONE ? "" : `alarm:${name} `}`;

@@ -56,7 +56,7 @@ first.`,
       try {
         for (const id of args) results.push({ id, deregistered: await registry.deregister(id, 0, true) });
       } finally {
-        // Also when a later request fails: these are gone.
+        // Report the completed removals even if a later request fails.
         if (results.length > 0)
           context.output.show({
             simple() {
