@@ -39,7 +39,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
     ["critical two-leaders: b", "critical double-vote: b", "warning killed: b"],
   ],
   [
-    "two leaders in different terms for a moment: normal",
+    "no problem when leaders of different terms briefly overlap",
     cluster({
       a: [[9, 2, "is follower now", { reason: "higher term", by: "b" }]],
       b: [
@@ -396,7 +396,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
 ];
 
 for (const [what, logs, expected] of cases) {
-  test(what, () => {
+  test(`the doctor recognizes ${what}`, () => {
     const diagnosis = examineLogs(logs);
     assert.deepEqual(found(diagnosis), expected);
     for (const { evidence, remedy, title } of diagnosis.findings) {

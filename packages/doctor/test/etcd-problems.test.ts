@@ -248,7 +248,7 @@ const problems: readonly (readonly [string, RegExp, ...Writer[]])[] = [
 ];
 
 for (const [expected, title, ...lines] of problems) {
-  test(`${expected}: ${title.source}`, () => {
+  test(`an etcd log line is diagnosed as ${expected}: ${title.source}`, () => {
     for (const line of lines) {
       const diagnosis = examine(line);
       assert.deepEqual(found(diagnosis), [`${expected}: m`], line(0));

@@ -55,7 +55,7 @@ const forms: Readonly<Record<string, Logs>> = {
 };
 
 for (const [form, logs] of Object.entries(forms)) {
-  test(form, () => {
+  test(`the diagnosis is the same for ${form}`, () => {
     const cut = Object.fromEntries(
       Object.entries(logs).map(([file, lines]) => [
         file,

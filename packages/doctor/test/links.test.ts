@@ -189,7 +189,7 @@ const cases: readonly (readonly [what: string, logs: Logs, expected: readonly st
 ];
 
 for (const [what, logs, expected, text] of cases) {
-  test(what, () => {
+  test(`diagnoses from logs: ${what}`, () => {
     const { findings, outcome } = examineLogs(logs);
     assert.deepEqual(
       findings.map(({ confidence, rule, members }) => `${confidence} ${rule}: ${members.join(" ")}`),

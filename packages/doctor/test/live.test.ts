@@ -343,7 +343,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
   ];
 
 for (const [what, readings, expected] of cases) {
-  test(what, () => {
+  test(`diagnoses a running cluster: ${what}`, () => {
     const { findings } = examine(readings, readings.length, nowMs);
     assert.deepEqual(
       findings.map(({ rule, severity, members }) => `${severity} ${rule}: ${members.join(" ")}`),

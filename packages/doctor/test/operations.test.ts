@@ -408,7 +408,7 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
   ];
 
 for (const [what, logs, outcome, findings] of cases) {
-  test(`${outcome}: ${what}`, () => {
+  test(`the outcome is "${outcome}": ${what}`, () => {
     const diagnosis = examineLogs(logs);
     assert.deepEqual([diagnosis.outcome, found(diagnosis)], [outcome, findings], diagnosis.verdict);
   });

@@ -166,7 +166,7 @@ const cases: readonly (readonly [string, string, RegExp, ...string[]])[] = [
 ];
 
 for (const [name, expected, title, ...lines] of cases) {
-  test(name, () => {
+  test(`diagnoses a pasted excerpt: ${name}`, () => {
     const diagnosis = examine(...lines);
     assert.deepEqual(
       found(diagnosis).map((finding) => finding.split(":")[0]),

@@ -65,7 +65,7 @@ const formats: Readonly<Record<string, string>> = {
 };
 
 for (const [format, text] of Object.entries(formats)) {
-  test(`format: ${format}`, () => {
+  test(`the log reader parses: ${format}`, () => {
     const { events } = read({ m: text.split("\n") });
     assert.deepEqual(
       events.map(({ kind, ms, atMs }) => [kind, ms, atMs]),

@@ -418,7 +418,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
 ];
 
 for (const [what, logs, ...expected] of cases) {
-  test(what, () => {
+  test(`diagnoses rejections: ${what}`, () => {
     const findings = examineLogs(logs).findings.filter(({ rule }) => rules.has(rule));
     const found = findings.map(
       ({ severity, confidence, members, title }) => `${severity} ${confidence} [${members.join()}] ${title}`,

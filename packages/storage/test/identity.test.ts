@@ -23,7 +23,7 @@ test("opening a missing or empty data directory fails, so a member cannot silent
   await assert.rejects(openStore(disk), isError("wiped"));
 });
 
-test("checking for a log reports whether one exists, and propagates other errors", async () => {
+test("LogStore.place: open returns null if there is no log, and propagates other errors", async () => {
   const disk = new MemoryDisk();
   const place = LogStore.place(disk, directory, { identity, segmentBytes: smallSegments });
   assert.equal(await place.open(), null);
