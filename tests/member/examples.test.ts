@@ -220,4 +220,4 @@ async function readAll(t: TestContext, readme: string): Promise<void> {
 }
 
 for (const readme of ["examples/counter/README.md", "examples/scheduler/README.md"])
-  test(`${readme} does what it says`, (t) => readAll(t, readme));
+  test(`the commands in ${readme} print the documented output`, (t) => readAll(t, readme));

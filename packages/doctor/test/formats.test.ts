@@ -28,10 +28,10 @@ function inColumns(line: string): string {
 }
 
 const forms: Readonly<Record<string, Logs>> = {
-  "docker's files": rewritten((line) =>
+  "Docker log files": rewritten((line) =>
     JSON.stringify({ log: `${line}\n`, stream: "stderr", time: iso(line) }),
   ),
-  "containers' runtimes": rewritten((line) => `${iso(line)} stderr F ${line}`),
+  "container runtime logs": rewritten((line) => `${iso(line)} stderr F ${line}`),
   "kubectl logs --timestamps": rewritten((line) => `${iso(line)} ${line}`),
   journald: rewritten((line, member) => `Dec 20 10:00:00 host-${member} quorate[7]: ${line}`),
   "journald's JSON": rewritten((line) =>

@@ -71,7 +71,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ],
       ["critical no-quorum: b c"],
     ],
-    ["nobody answers", [reading("a", silent)], ["critical down: a"]],
+    ["no member responds", [reading("a", silent)], ["critical down: a"]],
     [
       "two leaders in one term",
       [reading("a"), reading("b", status("b", { leader: "b1" })), reading("c")],

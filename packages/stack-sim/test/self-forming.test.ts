@@ -187,23 +187,20 @@ scenario("nodes that crash and are partitioned during bootstrap still form one c
   await cluster.until(() => cluster.running.length === 4 && /^...\+.$/.test(cluster.roles));
 });
 
-scenario(
-  "autopilot spreads voters over zones and picks the leader by priority, unless paused",
-  async (cluster) => {
-    for (const [at, { flags }] of cluster.machines("abcde").entries())
-      flags.set("zone", ["x", "x", "x", "y", "z"][at] ?? "").set("leader-priority", at === 4 ? "5" : "0");
-    await cluster.form("abc");
-    await cluster.leader?.setAutopilot({ isPaused: true }, { by: "the test" });
-    cluster.start("de");
-    await cluster.sleep(5000);
-    assert.equal(cluster.roles, "abc+de");
-    await cluster.running[0]?.setAutopilot({ isPaused: false });
-    await cluster.until(() => /^[abc]de\+/.test(cluster.roles) && cluster.leader?.name === "e");
-    const reasons = cluster.leader?.history().map(({ by }) => by) ?? [];
-    assert.ok(reasons.includes("autopilot: paused by the test"));
-    assert.ok(reasons.some((by) => by.startsWith("autopilot: zone x has 3 voters, so e takes the vote of")));
-  },
-);
+scenario("autopilot balances zones and picks the leader by priority, unless paused", async (cluster) => {
+  for (const [at, { flags }] of cluster.machines("abcde").entries())
+    flags.set("zone", ["x", "x", "x", "y", "z"][at] ?? "").set("leader-priority", at === 4 ? "5" : "0");
+  await cluster.form("abc");
+  await cluster.leader?.setAutopilot({ isPaused: true }, { by: "the test" });
+  cluster.start("de");
+  await cluster.sleep(5000);
+  assert.equal(cluster.roles, "abc+de");
+  await cluster.running[0]?.setAutopilot({ isPaused: false });
+  await cluster.until(() => /^[abc]de\+/.test(cluster.roles) && cluster.leader?.name === "e");
+  const reasons = cluster.leader?.history().map(({ by }) => by) ?? [];
+  assert.ok(reasons.includes("autopilot: paused by the test"));
+  assert.ok(reasons.some((by) => by.startsWith("autopilot: zone x has 3 voters, so e takes the vote of")));
+});
 
 scenario("a second node with a running member's name waits, and reports why", async (cluster) => {
   await cluster.form("abc");
@@ -238,24 +235,20 @@ scenario("a static cluster admits nobody, until its members are restarted with -
   await cluster.until(() => cluster.standbys.includes("a"));
 });
 
-scenario(
-  "the only node named in --join loses its disk, and rejoins the members that dial it",
-  async (cluster) => {
-    for (const { flags } of cluster.machines("abc"))
-      flags.set("join", "10.0.0.1").set("bootstrap-expect", "1");
-    cluster.start("abc");
-    await cluster.until(() => cluster.running.length === 3);
-    await cluster.leader?.setAutopilot({ voters: 3 });
-    await cluster.until(() => cluster.roles === "abc+");
-    await cluster.wipe("a");
-    await cluster.sleep(2 * deadVoterMs);
-    cluster.start("a");
-    await cluster.until(
-      () => cluster.running.length === 3 && cluster.running.every((one) => one.members().length === 3),
-    );
-    assert.ok(cluster.logged(/a came back without its data/));
-  },
-);
+scenario("the only --join target loses its disk, and rejoins the members that dial it", async (cluster) => {
+  for (const { flags } of cluster.machines("abc")) flags.set("join", "10.0.0.1").set("bootstrap-expect", "1");
+  cluster.start("abc");
+  await cluster.until(() => cluster.running.length === 3);
+  await cluster.leader?.setAutopilot({ voters: 3 });
+  await cluster.until(() => cluster.roles === "abc+");
+  await cluster.wipe("a");
+  await cluster.sleep(2 * deadVoterMs);
+  cluster.start("a");
+  await cluster.until(
+    () => cluster.running.length === 3 && cluster.running.every((one) => one.members().length === 3),
+  );
+  assert.ok(cluster.logged(/a came back without its data/));
+});
 
 scenario("the only voter hands its vote over when it stops", async (cluster) => {
   for (const { flags } of cluster.machines("ab")) flags.set("bootstrap-expect", "1");

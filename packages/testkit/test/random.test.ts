@@ -20,7 +20,7 @@ test("a random stream produces fixed reference values", () => {
   assert.deepEqual(draw(1, "disk a", 3), [1_108_287_863, 1_092_872_931, 3_901_172_945]);
 });
 
-test("what others draw shifts nothing", () => {
+test("drawing from one random stream does not affect another", () => {
   const streams = new RandomStreams(3);
   const one = streams.stream("one");
   const other = streams.stream("other");

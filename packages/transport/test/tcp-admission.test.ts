@@ -146,19 +146,15 @@ describe("TCP admission", () => {
     assert.equal(one.of("stranger-dropped")[0]?.cause, "oversized");
   });
 
-  test(
-    "data sent before the response to the hello closes the connection",
-    {},
-    async (_network, one, dial) => {
-      const dialer = await dial();
-      dialer.socket.cork();
-      dialer.hello();
-      dialer.socket.write(Buffer.alloc(handshakeBytesMax));
-      dialer.socket.uncork();
-      await eventually(() => dialer.closed);
-      assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
-    },
-  );
+  test("data sent before the handshake ends is rejected", {}, async (_network, one, dial) => {
+    const dialer = await dial();
+    dialer.socket.cork();
+    dialer.hello();
+    dialer.socket.write(Buffer.alloc(handshakeBytesMax));
+    dialer.socket.uncork();
+    await eventually(() => dialer.closed);
+    assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
+  });
 
   test(
     "the number of unidentified connections is limited",
@@ -192,20 +188,16 @@ describe("TCP admission", () => {
     assert.deepEqual([disconnected?.peer, disconnected?.lane, disconnected?.cause], [2, "urgent", "corrupt"]);
   });
 
-  test(
-    "an oversized frame closes the connection as soon as its header arrives",
-    {},
-    async (_network, one, dial) => {
-      const dialer = await dial();
-      dialer.hello();
-      await eventually(() => dialer.answer() !== null);
-      const header = dialer.frame(FrameType.messages, new Uint8Array(1)).subarray(0, frameHeaderBytes);
-      header.writeUInt32LE(0x7fff_ffff, 4);
-      dialer.socket.write(header);
-      await eventually(() => dialer.closed);
-      assert.equal(one.of("disconnected").find((event) => event.direction === "in")?.cause, "oversized");
-    },
-  );
+  test("an oversized frame is rejected by its header", {}, async (_network, one, dial) => {
+    const dialer = await dial();
+    dialer.hello();
+    await eventually(() => dialer.answer() !== null);
+    const header = dialer.frame(FrameType.messages, new Uint8Array(1)).subarray(0, frameHeaderBytes);
+    header.writeUInt32LE(0x7fff_ffff, 4);
+    dialer.socket.write(header);
+    await eventually(() => dialer.closed);
+    assert.equal(one.of("disconnected").find((event) => event.direction === "in")?.cause, "oversized");
+  });
 
   test("a message with the wrong sender or recipient is rejected", {}, async (_network, one, dial) => {
     const { ByteWriter } = await import("@quorate/bytes");

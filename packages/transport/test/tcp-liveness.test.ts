@@ -172,23 +172,19 @@ describe("TCP liveness", () => {
     },
   );
 
-  test(
-    "a send to a peer that is known to be down is reported as failed at once",
-    {},
-    async (one, acceptor) => {
-      const address = acceptor.address;
-      acceptor.close();
-      await turns();
-      one.transport.setPeers(new Map([[2, [address]]]));
-      await eventually(() => one.of("dial-failed").length === 2);
-      one.transport.send([heartbeat(1, 2, 1), append(1, 2, 1)]);
-      await eventually(() => one.unreachable.length > 0);
-      assert.equal(one.transport.stats(2)?.droppedMessages, 2);
-      await assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
-        return error instanceof TransportError && error.code === "unreachable" && !error.indefinite;
-      });
-    },
-  );
+  test("a send to a peer known to be down fails at once", {}, async (one, acceptor) => {
+    const address = acceptor.address;
+    acceptor.close();
+    await turns();
+    one.transport.setPeers(new Map([[2, [address]]]));
+    await eventually(() => one.of("dial-failed").length === 2);
+    one.transport.send([heartbeat(1, 2, 1), append(1, 2, 1)]);
+    await eventually(() => one.unreachable.length > 0);
+    assert.equal(one.transport.stats(2)?.droppedMessages, 2);
+    await assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
+      return error instanceof TransportError && error.code === "unreachable" && !error.indefinite;
+    });
+  });
 
   test("a dial times out if the peer accepts but never responds", {}, async (one) => {
     const silent = createServer();
@@ -252,25 +248,21 @@ describe("TCP liveness", () => {
     );
   });
 
-  test(
-    "several addresses are tried in rotation, and the one that works is kept",
-    {},
-    async (one, acceptor) => {
-      const dead = await RawAcceptor.listen();
-      const deadAddress = dead.address;
-      dead.close();
-      await turns();
-      one.transport.setPeers(new Map([[2, [deadAddress, acceptor.address]]]));
-      await eventually(() => one.of("dial-failed").length === 2);
-      one.clock.advance(50);
-      await eventually(() => acceptor.incoming.length === 2);
-      for (const { socket } of acceptor.incoming) socket.destroy();
-      await eventually(() => one.of("disconnected").length === 2);
-      one.clock.advance(100);
-      await eventually(() => acceptor.incoming.length === 4);
-      assert.equal(one.of("dial-failed").length, 2);
-    },
-  );
+  test("addresses are tried in order, and the working one is kept", {}, async (one, acceptor) => {
+    const dead = await RawAcceptor.listen();
+    const deadAddress = dead.address;
+    dead.close();
+    await turns();
+    one.transport.setPeers(new Map([[2, [deadAddress, acceptor.address]]]));
+    await eventually(() => one.of("dial-failed").length === 2);
+    one.clock.advance(50);
+    await eventually(() => acceptor.incoming.length === 2);
+    for (const { socket } of acceptor.incoming) socket.destroy();
+    await eventually(() => one.of("disconnected").length === 2);
+    one.clock.advance(100);
+    await eventually(() => acceptor.incoming.length === 4);
+    assert.equal(one.of("dial-failed").length, 2);
+  });
 
   test("a peer that moved is dialed at its new address", {}, async (one, acceptor) => {
     await connect(one, acceptor);
@@ -294,20 +286,16 @@ describe("TCP liveness", () => {
     await eventually(() => one.transport.stats(2)?.connected === true);
   });
 
-  test(
-    "a request in flight when the connection closes gets an indeterminate error",
-    {},
-    async (one, acceptor) => {
-      await connect(one, acceptor);
-      const failed = assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
-        return error instanceof TransportError && error.code === "unreachable" && error.indefinite;
-      });
-      const urgent = acceptor.lane(Lane.urgent);
-      await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.request) === true);
-      urgent?.socket.destroy();
-      await failed;
-    },
-  );
+  test("a request in flight at a disconnect has an unknown outcome", {}, async (one, acceptor) => {
+    await connect(one, acceptor);
+    const failed = assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
+      return error instanceof TransportError && error.code === "unreachable" && error.indefinite;
+    });
+    const urgent = acceptor.lane(Lane.urgent);
+    await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.request) === true);
+    urgent?.socket.destroy();
+    await failed;
+  });
 
   test(
     "after a pause of this process, responses are read before requests time out",
