@@ -93,16 +93,8 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     { ...a(...rejectsC), ...b(...rejectsC), ...c(...rejectedByBoth) },
     /^critical high \[c\] the certificate of c is signed by an unknown CA$/,
   ],
-  [
-    "another CA's certificate, from a verifier's log",
-    a(...rejectsC),
-    /^critical medium \[3c\] .* unknown CA$/,
-  ],
-  [
-    "another CA's certificate, from the owner's log",
-    c(...rejectedByBoth),
-    /^critical high \[c\] .* unknown CA$/,
-  ],
+  ["wrong CA, verifier's log only", a(...rejectsC), /^critical medium \[3c\] .* unknown CA$/],
+  ["wrong CA, owner's log only", c(...rejectedByBoth), /^critical high \[c\] .* unknown CA$/],
   [
     "a wrong CA file",
     { ...a(...rejectedByC), ...b(...rejectedByC), ...c(...rejectsBoth) },
@@ -113,7 +105,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     a(...rejectedByC),
     /^critical medium \[3c\] 3c rejects/,
   ],
-  ["a wrong CA file, from the verifier's log", c(...rejectsBoth), /^critical medium \[c\] c rejects/],
+  ["wrong CA file, verifier's log", c(...rejectsBoth), /^critical medium \[c\] c rejects/],
   [
     "a member with a CA of its own",
     { ...a(...rejectsC), ...b(...rejectsC), ...c(...rejectsBoth) },
@@ -202,8 +194,8 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     { ...a(...foreignC), ...b(...foreignC), ...c(...foreignBoth) },
     /^warning high \[c\] c belongs to another cluster.*c2 at c, c1 at/,
   ],
-  ["another cluster token, from the majority's side", a(...foreignC), /^warning medium \[3c\] /],
-  ["another cluster token, from the member's own log", c(...foreignBoth), /^warning medium \[c\] /],
+  ["wrong token, majority's logs", a(...foreignC), /^warning medium \[3c\] /],
+  ["wrong token, the member's own log", c(...foreignBoth), /^warning medium \[c\] /],
   [
     "another cluster token, from an excerpt that sees one peer under two IDs",
     excerpt(...[1, 2, 3, 4, 5].flatMap(() => foreignC)),
@@ -270,7 +262,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     "an ordinary removal",
     { ...a(removal(9), rejectsRemoved(9.1)), ...b(removal(9)), ...c(follows(1, "c", "a"), exit(9.1)) },
   ],
-  ["another cluster token, from the member's own log", c(follows(1, "c", "a"), exit(9.1))],
+  ["wrong token, the member's own log", c(follows(1, "c", "a"), exit(9.1))],
   [
     "an ordinary removal, from an excerpt",
     excerpt([9, "removed member", { "local-member-id": ids.c, "removed-remote-peer-id": ids.c }], exit(9.1)),
@@ -279,11 +271,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     "a replacement, in an excerpt that begins after the removal",
     excerpt(rejectsRemoved(9), [20, "added member", { "added-peer-id": "4d" }]),
   ],
-  [
-    "a removed member's exit line alone",
-    excerpt(exit(9)),
-    /^warning low \[m\] m exited because it was removed/,
-  ],
+  ["an exit after removal", excerpt(exit(9)), /^warning low \[m\] m exited because it was removed/],
   [
     "a removed member that is started again",
     c(follows(1, "c", "a"), exit(9), ...start(20, "c"), removal(20.1), exit(20.2)),
@@ -295,7 +283,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^warning high \[3c\] .*still connects/,
   ],
   [
-    "a restarted removed member, in capnslog",
+    "removed, in capnslog",
     plain(
       "I | etcdserver: restarting member 3c in cluster c1 at commit index 9",
       "E | etcdserver: the member has been permanently removed from the cluster",

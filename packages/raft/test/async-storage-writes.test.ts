@@ -70,7 +70,7 @@ describe("asynchronous storage writes (thesis §10.2.1)", () => {
     );
   });
 
-  test("Readies may be taken one after another while writes are under way; each entry is written once", () => {
+  test("more Readies may be taken while writes are in flight, and each entry is written once", () => {
     const member = new Member(1, makeDisk({ voters: [1] }), settings);
     member.node.campaign();
     while (member.node.status().role !== Role.leader) {
@@ -127,7 +127,7 @@ describe("asynchronous storage writes (thesis §10.2.1)", () => {
 });
 
 describe("superseded storage writes", () => {
-  test("a response of a lower term does not make entries stable: they may have been replaced on their way", () => {
+  test("a lower-term response does not make entries stable, since they may have been replaced", () => {
     const member = follower();
     member.node.step(append(1, 2, 1, 1, [2]));
     member.process();

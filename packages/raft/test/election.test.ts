@@ -274,7 +274,7 @@ describe("who may campaign", () => {
     }
   });
 
-  test("a learner votes when asked: the candidate may know a newer configuration", () => {
+  test("a learner grants a vote request, since the candidate may know a newer configuration", () => {
     const member = new Member(3, makeDisk({ voters: [1, 2], learners: [3] }), plain);
     const [reply] = member.receive(MessageType.MsgVote, { from: 1, term: 2, index: 1, logTerm: 1 });
     assert.deepEqual([reply?.type, reply?.reject], [MessageType.MsgVoteResp, false]);

@@ -155,7 +155,7 @@ describe("known bugs of other Raft implementations", () => {
     assert.deepEqual(cluster.get(1).confState.voters, [1, 2, 3, 4], "its change was never committed");
   });
 
-  test("NATS 2.12: what was acknowledged survives the crash of the whole group, if it was synced as asked", () => {
+  test("NATS 2.12: acknowledged entries survive a crash of the whole group if they were synced", () => {
     for (const asyncStorageWrites of [false, true]) {
       const cluster = new Cluster({ settings: { asyncStorageWrites, preVote: false, checkQuorum: false } });
       cluster.elect(1);

@@ -68,7 +68,7 @@ describe("refused votes carry their reason (Raft §5.2, §5.4.1)", () => {
     }
   }
 
-  test("§5.4.1: a refused higher-term vote raises the term all the same, and the vote stays free", () => {
+  test("§5.4.1: a refused higher-term vote still raises the term, without recording a vote", () => {
     const member = voter();
     ask(member, MessageType.MsgVote, { term: 8, index: 1, logTerm: 1 });
     assert.deepEqual(member.durableHardState(), { term: 8, vote: 0, commit: 1 });

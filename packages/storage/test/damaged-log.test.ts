@@ -56,7 +56,7 @@ function missingFrom({ fragments }: DamagedLog): number {
 }
 
 for (const isMarked of [true, false]) {
-  test(`a flipped bit never makes the log look shorter (${isMarked ? "marked" : "unmarked"})`, async () => {
+  test(`salvage never reports a shorter log after a bit flip (${isMarked ? "marked" : "unmarked"})`, async () => {
     const { disk, segments } = await sample(isMarked);
     const counts = { oneEntry: 0, unknownEnd: 0 };
     for (const path of segments) {

@@ -23,7 +23,7 @@ test("a join record of format 1 is read, and its directory counts as empty", asy
   assert.notEqual(await joinRecord(disk, "log").read(), null);
 });
 
-test("a join record with any flipped bit, or cut short, is rejected", async () => {
+test("a join record with any flipped bit, or truncated, is rejected", async () => {
   for (const [at, byte] of formatOne.entries())
     for (const damaged of [formatOne.with(at, byte ^ (1 << (at % 8))), formatOne.subarray(0, at)])
       await assert.rejects(joinRecord(await diskWith(damaged), "log").read(), { code: "corrupt" });

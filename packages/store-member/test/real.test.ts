@@ -49,7 +49,7 @@ test("a store member restarts with its keys, leases and revision", async () => {
 
 const canTrace = spawnSync("strace", ["-e", "trace=none", "true"]).status === 0;
 
-test("startup syncs the directory entry of the state file", {
+test("startup syncs the state's directory", {
   skip: !canTrace && "it takes strace",
 }, async (t) => {
   const dataDir = realpathSync(mkdtempSync(join(tmpdir(), "quorate-store-member-")));

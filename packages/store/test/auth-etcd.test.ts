@@ -90,7 +90,7 @@ function comparable(command: AuthCommand, from: Uint8Array): Request {
 
 const asker = fc.constantFrom("root", "root", "root", "u", "u", "u", "v", null);
 
-test("the store responds to random auth requests as etcd does", {
+test("auth responses match etcd's", {
   skip: etcdIsAbsent,
   timeout: 120_000,
 }, async () => {

@@ -97,7 +97,7 @@ test("the map takes a third of the free address space, and must be at least twic
 });
 
 test(
-  "a map that the system refuses is replaced by a smaller, fixed one, at every start",
+  "a map that the system denies is replaced by a smaller, fixed one, at every start",
   options,
   async (context) => {
     // An exbibyte exceeds the address space of every machine.
