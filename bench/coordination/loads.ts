@@ -6,7 +6,7 @@ import { randomUUID } from "node:crypto";
 import type { Client } from "@quorate/client";
 import { percentilesOf } from "../percentiles.ts";
 
-/** What the loads use of an express-rate-limit store. */
+/** The part of an express-rate-limit store that the loads use. */
 type Store = {
   init(options: { limit: number; windowMs: number }): unknown;
   increment(key: string): Promise<unknown>;

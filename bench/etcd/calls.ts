@@ -14,7 +14,7 @@ function putMessage(valueBytes: number): Buffer {
   return Buffer.from(encode(PutRequest, PutRequest.create({ key: Buffer.from(keyOf(0)), value })));
 }
 
-/** Puts of one key, or of any of so many. */
+/** Puts to one key, or to any of `among` keys. */
 export function puts(valueBytes: number, among = 1): Call {
   const message = putMessage(valueBytes);
   const keyAt = message.indexOf(keyOf(0));
@@ -25,7 +25,7 @@ export function puts(valueBytes: number, among = 1): Call {
   return { path: "/etcdserverpb.KV/Put", next };
 }
 
-/** Transactions of 100 puts each: of the same keys all the time, or of so many, once each. */
+/** Transactions of 100 puts: always to the same keys, or once to each of `count` keys. */
 export function bulk(count: number | null): Call {
   // Field 2 of TxnRequest is a RequestOp, and field 2 of that a PutRequest.
   const nested = (inner: Buffer): Buffer =>

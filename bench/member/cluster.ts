@@ -48,7 +48,7 @@ export class RemoteMember {
     });
   }
 
-  /** Ends the process at once, as a crash would; returns when the signal was sent, by the shared monotonic clock. */
+  /** Kills the process, and returns when the signal was sent, by the shared monotonic clock. */
   kill(): bigint {
     const killedAtNs = process.hrtime.bigint();
     this.child.kill("SIGKILL");

@@ -38,7 +38,7 @@ export type Measurement = Scenario &
     /** Cores that the leader's process kept busy, and all three together; 1 is one core. */
     readonly leaderCores: number;
     readonly allCores: number;
-    /** Microseconds of CPU that all three processes together spent per call: noise of other programs is not in it. */
+    /** CPU microseconds per call, summed over the three processes. */
     readonly cpuMicrosPerCall: number;
   };
 
@@ -85,7 +85,7 @@ async function usageOf(
 export type Failover = {
   /** From the kill to the first write that was accepted by a new leader, seen at whichever survivor was first. */
   readonly downMs: number;
-  /** The part of it until the first survivor knew of a new leader. */
+  /** The time from the kill until the first survivor knew of a new leader. */
   readonly leaderlessMs: number;
   /** Terms that it took: 1 if the first election succeeded. */
   readonly terms: number;

@@ -37,7 +37,7 @@ export type Load = {
   readonly payloadBytes: number;
 };
 
-/** What came of a load. */
+/** The results of a load. */
 export type LoadStatistics = {
   readonly perSecond: number;
   readonly latencyMs: Percentiles;

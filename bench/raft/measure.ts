@@ -27,7 +27,7 @@ export const modes: readonly Mode[] = [
 /** The parameters of one run. */
 export type Scenario = { readonly members: number; readonly payloadBytes: number; readonly mode: Mode };
 
-/** How long it is measured. */
+/** The durations of the measurements. */
 export type Effort = {
   readonly warmUpMs: number;
   readonly runs: number;
@@ -43,7 +43,7 @@ export type Measurement = {
   readonly members: number;
   readonly payloadBytes: number;
   readonly mode: string;
-  /** Entries applied by every member, per second; one figure per run, rising. */
+  /** Entries applied by every member, per second; one value per run, in ascending order. */
   readonly commitsPerSecond: readonly number[];
   /** Bytes that the whole group allocates on the JavaScript heap per commit. */
   readonly bytesPerCommit: number;
@@ -51,7 +51,7 @@ export type Measurement = {
   readonly latencyMicros: { readonly p50: number; readonly p99: number; readonly samples: number };
 };
 
-/** One scenario made ready to run. The payloads exist beforehand and are shared, so they are in no figure. */
+/** A prepared scenario. The payloads are allocated beforehand, so they do not count in the results. */
 export class Workload {
   readonly scenario: Scenario;
   private readonly group: InMemoryGroup;

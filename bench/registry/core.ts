@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { makeNodeClock, nodeRandom } from "@quorate/member/node";
 import { type Instance, keyOf, type Registration, RegistryNode } from "@quorate/registry";
 
-/** How large it is. */
+/** The size of the load. */
 export type RegistrySize = {
   readonly instances: number;
   /** Instances of each service. */
@@ -16,7 +16,7 @@ export type RegistrySize = {
   readonly seconds: number;
 };
 
-/** What was measured of the core; times in milliseconds. */
+/** The results without sockets; times in milliseconds. */
 export type CoreMetrics = {
   readonly registerMs: number;
   /** CPU time of all members together. */
@@ -27,7 +27,7 @@ export type CoreMetrics = {
   readonly elsewhereMs: readonly number[];
   /** Share of one core that a member takes while all instances report and nothing changes. */
   readonly restShare: number;
-  /** Until a member that begins with nothing has all. */
+  /** The time until an empty member has all records. */
   readonly joinMs: number;
 };
 
@@ -66,7 +66,7 @@ class Members {
     return node;
   }
 
-  /** Waits until a member has so many instances; gives when, by `performance.now()`. */
+  /** Waits until a condition holds at a member, and returns `performance.now()`. */
   async until(id: number, holds: (node: RegistryNode) => boolean): Promise<number> {
     while (!holds(this.node(id))) await sleep(5);
     return performance.now();

@@ -16,10 +16,10 @@ export type Measurement = {
 };
 
 const clients = 8;
-/** What a call takes in this network, roughly: with the time to think it makes the load. */
+/** The approximate duration of a call. Together with the think time, it determines the call rate. */
 const callMs = 3;
 
-/** Three members in one data centre, under so many calls a second, without faults. */
+/** Three members in one data centre, at the given call rate, without faults. */
 export function loadPlan(callsPerSecond: number, safetyMs: number): Plan {
   return {
     format: 1,

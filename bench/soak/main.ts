@@ -26,7 +26,7 @@ const watchCount = 20;
 const inFlightMax = 500;
 const mebibyte = 2 ** 20;
 
-/** What memory is resident for, in MiB, and how much of it is in use. */
+/** Resident and used memory by kind, in MiB. */
 type Memory = {
   /** The JavaScript heap, and what the threads allocated for themselves. */
   readonly script: number;

@@ -116,7 +116,7 @@ async function measure(program: string, dataDir: string): Promise<Record<string,
 
 const { values } = parseArgs({ options: { rounds: { type: "string", default: "7" } } });
 const scratch = mkdtempSync(join(tmpdir(), "quorate-start-"));
-// Empty at first, so that the first start is one.
+// The cache starts empty, so that the first start is cold.
 process.env["NODE_COMPILE_CACHE"] = join(scratch, "cache");
 const programs = findPrograms(scratch);
 const floor: number[] = [];

@@ -131,7 +131,7 @@ export class AuthCalls {
     return this.view.revision === 1 ? null : principal;
   }
 
-  /** Passes on what concerns users and roles. Called inside of apply. */
+  /** Forwards events about users and roles. Called inside apply. */
   note(event: StoreEvent): void {
     if (event.kind !== "auth-changed" && event.kind !== "auth-token" && event.kind !== "restored") return;
     const told = event.kind === "restored" ? ({ kind: "restored" } as const) : event;

@@ -47,7 +47,7 @@ export type CorruptionCheckDeps = {
   readonly afterCompaction: boolean;
 };
 
-/** What members compare of a hash: the history has its part in it. */
+/** The hash that members compare, which includes the history. */
 export function comparableHash({ hash, historyHash = hash, ...under }: KvHash): KvHash {
   return { ...under, hash: historyHash };
 }

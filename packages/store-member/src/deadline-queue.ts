@@ -34,7 +34,7 @@ export class DeadlineQueue {
   set(id: bigint, deadlineMs: number): void {
     const known = this.deadlines.get(id);
     this.deadlines.set(id, deadlineMs);
-    // A place that is too early is corrected when its time comes; one that is too late would be missed.
+    // A queue position that is too early is corrected when it is due. One that is too late would miss the deadline.
     if (known === undefined || deadlineMs < known) this.push({ id, atMs: deadlineMs });
   }
 
@@ -47,7 +47,7 @@ export class DeadlineQueue {
     this.heap.length = 0;
   }
 
-  /** Takes up to `countMax` leases whose deadline has come. They stay known; {@link putBack} those that live on. */
+  /** Dequeues up to `countMax` expired leases. Their deadlines are kept; {@link putBack} those that are not revoked. */
   takeDue(nowMs: number, countMax: number): bigint[] {
     const due: bigint[] = [];
     while (due.length < countMax) {

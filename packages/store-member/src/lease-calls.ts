@@ -17,7 +17,7 @@ import {
   type LeaseSeconds,
 } from "./peer-requests.ts";
 
-/** One try takes at least this long, or as long as an election; after that the leader may be another one. */
+/** The minimum timeout of one attempt. It is raised to the election timeout, after which the leader may have changed. */
 const tryMinMs = 500;
 const retryAfterMs = 20;
 /** An expired lease's revocation is waited for in these steps. */

@@ -206,7 +206,7 @@ export class Lessor {
     const nowMs = clock.now();
     this.term = term;
     for (const { id, ttlSeconds, remainingTtlSeconds } of store.leases.leases()) {
-      // A checkpoint is rounded up, and includes what its leader gave on top: unbounded, it would grow with every election.
+      // A checkpoint is rounded up, and includes its leader's extension. Without a cap, it would grow with every election.
       const seconds = remainingTtlSeconds === 0 ? ttlSeconds : Math.min(remainingTtlSeconds, ttlSeconds);
       if (remainingTtlSeconds !== 0) this.checkpointed.add(id);
       this.deadlines.set(id, nowMs + seconds * 1000 + electionTimeoutMs);

@@ -22,7 +22,7 @@ export class QuotaWatch {
     this.lookedAtRevision = this.store.revision;
   }
 
-  /** Called inside of the store: only takes note. */
+  /** Called inside the store, so it only records the event. */
   note(event: StoreEvent): void {
     // Without new writes, a disarmed alarm stays disarmed.
     if (event.kind !== "flushed" || this.store.revision === this.lookedAtRevision) return;

@@ -24,9 +24,9 @@ import { finishedJob, type LongReads } from "./long-reads.ts";
 
 /** One page of a range, for callers that stream it. */
 export type RangePage = {
-  /** The last key that was handed out; null: none was. */
+  /** The last key returned so far; null for the first page. */
   readonly after: Uint8Array | null;
-  /** How many bytes of keys and values come at most; one row always comes. */
+  /** The most bytes of keys and values. At least one row is always returned. */
   readonly bytesMax: number;
 };
 
@@ -61,7 +61,7 @@ export class RangePages {
     this.pageRows = pageRows;
   }
 
-  /** The first page of a range that is read in pages; of another one the whole, or the job that reads it. */
+  /** Returns the first page of a paged range. For other ranges, returns the whole response or the job that reads it. */
   first(request: RangeRequest): FirstPage {
     if (!this.isInPages(request)) return this.begin(request);
     // Counted at the current revision: any read of the past would count as long.
@@ -93,7 +93,7 @@ export class RangePages {
     return { ok: true, response: { request, start } };
   }
 
-  /** What a read that has begun comes to. A long one may wait for a slot, so its permission is checked when it starts. */
+  /** Completes a started read. A long one may wait for a slot, so its permission is checked when it starts. */
   finish<Response extends RangeResponse | TxnResponse>(
     begun: BegunRead<Response>,
     call: StoreCallOptions,

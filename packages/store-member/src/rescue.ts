@@ -58,7 +58,7 @@ export type NewClusterSettings = {
    * be issued again. 0 keeps revision and history. Default 1,000,000,000.
    */
   readonly bumpRevision?: number;
-  /** Cancels it between two steps; nothing is left then. */
+  /** Aborts the rescue between two steps, and removes its partial output. */
   readonly signal?: AbortSignal;
 };
 

@@ -514,7 +514,7 @@ export class StoreMember {
     }
   }
 
-  // --- what happens below
+  // --- events of the components
 
   /** Called inside apply, so it only records the event. */
   noteStore(event: StoreEvent): void {

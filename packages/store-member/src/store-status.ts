@@ -27,7 +27,7 @@ export type StoreStatus = {
   /** Open watches of clients, and the events handed to such watches since this member was started. */
   readonly watches: number;
   readonly watchEvents: number;
-  /** Since this member was started: leases that it renewed as leader, and that it revoked because their time was over. */
+  /** The leases that this member has renewed as leader, and revoked on expiry, since it started. */
   readonly leasesRenewed: number;
   readonly leasesExpired: number;
 };
@@ -48,7 +48,7 @@ export type MeasuredWork =
  */
 export type WorkSink = (work: MeasuredWork, durationMs: number, isOk: boolean) => void;
 
-/** Puts it together. */
+/** Builds the store's status. */
 export function describeStore(
   member: Member<Outcome>,
   store: Store,

@@ -12,7 +12,7 @@ import { type Store, StoreError, type WatchBatch, type Watcher, type WatchReques
 export type OpenWatch = {
   /** The available events, as whole revisions, or the end of the watch; null if there is nothing yet. */
   poll(): WatchBatch | null;
-  /** Everything up to this revision was handed out; null while it lags or waits for a future start. */
+  /** All events up to this revision were delivered. Null while the watch lags or waits for a future revision. */
   progress(): number | null;
   cancel(): void;
 };
@@ -48,7 +48,7 @@ export class WatchPump {
     return this.ofClients.size;
   }
 
-  /** The hub has something. Only takes note. */
+  /** Records that the hub has events to deliver. */
   noteReady(): void {
     if (this.isScheduled || this.isStopped) return;
     this.isScheduled = true;

@@ -38,7 +38,7 @@ export type DisconnectCause =
 /** A complete snapshot. */
 export type SnapshotEnd = { readonly peer: NodeId; readonly id: string; readonly totalBytes: number };
 
-/** A snapshot that begins at a byte: above 0 if it is resumed. */
+/** The start of a snapshot transfer. The offset is above 0 if it is resumed. */
 export type SnapshotBegin = SnapshotEnd & { readonly offset: number };
 
 /** An event. `text` is for people. */

@@ -19,7 +19,7 @@ export type TcpLimits = BackoffLimits & {
   readonly requestTimeoutMs: number;
   /** TCP keep-alive, which finds dead peers of idle connections; 30 000. */
   readonly keepAliveMs: number;
-  /** Between pings; 100. */
+  /** The ping interval; 100. */
   readonly heartbeatMs: number;
   /** A connection that receives nothing for this long is closed; at least four ping intervals. 1500. */
   readonly silenceMs: number;
@@ -27,7 +27,7 @@ export type TcpLimits = BackoffLimits & {
   readonly stableMs: number;
   /** Payload of one received frame; 1 MiB. */
   readonly frameBytesMax: number;
-  /** Payload of one sent frame, and what small messages are packed up to; 64 KiB. */
+  /** The payload size of a sent frame, up to which small messages are batched; 64 KiB. */
   readonly chunkBytes: number;
   /** A message, request or response; 64 MiB. */
   readonly unitBytesMax: number;

@@ -72,7 +72,7 @@ type Kept = { readonly offsetMs: number; readonly delayMs: number; readonly atMs
 export class ClockOffset {
   private samples: Kept[] = [];
 
-  /** Takes a sample; false if it was thrown away because a clock jumped meanwhile. */
+  /** Adds a sample. Returns false if it was discarded because a clock jumped. */
   sample(sample: ClockSample): boolean {
     const elapsedMs = sample.echoedAtMs - sample.sentAtMs;
     const heldMs = sample.peerSentWallMs - sample.peerReceivedWallMs;
@@ -86,7 +86,7 @@ export class ClockOffset {
       atMs: sample.echoedAtMs,
     };
     const before = this.estimate(kept.atMs);
-    // Further apart than both errors allow: a clock was set. What was measured before is about another clock.
+    // A difference beyond both error bounds means that a clock was set, so earlier samples are invalid.
     if (
       before !== null &&
       Math.abs(before.offsetMs - kept.offsetMs) > before.uncertaintyMs + errorOf(kept, kept.atMs)
@@ -112,7 +112,7 @@ export class ClockOffset {
   }
 }
 
-/** Half the round trip is what asymmetry can hide; drift adds to it with age; wall clocks tick in milliseconds. */
+/** The error bound: half the round trip for asymmetry, drift since the sample, and the wall clocks' 1 ms resolution. */
 function errorOf(sample: Kept, nowMs: number): number {
   return sample.delayMs / 2 + (nowMs - sample.atMs) * driftPerMs + 1;
 }
@@ -122,7 +122,7 @@ export class PeerMeasurement {
   private readonly roundTrip = new RoundTrip();
   private readonly clockOffset = new ClockOffset();
 
-  /** Takes an echo that came at these moments of this member's clocks. */
+  /** Records an echo with its arrival times on this member's clocks. */
   onPong(pong: Pong, echoedAtMs: number, echoedWallMs: number): void {
     this.roundTrip.sample(echoedAtMs - pong.sentAtMs);
     this.clockOffset.sample({

@@ -14,7 +14,7 @@ type Pending = {
   readonly resolve: (bytes: Uint8Array) => void;
   readonly reject: (error: TransportError) => void;
   cancelTimer: CancelTimer;
-  /** What it was written to; null while the peer cannot have seen it. */
+  /** The connection that the request was written to; null while the peer cannot have seen it. */
   carrier: object | null;
 };
 
@@ -103,7 +103,7 @@ export class RequestTable {
     }
   }
 
-  /** Fails one; indefinite if it had been written. */
+  /** Fails a request. The outcome is indeterminate if it was already written. */
   fail(
     id: number,
     code: "unreachable" | "timeout" | "failed" | "too-large" | "closed",

@@ -41,7 +41,7 @@ export type TransportHandlers = {
   onIsolatedInquiry?(bytes: Uint8Array): Promise<Uint8Array>;
   /** Null if this member sends no snapshots: every MsgSnap then fails. */
   readonly snapshotSource: SnapshotSource | null;
-  /** Null if it takes none. */
+  /** Null if the member accepts no snapshots. */
   readonly snapshotSink: SnapshotSink | null;
 };
 
@@ -56,7 +56,7 @@ export type QueueStats = { readonly messages: number; readonly bytes: number };
 
 /** Connection statistics of a peer. Times in milliseconds. */
 export type PeerStats = {
-  /** Whether urgent messages to it go out now. */
+  /** Whether the urgent lane to the peer is connected. */
   readonly connected: boolean;
   /** The latest round trip that was measured; null before the first. */
   readonly roundTripMs: number | null;
@@ -66,7 +66,7 @@ export type PeerStats = {
   /** How far its wall clock is ahead of ours, ± the uncertainty; null while unknown. */
   readonly clockOffsetMs: number | null;
   readonly clockUncertaintyMs: number | null;
-  /** Monotonic time at which anything was heard of it; null if never. */
+  /** The monotonic time of the last input from the peer; null if there was none. */
   readonly lastHeardAtMs: number | null;
   /**
    * The same for the peer's own messages and for its responses, separately: on a one-way link only one of them
@@ -82,7 +82,7 @@ export type PeerStats = {
   readonly bulkQueue: QueueStats;
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** Messages dropped at a bound, with a connection, or for want of one. */
+  /** Messages dropped because a queue was full, or a connection was lost or missing. */
   readonly droppedMessages: number;
   readonly requestsPending: number;
 };
@@ -135,7 +135,7 @@ export type Transport = {
   peers(): readonly NodeId[];
   /** A peer's statistics, or null if the peer is unknown. */
   stats(peer: NodeId): PeerStats | null;
-  /** Cuts this member off from its peers in both directions, or connects it again. */
+  /** Partitions this member from its peers in both directions, or reconnects it. */
   isolate(on: boolean): void;
   /**
    * Ends everything. Pending requests fail, and no handler is called any more. Resolves when neither source nor sink
@@ -159,7 +159,7 @@ export type SnapshotSource = {
 
 /** Open content of a snapshot. */
 export type SnapshotReader = {
-  /** Same id and checksum, same bytes: this is what a resumed transfer is found by. */
+  /** Identifies a transfer to resume. The same ID and checksum must mean the same bytes. */
   readonly id: string;
   readonly totalBytes: number;
   /** The checksum of the whole content, by a method on which source and sink agree; the transport only carries it. */

@@ -61,7 +61,7 @@ export type EncryptionDeps = {
   readonly onNotice: (text: string) => void;
 };
 
-/** Brings one member's wishes into force. */
+/** Negotiates this member's encryption settings with the cluster. */
 export class EncryptionNegotiator {
   private readonly deps: EncryptionDeps;
   private running: Promise<void> | null = null;

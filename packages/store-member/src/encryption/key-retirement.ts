@@ -9,7 +9,7 @@ import { type EncryptionDeps, nameOf, noKey, pollMembers } from "./agreement.ts"
 
 /** Tracks which earlier keys no member needs. */
 export class KeyRetirement {
-  /** Which member has not responded; null: all have. */
+  /** Names a member that has not responded; null if all have. */
   obstacle: string | null = null;
   private readonly deps: EncryptionDeps;
   private readonly isUnused: (id: string) => boolean;
@@ -34,7 +34,7 @@ export class KeyRetirement {
     return this.retired.has(id);
   }
 
-  /** The keys that this member can do without. After a crash it checks its keys against the state on its disk, so that counts. */
+  /** The keys that this member does not need. The state on disk decides, because a restart checks the keys against it. */
   spareKeys(): readonly string[] {
     const { store } = this.deps;
     if (store.durableIndex() <= this.changedAfter) return [];

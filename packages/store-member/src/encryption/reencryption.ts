@@ -27,7 +27,7 @@ type Census = {
   readonly counts: ReadonlyMap<string | null, number>;
 };
 
-/** Between two steps of a scan: leaves most of the time to requests. */
+/** The pause between two steps of a scan, which leaves most of the time to requests. */
 const stepPauseMs = 5;
 /** Values that one command re-encrypts, in bytes; less where commands must be short. */
 const commandBytesMax = 256 * 1024;
@@ -170,7 +170,7 @@ export class Reencryption {
     return true;
   }
 
-  /** Resolves with what keeps these versions stale, or null. @throws MemberError for what passes, such as a lost quorum */
+  /** Returns why these versions stay stale, or null. @throws MemberError for transient failures, such as a lost quorum */
   private async reencryptPortion(versions: readonly KeyValue[]): Promise<Error | null> {
     try {
       const outcome = await this.reencrypt(versions);

@@ -53,7 +53,7 @@ export type EncryptionStatus = {
   readonly isSwept: boolean;
   /** Values that this member has re-encrypted since it started. */
   readonly resealed: number;
-  /** What keeps a new key or prefix from being used, or a rotation from ending; null: nothing does. */
+  /** Why a new key or prefix cannot be used, or a rotation cannot finish; otherwise null. */
   readonly obstacle: string | null;
 };
 
@@ -103,7 +103,7 @@ export class ValueEncryption {
     this.reencryption.stop();
   }
 
-  /** Called inside of apply: only takes note. */
+  /** Called inside apply, so it only records the event. */
   note({ kind }: StoreEvent): void {
     if (kind === "encryption-changed") this.retirement.noteChange();
     if (kind === "restored") this.reencryption.noteRestore();
@@ -148,7 +148,7 @@ export class ValueEncryption {
     return encryptValue(keys, activeKey(store.encryption).id, key, value);
   }
 
-  /** Gives back what {@link seal} has encrypted, for the same key. @throws StoreError `encryption-key`, `corrupt` */
+  /** Decrypts the result of {@link seal}, for the same key. @throws StoreError `encryption-key`, `corrupt` */
   open(key: Uint8Array, value: Uint8Array): Uint8Array {
     const encrypted = {
       key,

@@ -93,7 +93,7 @@ export type ConsistentRegistration = {
 export type ConsistentNamespacesDeps = {
   readonly storeMember: StoreMember;
   readonly clock: MemberClock;
-  /** Milliseconds since 1970: what people see. */
+  /** Unix time in milliseconds, for display. */
   readonly wallNow: () => number;
   readonly directory: Directory;
 };

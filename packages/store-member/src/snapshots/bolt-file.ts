@@ -25,13 +25,13 @@ const noBucketPage = 0n;
 
 type Meta = { readonly pageBytes: number; readonly root: bigint; readonly transaction: bigint };
 
-/** A key of a bucket, and what it has; a bucket's own value is for {@link BoltFile.elements}. */
+/** A key of a bucket and its value. Pass a nested bucket to {@link BoltFile.elements}. */
 export type BoltElement = { readonly key: Buffer; readonly value: Buffer; readonly isBucket: boolean };
 
-/** A page on the way down, and which of its elements comes next. */
+/** A page on the path from the root, and the position of its next element. */
 type Place = { readonly page: Buffer; next: number };
 
-/** An open file of bbolt. It is read at once, page by page: not for a process that serves others meanwhile. */
+/** An open bbolt file. Its reads are synchronous, so do not use it in a process that serves requests. */
 export class BoltFile {
   private readonly file: DiskFile;
   private readonly sizeBytes: number;

@@ -23,7 +23,7 @@ const firstPage = 2;
 const flushBytes = 1024 * 1024;
 
 type Entry = { readonly key: Uint8Array; readonly value: Uint8Array };
-/** What a page has for a key: a value, or, in a branch, the number of the page that begins with it. */
+/** A page element: a key with its value or, in a branch, with the number of the child page. */
 type Element = { readonly key: Uint8Array; readonly value: Uint8Array | number };
 type Level = { readonly elements: Element[]; bytes: number };
 
@@ -51,7 +51,7 @@ export class BoltWriter {
     this.buckets.push({ key: Buffer.from(name), value });
   }
 
-  /** Ends the file; returns its size. */
+  /** Finishes the file, and returns its size. */
   async finish(): Promise<number> {
     const root = await this.tree(this.buckets, bucketElement);
     const freeList = this.nextPage;
@@ -75,7 +75,7 @@ export class BoltWriter {
 
   /** Writes a tree from its leaves to its root; returns the root's page. */
   private async tree(entries: Iterable<Entry>, elementFlags: number): Promise<number> {
-    /** What waits on each level to become a page, leaves first. */
+    /** The pending elements of each tree level, leaves first. */
     const levels: Level[] = [{ elements: [], bytes: headerBytes }];
     const write = (level: number, elements: readonly Element[]): Promise<number> =>
       this.page(elements, level === 0 ? leafPage : branchPage, elementFlags);

@@ -21,7 +21,7 @@ export type RestoreSettings = ProgressSettings & {
   readonly file: string;
   /** The new member's data directory; must be empty or missing. */
   readonly dataDir: string;
-  /** Where it will have its log, if not in the data directory; must be empty or missing. */
+  /** The directory of the log, if not in the data directory; must be empty or missing. */
   readonly walDir?: string;
   /** The new member, one of `members`. */
   readonly name: string;

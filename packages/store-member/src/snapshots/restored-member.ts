@@ -27,7 +27,7 @@ export function restoredPath(dataDir: string): string {
   return `${dataDir}/state/restored.json`;
 }
 
-/** Writes it into the folder of the state. */
+/** Writes the identity file into the state's directory. */
 export async function writeRestored(
   disk: Disk,
   stateDir: string,

@@ -26,7 +26,7 @@ import { BoltFile } from "./bolt-file.ts";
 
 /** Size of a message's blob, as etcd sends it. */
 export const snapshotChunkBytes: number = 32 * 1024;
-/** What the size of the file, without the SHA-256, is a multiple of. */
+/** The file's size, without the SHA-256, is a multiple of this. */
 export const snapshotBlockBytes = 512;
 const lengthBytes = 8;
 const digestBytes = 32;

@@ -16,7 +16,7 @@ const leastIndex = 2;
 export type ProgressSettings = {
   /** Called with the bytes read so far and the total. */
   readonly onProgress?: (doneBytes: number, totalBytes: number) => void;
-  /** Breaks it off; nothing is left then. */
+  /** Aborts the operation, and removes its partial output. */
   readonly signal?: AbortSignal;
 };
 

@@ -37,7 +37,7 @@ export function certificateFields(certificate: Buffer): CertificateFields {
   };
 }
 
-/** A serial number, the same however many zeros it was written with. */
+/** A serial number as text, without leading zeros. */
 export function serialText({ content }: Der): string {
   return content.toString("hex").replace(/^(00)+(?=.)/, "");
 }

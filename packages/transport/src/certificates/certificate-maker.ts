@@ -19,7 +19,7 @@ import { dirname } from "node:path";
 import { errorMessage } from "@quorate/foundation";
 import { DerTag, writeDer as der, pemOf } from "./der.ts";
 
-/** What a certificate may be shown as. */
+/** A certificate's extended key usage. */
 export type CertificateUsage = "client" | "server";
 
 /** The contents of a certificate. */
@@ -165,7 +165,7 @@ function hostName(host: string): Buffer {
 
 function addressBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split(".").map(Number));
-  // A URL has the address in one form: groups of up to four digits, and at most once a gap.
+  // The URL parser normalizes the address to groups of up to four digits, with at most one `::`.
   const [head = "", tail = ""] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
   const groups = (text: string): readonly string[] => (text === "" ? [] : text.split(":"));
   const [first, last] = [groups(head), groups(tail)];

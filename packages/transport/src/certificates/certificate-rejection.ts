@@ -81,7 +81,7 @@ export function peerCertificate(socket: TLSSocket): X509Certificate | null {
   return raw === undefined ? null : new X509Certificate(raw);
 }
 
-/** All of it, for a log. */
+/** Formats a rejection for the log. */
 export function rejectionText({ subject, what, remedy }: CertificateRejection): string {
   return `${what}${subject === null ? "" : ` [${subject}]`}. ${remedy}`;
 }
@@ -108,7 +108,7 @@ function chainOf(socket: TLSSocket): readonly Buffer[] {
 
 type Reason = Pick<CertificateRejection, "what" | "remedy">;
 
-/** By the codes of OpenSSL's verification, as Node names them. */
+/** Explains an OpenSSL verification error, by Node's code for it. */
 function explain(code: string, certificate: X509Certificate, role: CertificateRole, host: string): Reason {
   const { validFrom, validTo, subjectAltName } = certificate;
   switch (code) {

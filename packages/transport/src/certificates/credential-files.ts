@@ -20,7 +20,7 @@ export type CredentialPaths = {
   /** Intermediate CAs may follow the certificate. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** What to make if the two are missing. Null or absent: nothing. */
+  /** The certificate to generate if the certificate and key files are missing. Default: none. */
   readonly selfSigned?: SelfSigned | null;
   /** Shown instead when this side dials; null or absent: the same. */
   readonly clientCertFile?: string | null;
@@ -33,7 +33,7 @@ export type CredentialPaths = {
 /** A certificate and its key, in PEM. */
 export type CertificateAndKey = { readonly cert: Buffer; readonly key: Buffer };
 
-/** What the files hold. */
+/** The contents of the credential files. */
 export type Credentials = CertificateAndKey & {
   readonly certificate: X509Certificate;
   /** The certificate for outgoing connections. */
@@ -41,7 +41,7 @@ export type Credentials = CertificateAndKey & {
   /** In PEM. */
   readonly ca: Buffer | null;
   readonly revocations: readonly RevocationList[];
-  /** Until when they hold. */
+  /** The certificates' expiry times. */
   readonly ends: readonly CertificateEnd[];
 };
 
@@ -52,7 +52,7 @@ export type CertificateEnd = { readonly file: string; readonly notAfterMs: numbe
 
 /** The callbacks of the files' consumer. */
 export type CredentialUser = {
-  /** Uses them from now on, or throws: then those before stay in use. */
+  /** Switches to new credentials. If it throws, the previous ones stay in use. */
   adopt(credentials: Credentials): void;
   /** New ones are in use. */
   reloaded(subject: string, validTo: string): void;
@@ -64,14 +64,14 @@ export type CredentialUser = {
   wallNow(): number;
 };
 
-/** The files of one side, watched. */
+/** Loads and watches one set of credential files. */
 export class CredentialFiles {
   private readonly paths: CredentialPaths;
   private readonly user: CredentialUser;
   /** Identifies the files at the last read, even if they were invalid. */
   private stamp = "";
   private digest = "";
-  /** The digest of files that could not be used, if those were the last. */
+  /** The digest of the files at the last read, if they were invalid. */
   private failed: string | null = null;
   /** Serializes polls and reloads. */
   private running: Promise<void> = Promise.resolve();
@@ -201,7 +201,7 @@ async function stampOf(paths: CredentialPaths): Promise<string> {
   return stats.map(({ mtimeNs, ctimeNs, size, ino }) => `${mtimeNs}/${ctimeNs}/${size}/${ino}`).join(" ");
 }
 
-/** What pipes held, by device and inode: a pipe can be read once only, and clients and peers may share one. */
+/** The contents of pipes, by device and inode: a pipe can be read once only, and clients and peers may share one. */
 const pipeContents = new Map<string, Promise<Buffer>>();
 
 async function contentsOf(file: string): Promise<Buffer> {

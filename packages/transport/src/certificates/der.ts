@@ -39,7 +39,7 @@ export function readDer(bytes: Buffer, at = 0): Der {
   return { tag, content: bytes.subarray(begin, end), bytes: bytes.subarray(at, end) };
 }
 
-/** The values within one. @throws RangeError */
+/** The children of a constructed value. @throws RangeError */
 export function* partsOf({ content }: Pick<Der, "content">): Generator<Der, undefined> {
   for (let at = 0; at < content.length; ) {
     const part = readDer(content, at);

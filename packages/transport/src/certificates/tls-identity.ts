@@ -30,12 +30,12 @@ import type { LinkSecurity } from "./link-security.ts";
 
 /** TLS between members. All files are PEM or DER. */
 export type TlsOptions = {
-  /** This member's certificate, with intermediates behind it; used as server and, without `clientCertFile`, as client. */
+  /** This member's certificate, followed by any intermediates; used as server and, without `clientCertFile`, as client. */
   readonly certFile: string;
   readonly keyFile: string;
-  /** What to make if the two are missing. Default null: nothing, they must be there. */
+  /** The certificate to generate if the certificate and key files are missing. Default null: they must exist. */
   readonly selfSigned?: SelfSigned | null;
-  /** What it shows when it dials. Default null: the same. */
+  /** The certificate for outgoing connections. Default null: `certFile`. */
   readonly clientCertFile?: string | null;
   readonly clientKeyFile?: string | null;
   /** The CAs that may sign members' certificates. With null, connections are encrypted but not authenticated. */
@@ -100,7 +100,7 @@ export class TlsIdentity implements LinkSecurity {
     return {
       secureContext: this.current.dialling,
       checkServerIdentity: host === null ? () => undefined : checkHost,
-      // A host name is what the certificate is checked against; addresses must not be sent as one.
+      // The certificate is checked against the server name, which must not be an IP address.
       ...(host !== null && isIP(host) === 0 ? { servername: host } : {}),
     };
   }
@@ -166,7 +166,7 @@ export class TlsIdentity implements LinkSecurity {
     return (await this.files?.reload()) ?? false;
   }
 
-  /** Ends the watch. */
+  /** Stops watching the files. */
   close(): void {
     this.closed = true;
     this.files?.close();

@@ -18,7 +18,7 @@ export function backoffMs(failures: number, limits: BackoffLimits, random: Rando
   return limits.backoffMinMs + random.below(Math.floor(ceilingMs - limits.backoffMinMs) + 1);
 }
 
-/** The longest delay after so many failures. */
+/** The longest delay after this many failures. */
 export function backoffCeilingMs(failures: number, limits: BackoffLimits): number {
   const grown = limits.backoffBaseMs * 2 ** Math.min(failures, 32);
   return Math.max(limits.backoffMinMs, Math.min(limits.backoffMaxMs, grown));

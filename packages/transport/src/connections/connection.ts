@@ -18,7 +18,7 @@ import {
 } from "../wire/frame.ts";
 import type { Lane } from "../wire/lane.ts";
 
-/** What the owner of a connection does. */
+/** The callbacks to a connection's owner. */
 export type ConnectionHandlers = {
   /** A unit came. A WireError thrown here closes the connection; anything else is a bug and is not caught. */
   onUnit(unit: Unit): void;
@@ -61,7 +61,7 @@ export class Connection {
   private closed = false;
   /** Bytes written since the last pause. */
   private burstBytes = 0;
-  /** A long unit is being put together; what arrives meanwhile waits. */
+  /** Whether a long unit is being assembled. Further input waits meanwhile. */
   private joining = false;
   /** Whether the owner wants to read. */
   private reading = true;
@@ -112,7 +112,7 @@ export class Connection {
     const socket = this.socket;
     const header = makeHeader(type, this.identity.lane, flags, this.sequence, pieces);
     this.noteFrame(header.length + header.readUInt32LE(4));
-    // All of it in one call to the system.
+    // Send all pieces in one system call.
     socket.cork();
     socket.write(header, this.onWritten);
     for (const piece of pieces) socket.write(piece);
@@ -126,7 +126,7 @@ export class Connection {
     if (!this.socket.writableNeedDrain) this.writtenAtMs = this.clock.now();
   }
 
-  /** For how long bytes have been waiting without any of them getting away; 0 if none wait. */
+  /** How long the send buffer has made no progress; 0 if it is empty. */
   stalledMs(nowMs: number): number {
     return this.socket.writableNeedDrain ? nowMs - this.writtenAtMs : 0;
   }
@@ -183,7 +183,7 @@ export class Connection {
     return this.reader.next(joinBytesMax);
   }
 
-  /** Hands up the units that are there. */
+  /** Delivers the complete units to the owner. */
   private read(): void {
     if (this.closed) return;
     try {

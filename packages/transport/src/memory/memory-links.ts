@@ -20,7 +20,7 @@ export type Envelope = {
   readonly kind: EnvelopeKind;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** Number of the link from the one to the other, counted from 0: by it a caller finds what it knows of that link. */
+  /** The zero-based number of the directed link, by which a caller can index its own state. */
   readonly wayNumber: number;
   readonly lane: LaneName;
   /** Encoded as on the wire. Not to be changed. */
@@ -33,7 +33,7 @@ type Flow = { messages: number; bytes: number };
 /** The receiving end of a link, as the sender sees it. */
 export type LinkReceiver = {
   readonly incarnation: number;
-  /** Whether it takes anything from a member now. */
+  /** Whether the receiver currently accepts traffic from a member. */
   takes(from: NodeId): boolean;
   /** Reports that the response to one of the receiver's requests was detectably lost. */
   onAnswerLost(id: number, peer: NodeId): void;
@@ -45,9 +45,9 @@ export type MemoryLink = {
   readonly from: NodeId;
   readonly to: NodeId;
   isBlocked: boolean;
-  /** The end that it leads to; undefined while that is not attached. */
+  /** The receiving endpoint; undefined while it is not attached. */
   receiver: LinkReceiver | undefined;
-  /** By lane: what the bounds are about. */
+  /** The traffic in flight by lane, to which the limits apply. */
   readonly flows: readonly Flow[];
 };
 
@@ -97,7 +97,7 @@ export class MemoryLinks {
     return link;
   }
 
-  /** A member's end was attached, or, if it is undefined, closed: all links to the member lead there from now on. */
+  /** Points all links to a member at its new endpoint, or at undefined when that has closed. */
   setReceiver(to: NodeId, end: LinkReceiver | undefined): void {
     for (const links of this.all.values()) {
       const link = links.get(to);

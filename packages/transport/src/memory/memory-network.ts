@@ -38,7 +38,7 @@ export class MemoryNetwork {
     this.links = new MemoryLinks(options.onEnvelope ?? (() => {}), (id) => this.transports.get(id));
   }
 
-  /** Makes a member's end. A member that comes back after a close gets a new one. */
+  /** Creates a member's endpoint. A member that restarts gets a new one. */
   attach(options: MemoryTransportOptions): MemoryTransport {
     const { self } = options;
     if (this.transports.has(self)) throw new RangeError(`member ${self} is already attached`);

@@ -70,7 +70,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
   private readonly options: MemoryTransportOptions;
   private readonly limits: TcpLimits;
   private readonly requests: RequestTable;
-  /** Never one with a tombstone. */
+  /** Excludes tombstoned peers. */
   private readonly peersById: Map<NodeId, MemoryPeer> = new Map();
   private readonly tombstones: Set<NodeId>;
   private readonly unreachable: Set<NodeId> = new Set();
@@ -196,7 +196,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
 
   // --- for MemoryNetwork
 
-  /** Whether this end takes anything from a member now. */
+  /** Whether this endpoint currently accepts traffic from a member. */
   takes(from: NodeId): boolean {
     return this.isListening && (this.peersById.has(from) || this.acceptsUnknownPeer(from));
   }
@@ -208,7 +208,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
       : this.handlers?.onInquiry?.bind(this.handlers);
   }
 
-  /** An envelope arrived. False if this end does not take it. */
+  /** Receives an envelope. Returns false if this endpoint rejects it. */
   receive(envelope: Envelope): boolean {
     const { from, payload } = envelope;
     const known = this.peersById.get(from);
@@ -224,7 +224,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
     return true;
   }
 
-  /** An envelope of this end was lost, and that showed. */
+  /** Reports that an envelope from this endpoint was detectably lost. */
   onLost(envelope: Envelope): void {
     const text = `the connection to member ${envelope.to} was lost`;
     if (envelope.kind === "request") {
@@ -318,7 +318,7 @@ export class MemoryTransport implements Transport, LinkReceiver {
     peer.measurement.onPong(decodePong(payload), clock.now(), wallNow());
   }
 
-  /** False if it was given up at the bound. */
+  /** Returns false if the envelope was dropped because the queue is full. */
   private dispatch(kind: EnvelopeKind, peer: MemoryPeer, lane: Lane, payload: Uint8Array): boolean {
     const limits = lane === Lane.urgent ? this.limits.urgentQueue : this.limits.bulkQueue;
     peer.sentBytes += payload.length;
@@ -404,9 +404,9 @@ export class MemoryTransport implements Transport, LinkReceiver {
   }
 }
 
-/** What an end keeps of one peer. */
+/** An endpoint's state for one peer. */
 type MemoryPeer = {
-  /** To it. */
+  /** The link to the peer. */
   readonly link: MemoryLink;
   isProvisional: boolean;
   incarnation: number | null;
@@ -418,7 +418,7 @@ type MemoryPeer = {
   readonly server: RequestServer;
 };
 
-/** One of which nothing is known yet. */
+/** Creates the initial state for a peer. */
 function makeMemoryPeer(id: NodeId, link: MemoryLink, limits: TcpLimits): MemoryPeer {
   const { requestsServedMax, unitBytesMax } = limits;
   return {

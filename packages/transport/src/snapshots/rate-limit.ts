@@ -2,7 +2,7 @@
  * A token bucket that limits bytes per second and allows a burst.
  */
 
-/** How much may go at once, as a part of a second's worth. */
+/** The largest burst, in seconds at the configured rate. */
 const burstSeconds = 0.1;
 
 /** Limits a flow. Time is given by the caller, in monotonic milliseconds. */

@@ -25,11 +25,11 @@ import { Waker } from "./waker.ts";
  */
 const storedBytesMax = 256 * 1024;
 
-/** All transfers that come in; it keeps their number and their ids apart. */
+/** Tracks incoming transfers: limits their number, and allows one per snapshot ID. */
 export class SnapshotReceivers {
   private readonly environment: Environment;
   private readonly sink: SnapshotSink | null;
-  /** A complete and stored snapshot's message; the transport checks and hands it up. */
+  /** Receives the message of a completely stored snapshot, which the transport validates and delivers. */
   private readonly onComplete: (peer: NodeId, message: Message) => void;
   /** By snapshot id, until its writer is closed. */
   private readonly open: Map<string, { readonly receiver: SnapshotReceiver; readonly ended: Promise<void> }> =
@@ -160,7 +160,7 @@ export class SnapshotReceiver {
     this.connection.finish();
   }
 
-  /** Stores everything that comes. True when it is complete, verified and stored; false if the connection ended. */
+  /** Stores the incoming chunks. Returns true when the snapshot is verified and stored, false if the connection closed. */
   async receive(sink: SnapshotSink, offer: SnapshotOfferPayload, environment: Environment): Promise<boolean> {
     const { id, totalBytes, checksum, message } = offer;
     const { peer } = this.connection.identity;

@@ -41,7 +41,7 @@ export type SnapshotSenderOptions = {
   /** The peer's current addresses; empty if unknown. */
   addresses(): readonly string[];
   onProgress(storedBytes: number, totalBytes: number): void;
-  /** How it ended; not called after `cancel`. */
+  /** Reports the transfer's result. Not called after `cancel`. */
   onResult(ok: boolean): void;
   /** A connection that it used has ended. */
   onClosed(connection: Connection): void;
@@ -88,7 +88,7 @@ export class SnapshotSender {
     this.options.onResult(failure === null);
   }
 
-  /** Ends it without a result. */
+  /** Cancels the transfer without reporting a result. */
   cancel(): void {
     this.cancelled = true;
     this.current?.close("local", "the transfer was replaced or cancelled");
@@ -99,7 +99,7 @@ export class SnapshotSender {
     this.environment.emit({ kind: "snapshot-failed", peer: this.options.peer, direction: "out", text });
   }
 
-  /** Null if it arrived, otherwise why not. */
+  /** Returns null on success, and otherwise the reason for the failure. */
   private async transfer(): Promise<string | null> {
     const { peer, message, source } = this.options;
     if (message.snapshot === null) return "a MsgSnap without a snapshot";
@@ -177,7 +177,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Waits for a condition on the current connection, or for its end; a peer without progress is given up. */
+  /** Waits until a condition holds or the connection closes. Times out if the peer makes no progress. */
   private async until(condition: () => boolean): Promise<void> {
     const { clock, limits } = this.environment;
     const connection = this.current;
@@ -193,7 +193,7 @@ export class SnapshotSender {
     return this.cancelled || connection.isClosed;
   }
 
-  /** For so long, whatever happens, unless the transfer or its connection ends. */
+  /** Waits for `delayMs`, unless the transfer or its connection ends. */
   private async pause(delayMs: number): Promise<void> {
     const { clock } = this.environment;
     const untilMs = clock.now() + delayMs;
@@ -204,7 +204,7 @@ export class SnapshotSender {
     }
   }
 
-  /** Until something happens, at most `delayMs`. */
+  /** Waits for the next event, for at most `delayMs`. */
   private async sleep(delayMs: number): Promise<void> {
     const cancelTimer = this.environment.clock.setTimer(() => this.waker.wake(), delayMs);
     await this.waker.wait();

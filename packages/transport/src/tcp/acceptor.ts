@@ -87,13 +87,13 @@ export class Acceptor {
     return acceptor;
   }
 
-  /** Where it listens. */
+  /** The listening port. */
   get port(): number {
     const address = this.server.address();
     return typeof address === "object" && address !== null ? address.port : 0;
   }
 
-  /** Begins to admit. Before it, connections are closed at once: their peers dial again. */
+  /** Starts admitting connections. Earlier ones are closed at once, and their peers dial again. */
   start(handlers: AcceptorHandlers): void {
     this.handlers = handlers;
   }
@@ -136,7 +136,7 @@ export class Acceptor {
   }
 }
 
-/** Takes the handshake off a server's connections, so that it can wait for new certificates; returns how to begin it. */
+/** Defers a server's TLS handshakes, so that they can wait for new certificates. Returns the function that starts one. */
 function detachHandshake(server: Server): (socket: Socket) => void {
   const [begin] = server.listeners("connection");
   server.removeAllListeners("connection");
@@ -226,7 +226,7 @@ class PendingConnection {
     });
   }
 
-  /** Gives up on it. */
+  /** Drops the connection. */
   drop(cause: DisconnectCause, text: string): void {
     if (this.settled) return;
     this.settled = true;

@@ -111,7 +111,7 @@ export class Inquirer {
     });
   }
 
-  /** Ends the watch over the certificates. */
+  /** Stops watching the certificate files. */
   close(): void {
     this.tls?.close();
   }
@@ -141,7 +141,7 @@ function causeOf({ cause }: Refused): RefusalCauseName | null {
   return name === "certificate" ? null : name;
 }
 
-/** What became of an inquiry. */
+/** The outcome of an inquiry. */
 export type InquiryOutcome =
   | { readonly ok: true; readonly bytes: Uint8Array }
   | { readonly ok: false; readonly cause: RefusalCauseName; readonly detail: string };
@@ -152,7 +152,7 @@ const secondMs = 1000;
 export class InquiryHandler {
   private readonly limits: Pick<TcpLimits, "inquiriesMax" | "inquiriesPerSecondMax">;
   private served = 0;
-  /** In the second that began then. */
+  /** The inquiries in the current one-second window. */
   private count = 0;
   private secondAtMs = Number.NEGATIVE_INFINITY;
 

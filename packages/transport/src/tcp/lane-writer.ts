@@ -12,13 +12,13 @@ import { encodeBatched } from "../wire/message-codec.ts";
 
 /** The callbacks to a writer's owner. */
 export type LaneWriterHandlers = {
-  /** A queued thing was given up: the queue was full, or the connection was lost. */
+  /** A queued item was dropped: the queue was full, or the connection was lost. */
   onDrop(item: Outgoing, cause: "full" | "lost"): void;
   /** A request left the queue for this connection: from now on the peer may have seen it. */
   onSent(requestId: number, connection: Connection): void;
 };
 
-/** One encoder for all lanes: encoding is synchronous. Entries of many megabytes are cut into frames from where they are. */
+/** One encoder for all lanes: encoding is synchronous. Entries of many megabytes are split into frames without copying. */
 const encoder = new ByteWriter({ capacityBytes: 64 * 1024, mayLend: true });
 /** The most bytes reserved for a message. A longer one has large entries, which are not copied into the buffer. */
 const reservedBytesMax = 2 * 1024 * 1024;
@@ -138,7 +138,7 @@ function takeChunk(partial: Partial, bytesMax: number): readonly Uint8Array[] {
   return chunk;
 }
 
-/** One waiting thing: a message, encoded only when it goes, or a unit that is encoded already. */
+/** A queued item: a message, which is encoded when it is sent, or an encoded unit. */
 export type Outgoing = {
   readonly message: Message | null;
   readonly type: FrameType;
@@ -149,14 +149,14 @@ export type Outgoing = {
   readonly requestId: number;
 };
 
-/** Which end gives way when the queue is full. */
+/** Which item is dropped when the queue is full. */
 export type DropRule = "oldest" | "newest";
 
 /** First in, first out, within bounds. */
 export class SendQueue {
   private readonly limits: QueueLimits;
   private readonly rule: DropRule;
-  /** Slots before `head` are empty, so that nothing that left is kept alive. */
+  /** Slots before `head` are empty, so that dequeued items can be garbage-collected. */
   private items: (Outgoing | undefined)[] = [];
   private head = 0;
   private waitingBytes = 0;
@@ -209,7 +209,7 @@ export class SendQueue {
     return item;
   }
 
-  /** Takes everything out, in order. */
+  /** Drops all items, in order. */
   clear(onDrop: (dropped: Outgoing) => void): void {
     const items = this.items.slice(this.head);
     this.items = [];
@@ -218,7 +218,7 @@ export class SendQueue {
     for (const item of items) onDrop(item as Outgoing);
   }
 
-  /** Takes one request out, wherever it is; false if it is not here any more. */
+  /** Removes a request. Returns false if it has already left the queue. */
   remove(requestId: number): boolean {
     const at = this.items.findIndex((item) => item !== undefined && item.requestId === requestId);
     const item = this.items[at];

@@ -13,7 +13,7 @@ import type { Unit } from "../wire/frame.ts";
 import { Lane, laneName } from "../wire/lane.ts";
 import { LaneWriter, type LaneWriterHandlers, type Outgoing } from "./lane-writer.ts";
 
-/** What the owner of a link does. */
+/** The callbacks to a link's owner. */
 export type LinkHandlers = LaneWriterHandlers & {
   onOpen(connection: Connection): void;
   onUnit(connection: Connection, unit: Unit): void;

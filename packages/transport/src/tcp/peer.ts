@@ -36,10 +36,10 @@ export type PeerOwner = {
   handlers(): TransportHandlers | null;
   /** Messages were or may have been lost. */
   onUnreachable(peer: NodeId): void;
-  /** A batch came. @throws WireError if one of its messages is not the peer's to send. */
+  /** Receives a batch. @throws WireError if it has a message that the peer may not send. */
   onMessages(peer: NodeId, payload: Uint8Array): void;
   acceptSnapshot(connection: Connection): SnapshotReceiver;
-  /** A connection from it ended. */
+  /** Called when a connection from the peer has closed. */
   onIncomingClosed(peer: Peer): void;
 };
 
@@ -57,7 +57,7 @@ export class Peer {
   /** Whether the peer was admitted without being configured. It is removed when its last connection closes. */
   isProvisional: boolean;
   snapshot: SnapshotSender | null = null;
-  /** Where it is dialed. */
+  /** The addresses to dial. */
   addresses: readonly string[] = nobody;
   /** The addresses from the member list, and those that the peer last gave itself. */
   private configured = nobody;
@@ -75,7 +75,7 @@ export class Peer {
   private spokeAtMs: number | null = null;
   private answeredAtMs: number | null = null;
   private droppedMessages = 0;
-  /** Dropped at the bound since the last `pump`, by lane: one event for all of them. */
+  /** The messages dropped by each lane's full queue since the last `pump`, which reports them in one event. */
   private readonly overflowed: [number, number] = [0, 0];
   /** Totals of the closed connections. */
   private pastSentBytes = 0;
@@ -110,7 +110,7 @@ export class Peer {
     this.addresses = [...new Set([...this.located, ...addresses])];
   }
 
-  /** Takes the addresses that the peer gave itself just now, except invalid ones. */
+  /** Records the addresses that the peer has just advertised, except invalid ones. */
   locate(addresses: readonly string[]): void {
     const valid = addresses.filter(isAddress);
     if (valid.length === 0) return;
@@ -161,7 +161,7 @@ export class Peer {
       link.send(unitOf(FrameType.note, [bytes], 0));
   }
 
-  /** Sends what `send` queued. Apart, so that messages of one batch share frames. */
+  /** Sends the queued messages. This is separate from `send`, so that the messages of one batch share frames. */
   pump(): void {
     for (const link of this.links) link.writer.pump();
     for (const lane of [Lane.urgent, Lane.bulk] as const) {

@@ -62,7 +62,7 @@ export type TcpTransportOptions = {
   readonly tombstones?: Iterable<NodeId>;
   readonly limits?: Partial<TcpLimits>;
   readonly onEvent?: TransportEventSink;
-  /** What to speak; what this release knows if absent. For tests and for holding back during an upgrade. */
+  /** The protocol versions to offer; by default all that this release supports. For tests and staged upgrades. */
   readonly versions?: VersionRange;
 };
 
@@ -400,7 +400,7 @@ export class TcpTransport implements Transport {
     queueMicrotask(() => this.handlers?.onSnapshotResult(peer, ok));
   }
 
-  /** Reported after the current call, once however many messages it was. */
+  /** Reports the peer as unreachable after the current call, once for any number of messages. */
   private noteUnreachable(peer: NodeId): void {
     const isScheduled = this.unreachable.size > 0;
     this.unreachable.add(peer);

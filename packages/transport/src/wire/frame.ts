@@ -18,16 +18,16 @@ export const FrameType = {
   ping: 4,
   /** Their echo, with the acceptor's. */
   pong: 5,
-  /** What snapshot the dialer has. */
+  /** The snapshot that the dialer offers. */
   snapshotOffer: 6,
-  /** From which byte the acceptor wants it. */
+  /** The offset at which the acceptor wants the transfer to start. */
   snapshotResume: 7,
   snapshotChunk: 8,
   /** How much the acceptor has stored. */
   snapshotProgress: 9,
-  /** How it ended. */
+  /** The result of the transfer. */
   snapshotResult: 10,
-  /** About the messages behind it, by the dialer. From protocol version 2 on. */
+  /** The dialer's metadata for the following messages. Requires protocol version 2. */
   note: 11,
 } as const;
 export type FrameType = (typeof FrameType)[keyof typeof FrameType];
@@ -130,7 +130,7 @@ export class FrameReader {
   private parts: Uint8Array[] = [];
   private partsBytes = 0;
   private partsType: FrameType | 0 = 0;
-  /** A long unit whose parts are all there, and how much of it is in one piece. */
+  /** A long unit that has arrived completely, and the progress of concatenating it. */
   private joining: { readonly type: FrameType; readonly whole: Buffer; joined: number } | null = null;
 
   constructor(lane: Lane, limits: FrameLimits) {
@@ -138,7 +138,7 @@ export class FrameReader {
     this.limits = limits;
   }
 
-  /** Takes bytes; they must not change afterwards. */
+  /** Appends received bytes; they must not change afterwards. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     if (this.available === 0) {
@@ -167,7 +167,7 @@ export class FrameReader {
     }
   }
 
-  /** Whether `count` bytes are there; if so, they are contiguous in `current` afterwards. */
+  /** Whether `count` bytes are buffered; if so, they are contiguous in `current` afterwards. */
   private gather(count: number): boolean {
     if (this.available < count) return false;
     if (this.current.length - this.offset >= count) return true;
@@ -223,7 +223,7 @@ export class FrameReader {
     return this.assemble(type, continued, pieces, length);
   }
 
-  /** Takes so many bytes away, which are there, as they came: at least one piece, the first with all that is contiguous. */
+  /** Removes `count` buffered bytes without copying. Returns one or more pieces, the first as long as possible. */
   private cut(count: number): Uint8Array[] {
     const pieces: Uint8Array[] = [];
     this.available -= count;

@@ -22,7 +22,7 @@ import type { Lane } from "./lane.ts";
 /** Protocol versions that a member speaks, both ends included. */
 export type VersionRange = { readonly min: number; readonly max: number };
 
-/** What this code speaks: frames and messages as described. */
+/** The protocol versions that this release supports. */
 export const protocolVersions: VersionRange = { min: 1, max: 4 };
 /** The first version with notes. */
 export const notesVersion = 2;

@@ -62,7 +62,7 @@ const scalarsBytesMax = 3 + 11 * varintBytesMax;
 const entryHeadBytesMax = 1 + 3 * varintBytesMax;
 /** Index, term, autoLeave, four counts, length. */
 const snapshotNumbers = 8;
-/** The least that an entry takes: head and length. */
+/** The minimum size of an entry: its header and length. */
 const entryBytesMin = 2;
 
 /**
@@ -234,7 +234,7 @@ function decodeEntries(reader: ByteReader, messageTerm: number, messageIndex: nu
       if (index > Number.MAX_SAFE_INTEGER) throw corrupt("an entry's index is above 2^53");
     }
     const entry: Entry = { type: type as EntryType, term, index, data: reader.block() };
-    // Most messages bring one entry: an array that is made with it has no room for sixteen more.
+    // Most messages have one entry. An array literal avoids the sixteen spare slots that `push` allocates.
     if (entries === null) entries = [entry];
     else entries.push(entry);
   }
@@ -263,7 +263,7 @@ function decodeIds(reader: ByteReader): NodeId[] {
   return ids;
 }
 
-/** At least as many bytes as a message takes in a batch, counted without encoding it: what queues are bounded by. */
+/** An upper bound on a message's size in a batch, computed without encoding it. Queue limits use it. */
 export function messageBytes(message: Message): number {
   let total = scalarsBytesMax + 2 * varintBytesMax;
   for (const entry of message.entries) total += entryHeadBytesMax + entry.data.length;
