@@ -250,7 +250,7 @@ test(
 );
 
 test(
-  "a pause keeps the order of commands, honours their timeouts and signals, and expires",
+  "pausing proposals keeps their order, honours their timeouts and signals, and expires",
   options,
   async () => {
     const gate = new CommandGate(makeNodeHost().clock, 3);

@@ -253,7 +253,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["warning unresponsive: c"],
     ],
     [
-      "a survivor that is examined alone",
+      "a survivor, with no other member queried",
       [reading("a", { ...abc, ...noLeader("a") }, etcd())],
       ["critical no-quorum: b c"],
     ],

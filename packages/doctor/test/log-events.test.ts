@@ -25,7 +25,7 @@ function everyCode(message: (code: string) => string): readonly QuorateLine[] {
   });
 }
 
-test("every code of a warning or worse has a meaning, and the problems that it names are in the catalogue", () => {
+test("every warning or error code is classified, and its problems are in the catalogue", () => {
   for (const line of everyCode(() => "text")) {
     for (const { kind, problem } of eventsOf(quorate("a", [line]))) {
       assert.notEqual(kind, "unrecognized", JSON.stringify(line));

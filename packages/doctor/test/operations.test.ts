@@ -274,7 +274,7 @@ const cases: readonly (readonly [what: string, logs: Logs, outcome: string, find
       ["critical no-quorum: 1a 3c"],
     ],
     [
-      "Quorate's connections are reset, which a dead peer would refuse",
+      "Quorate's connections are reset rather than refused",
       {
         "b.log": quorate("b", [
           ...calm.b,

@@ -199,7 +199,7 @@ test("a cluster that was recreated in the same logs has no double votes", () => 
   );
 });
 
-test("a member that restarts long after the election is not put in another time zone", () => {
+test("a member that restarts long after the election is not assumed to be in another time zone", () => {
   const { members, findings } = examineLogs({
     "a.log": ["raft2026/12/20 10:00:01 INFO: 1a became leader at term 2"],
     "b.log": ["raft2026/12/20 10:11:40 INFO: raft.node: 2b elected leader 1a at term 2"],

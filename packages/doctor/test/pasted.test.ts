@@ -176,7 +176,7 @@ for (const [name, expected, title, ...lines] of cases) {
   });
 }
 
-test("one slow request, or requests that failed, name no cause", () => {
+test("the doctor infers no cause from one slow request or from failed requests", () => {
   assert.equal(examine(slowRead(small, "300ms", 10)).outcome, "unknown");
   const failed = [10, 11, 12].map((second) => slowRead("error:context canceled", "5s", second));
   assert.equal(examine(...failed).outcome, "unknown");

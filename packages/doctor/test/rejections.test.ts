@@ -122,7 +122,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical high \[1a,2b\] .* expired on 2026-12-01T00:00:00Z$/,
   ],
   [
-    "one log has the reason, and another has the owner",
+    "a TLS error whose reason and owner are in different logs",
     {
       ...a(rejected(4, "peer", "x509: certificate specifies an incompatible key usage")),
       ...c(probe(5, "a", badCertificate), probe(5, "b", badCertificate)),
@@ -158,12 +158,12 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical high \[3c\] 3c uses plain HTTP/,
   ],
   [
-    "a key of another certificate",
+    "a mismatched TLS key",
     c(fatal(1, "tls: private key does not match public key")),
     /^critical high \[c\] the private key of c/,
   ],
   [
-    "a missing file",
+    "a missing TLS file",
     plain("C | etcdmain: open /etc/etcd/peer.crt: no such file or directory"),
     /^critical high \[m\] m cannot load/,
   ],
@@ -230,7 +230,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     excerpt(dialed(4, ids.c, "c1", "c2")),
     /^warning medium \[\] /,
   ],
-  ["a mismatch that was repaired", a(...foreignC, active(30, "c")), /^warning medium \[3c\] .*resolved/],
+  ["a repaired cluster ID mismatch", a(...foreignC, active(30, "c")), /^warning medium \[3c\] .*resolved/],
   [
     "a longer member list after a member was added",
     { ...a(), ...b(), "c.log": etcd(start(9, "c", "a=http://a:1,b=http://b:1,c=http://c:1,d=http://d:1")) },
@@ -248,7 +248,7 @@ const cases: readonly (readonly [what: string, logs: Logs, ...expected: RegExp[]
     /^critical high \[m\] .*member count is unequal/,
   ],
   [
-    "another peer URL",
+    "a mismatched peer URL",
     c(fatal(1, "error validating peerURLs {}: PeerURLs: no match found for existing member")),
     /^critical high \[c\] .*peer URLs/,
   ],
@@ -419,7 +419,7 @@ for (const [what, logs, ...expected] of cases) {
   });
 }
 
-test("a failed start has one finding", () => {
+test("a failed start yields exactly one finding", () => {
   for (const error of [
     "member 3c has already been bootstrapped",
     "tls: private key does not match public key",

@@ -90,7 +90,7 @@ test("after a power failure, two members elect a leader without the third after 
   assert.equal(cluster.events.of("tail-waiting", "a").length, 1);
 });
 
-test("a restarted follower delays no election, after it has heard the leader or when the last leader responds", async () => {
+test("a restarted follower delays no election once it has reached the current or last leader", async () => {
   const cluster = await VirtualCluster.started();
   const restartFollower = async (downMs: number): Promise<void> => {
     const [follower = assert.fail()] = cluster.followers();

@@ -94,7 +94,7 @@ test("a restarted member is ready when it has caught up, however long that takes
 });
 
 for (const fault of ["no quorum", "a leader that it cannot reach"] as const) {
-  test(`a member with ${fault} is ready for stale reads after the wait`, async () => {
+  test(`a member with ${fault} serves stale reads once its quorum wait expires`, async () => {
     const cluster = await VirtualCluster.started();
     const [host] = cluster.followers();
     assert.ok(host);

@@ -46,7 +46,7 @@ test("fragments of conflicting logs are only merged into the log that has the la
   assert.ok(complete > 500, `${complete} complete logs`);
 });
 
-test("entries after a gap are not attached to a state that they may not follow", () => {
+test("repair does not attach entries after a gap to a state that may conflict with them", () => {
   const chain = new LogChain({ index: 6, term: 3 });
   const entries = [makeEntry(EntryType.normal, 3, 6, text("six"))];
   chain.extendFrom([sourceOf({ before: { index: 5, term: 0 }, entries })]);

@@ -237,7 +237,7 @@ test("nothing outside a command can change the state", () => {
   assert.equal(runner.digest(), digest);
 });
 
-test("the first entry decides the initial state, if the founders' definitions differ", () => {
+test("the first entry decides the initial state if the initial members' definitions differ", () => {
   const [one, other] = [1, 2].map(
     (createdAt) =>
       new MachineRunner(

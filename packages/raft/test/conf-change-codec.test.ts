@@ -133,7 +133,7 @@ describe("membership changes in the log (Raft §6)", () => {
     );
   });
 
-  test("how a change is applied follows from its transition and its length", () => {
+  test("a change's transition and length decide whether it uses joint consensus", () => {
     const one = [{ type: 0, nodeId: 1 }] as const;
     const two = [...one, { type: 0, nodeId: 2 }] as const;
     const kindOf = (transition: ConfChangeTransition, changes: readonly ConfChangeSingle[]): string =>

@@ -116,7 +116,7 @@ describe("command line", () => {
     assert.equal(status, 0);
   });
 
-  test("shows what failed, without colours into a pipe, and exits with 1", () => {
+  test("prints failures, without colours when piped, and exits with 1", () => {
     file("bad/vote.txt", `${goodVote}\n${goodVote.replace("Won", "Lost")}`);
     const { status, stdout } = run(["bad"]);
     const report = "\nbad/vote.txt:5: vote cfg=1 votes=y\n- VoteLost\n+ VoteWon\n\n";

@@ -30,7 +30,7 @@ describe("heartbeat rounds for reads (thesis §6.4)", () => {
     assert.deepEqual(rounds.acknowledge(3, 1, three), []);
   });
 
-  test("the latest round is only repeated while something waits for it", () => {
+  test("the latest round is resent only while a read waits for it", () => {
     const rounds = new ReadRounds(1);
     assert.equal(rounds.latestRound, 0);
     const round = rounds.add(5, 1, 10, 0);

@@ -193,7 +193,7 @@ describe("known bugs of other Raft implementations", () => {
     assert.equal(leader.node.status().role, Role.follower);
   });
 
-  test("raft probing: a next index at the start of the log is not stuck at a snapshot's boundary", () => {
+  test("raft probing: replication does not stall when the next index is at a snapshot boundary", () => {
     const cluster = new Cluster({ settings: { preVote: false, checkQuorum: false } });
     const leader = cluster.elect(1);
     cluster.isolate(3);

@@ -68,7 +68,7 @@ describe("probe (thesis §10.2.1)", () => {
     );
   });
 
-  test("a repeated acknowledgement of what was known starts replication too", () => {
+  test("a duplicate acknowledgement also starts replication", () => {
     const { leader } = probing();
     leader.receive(MessageType.MsgAppResp, { from: 2, term: 2, index: 2 });
     assert.equal(progressOf(leader, 2).state, ProgressState.replicate);

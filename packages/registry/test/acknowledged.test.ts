@@ -70,7 +70,7 @@ describe("an acknowledgement", () => {
     assert.equal(cluster.seen(3), "a b c");
   });
 
-  test("of maintenance comes when every peer has it, whichever member checks the instance", async () => {
+  test("of maintenance mode waits for every peer, whichever member checks the instance", async () => {
     const cluster = await settled();
     await register(cluster, 1, bare("a"));
     assert.ok(await cluster.clock.run(cluster.node(2).setMaintenance("default", "a", "upgrade")));
@@ -235,7 +235,7 @@ describe("across a partition", () => {
 });
 
 describe("with a clock that is ten minutes ahead", () => {
-  test("a member's operations lose against later ones of members that know of them", async () => {
+  test("a member's operations are overridden by causally later ones from other members", async () => {
     const cluster = await settled();
     cluster.member(3).clockAheadMs = 600_000;
     await register(cluster, 3, bare("a"));

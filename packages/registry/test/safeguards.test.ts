@@ -191,7 +191,7 @@ describe("hung instances", () => {
     service.expect("abc", "");
   });
 
-  test("keep their new checks when a member that has heard from them disputes the silence", async () => {
+  test("keep their new checks when a member that got their heartbeats refutes the failure", async () => {
     const at = (id: string, target: string): Registration => {
       const probed = lookedAt(id).checks.map((check) => ({
         ...check,

@@ -252,7 +252,7 @@ test("D5 uses the model to report a state machine that is equally wrong on all m
   );
 });
 
-test("a failure is shrunk, and the scenario that is written replays it", async () => {
+test("a failing run is shrunk, and the saved scenario replays the failure", async () => {
   const machine = unknown(adder({ kept: ({ sum }) => ({ sum }) }));
   const { run, scenario } = makeExperiment({ machine });
   const verdict = await verdictOf(machine);

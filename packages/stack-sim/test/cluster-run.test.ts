@@ -47,7 +47,7 @@ async function roundWithWaiter(
   return violations;
 }
 
-test("a round ends although a process was killed while it waited for a lock", async () => {
+test("a simulation round finishes although a process was killed while waiting for a lock", async () => {
   assert.deepEqual(await roundWithWaiter((waiter) => waiter.kill()), []);
 });
 

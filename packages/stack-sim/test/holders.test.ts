@@ -21,7 +21,7 @@ function setUp() {
   return { failed, round, begin: () => new Holders(round, { exclusion: "exclusion", fencing: "fencing" }) };
 }
 
-test("a holder may outlast the next grant only by the drift of the clocks", () => {
+test("a lock holder may overlap the next one only by the clock drift", () => {
   const { failed, round, begin } = setUp();
   const holders = begin();
   const first = holders.request("job", "a")(5, 2);
@@ -34,14 +34,14 @@ test("a holder may outlast the next grant only by the drift of the clocks", () =
   assert.deepEqual(failed, ["exclusion"]);
 });
 
-test("two grants must not share a token", () => {
+test("two lock grants must not share a fencing token", () => {
   const { failed, begin } = setUp();
   const holders = begin();
   for (const granted of [holders.request("job", "a"), holders.request("job", "b")]) granted(5, 2);
   assert.deepEqual(failed, ["exclusion"]);
 });
 
-test("tokens must rise across rounds, unless revisions were reissued", () => {
+test("fencing tokens must increase across rounds, unless revisions were reissued", () => {
   for (const reissuesRevisions of [false, true]) {
     const { failed, round, begin } = setUp();
     const holders = begin();

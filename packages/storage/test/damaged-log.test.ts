@@ -75,7 +75,7 @@ for (const isMarked of [true, false]) {
   });
 }
 
-test("bad sectors lose only their entries, and only a bad last sector hides a marked log's end", async () => {
+test("salvage loses only the entries in bad sectors, and finds the log's end unless the last is bad", async () => {
   let unknownEnds = 0;
   const { disk, segments } = await sample(true);
   for (const path of segments) {

@@ -240,7 +240,7 @@ test("a state file that is newer than the log keeps its term and vote, and its c
   });
 });
 
-test("entries that a lost batch was to replace are not committed by the state file written beside it", async () => {
+test("a state file's commit index does not commit entries that a lost batch would have replaced", async () => {
   const disk = new MemoryDisk();
   const store = await createStore(disk);
   await store.append({ hardState: { term: 1, vote: 1, commit: 2 }, entries: entries(1, 7, 1) });

@@ -443,7 +443,7 @@ describe("receiving a snapshot", () => {
   });
 });
 
-test("reading is checked against the member's identity", async () => {
+test("reading a snapshot verifies the member's identity", async () => {
   const disk = new MemoryDisk();
   const store = await withLog(disk, 10);
   await takeSnapshot(store, 10, 1);

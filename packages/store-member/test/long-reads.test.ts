@@ -50,7 +50,7 @@ async function outcomesOf(all: StoreCluster, storeMember: StoreMember, calls: re
   return { outcomes: new Set<string>(outcomes ?? ["pending"]), viewsMax };
 }
 
-test("every kind of long read waits for one of its slots, and is served", options, async () => {
+test("every kind of long read queues at the concurrency limit, and is then served", options, async () => {
   const { all, storeMember, lease } = await filled();
   const past = { ...oldest, revision: storeMember.store.revision - 1 };
   const kinds = [

@@ -78,7 +78,7 @@ test("the hashes of all members agree, now and in the past", async () => {
   assert.deepEqual(future, { ok: false, code: "future-revision" });
 });
 
-test("others' writes beyond a member's own quota raise its alarm, and all writes stop", async () => {
+test("replicated writes that exceed one member's quota raise its alarm and block all writes", async () => {
   const all = new StoreCluster({ quotaBytesOf: { b: 4096 } });
   all.cluster.startAll();
   await all.cluster.ready();

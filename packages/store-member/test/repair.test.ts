@@ -21,7 +21,7 @@ function lastSegment(cluster: DamagedCluster, name: string): string {
   return cluster.path(name, "log", segments.toSorted().at(-1) ?? "");
 }
 
-test("members whose logs are damaged at different entries repair each other, without their states", async (context) => {
+test("members whose logs are damaged at different entries repair each other without state transfer", async (context) => {
   const cluster = await DamagedCluster.started(context);
   await cluster.stop("abc");
   await cluster.damage("a", "log", 43);
@@ -69,7 +69,7 @@ test("a member that reads a damaged record stops, and its next start fetches a s
   assert.equal(cluster.member("a").member.repairCount, 1);
 });
 
-test("a lost database is fetched from a peer that has no quorum, and a failing disk is given up", async (context) => {
+test("repair fetches a lost database from a peer without a quorum, and gives up on a failing disk", async (context) => {
   const cluster = await DamagedCluster.started(context);
   await cluster.stop("c");
   await cluster.stop("a");

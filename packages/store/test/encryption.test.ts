@@ -120,7 +120,7 @@ test("apply gives the same result with and without keys, and re-encryption is no
   assert.deepEqual(one.store.findUnswept(null, 1_000_000).next, null);
 });
 
-test("a state and a command get their new formats only where something is encrypted", () => {
+test("states and commands use the encryption formats only if something is encrypted", () => {
   const system: Principal = { kind: "system" };
   const plain = putRequest({ key: b("a") });
   const formatOf = (command: Command, principal: Principal | null = null): number | undefined =>

@@ -98,13 +98,13 @@ function campaign(damageCount: (below: Below) => number, isLossy: boolean): numb
   return reconstructed;
 }
 
-test("with one damaged record on each of three members, nearly always one is rebuilt", (context) => {
+test("with one damaged record on each of three members, some state is nearly always rebuilt", (context) => {
   const reconstructed = campaign(() => 1, false);
   context.diagnostic(`${reconstructed} of ${seeds * rounds} clusters`);
   assert.ok(reconstructed >= 0.95 * seeds * rounds, `only ${reconstructed} of ${seeds * rounds} clusters`);
 });
 
-test("with more damage and lost replies, no member is rebuilt wrongly", (context) => {
+test("heavy damage and lost replies never produce a wrongly rebuilt state", (context) => {
   const reconstructed = campaign((below) => 1 + below(8), true);
   context.diagnostic(`${reconstructed} of ${seeds * rounds} clusters`);
   assert.ok(reconstructed > 0);

@@ -69,7 +69,7 @@ test("one large deletion is put together from copies that each lack a part of it
   assert.equal(outcome(...members), "rebuilt");
 });
 
-test("versions that no copy has, or that only a member ahead of the others had, are reported", () => {
+test("rebuild reports versions that no copy has, or that only the most advanced member had", () => {
   const lacking = member(putKeys, Table.versionBlocks, (at) => at === 5);
   assert.match(outcome(lacking, lacking), /no copy has all changes from revision \d+ on/);
   const ahead = member(
@@ -81,7 +81,7 @@ test("versions that no copy has, or that only a member ahead of the others had, 
   assert.equal(outcome(lacking, ahead), "rebuilt");
 });
 
-test("a lost sidecar is not taken from a member at another index", () => {
+test("rebuild does not copy lost metadata from a member at a different index", () => {
   const write = (puts: number) => (driver: Driver) => {
     for (let left = puts; left > 0; left--) driver.put("key", "x".repeat(2000));
     driver.store.setSidecar("sessions", b(`after ${puts}`));
@@ -95,7 +95,7 @@ test("a lost sidecar is not taken from a member at another index", () => {
   assert.equal(outcome(own, peerAt(2)), "rebuilt");
 });
 
-test("copies that differ at the same index are not combined", () => {
+test("rebuild does not combine copies that differ at the same index", () => {
   const members = ["a", "b"].map((value, lost) =>
     member(
       (driver) => [putKeys(driver), driver.put("last", value)],

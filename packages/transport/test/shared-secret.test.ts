@@ -23,7 +23,9 @@ function networkFor(context: TestContext): TcpNetwork {
   return network;
 }
 
-test("a member with the secret is followed to its new address", { timeout: 30_000 }, async (context) => {
+test("peers accept a member's new address if it has the shared secret", {
+  timeout: 30_000,
+}, async (context) => {
   const network = networkFor(context);
   const one = await network.add(1, { secret, followsMoves: true });
   const two = await network.add(2, { secret, followsMoves: true });
@@ -113,7 +115,7 @@ test("a short secret is rejected, and not shown", async (context) => {
   });
 });
 
-test("without a secret, only a leader is followed to an address that the member list lacks", {
+test("without a shared secret, an unlisted address is accepted only for a leader", {
   timeout: 30_000,
 }, async (context) => {
   const network = networkFor(context);

@@ -263,7 +263,7 @@ describe("TCP admission", () => {
     assert.equal(second.closed, false);
   });
 
-  test("a provisional peer is forgotten when its connections end", {}, async (_network, one, dial) => {
+  test("an unlisted peer is forgotten when its connections close", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.hello({ addresses: ["nonsense", "127.0.0.1:1"] });
     await eventually(() => one.transport.peers().length === 1);
