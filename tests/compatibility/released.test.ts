@@ -1,6 +1,5 @@
 /**
- * What was written against a released commit, and what that stored, goes on working: its flags, and a cluster's
- * data. Its exported names are compiled together with the documents' snippets.
+ * The flags of each release are still accepted, and its clusters' data are still readable.
  */
 
 import assert from "node:assert/strict";
@@ -9,7 +8,6 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
-import { zstdDecompressSync } from "node:zlib";
 import { findFlag } from "@quorate/daemon/config";
 import { freePorts } from "@quorate/testkit";
 import type { Command } from "commander";
@@ -17,7 +15,7 @@ import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
-import { releasedFlags, releases, skip } from "./released.ts";
+import { releases, rows, unpack } from "./released.ts";
 
 test("every flag of every command is still taken", () => {
   const program = makeWholeProgram();
@@ -29,48 +27,46 @@ test("every flag of every command is still taken", () => {
     for (const name of path.split(" ")) command = command?.commands.find((each) => each.name() === name);
     return command?.options.some(({ long, short }) => long === flag || short === flag) ?? false;
   };
-  const missing = releasedFlags().filter(([path = "", flag = ""]) => !isTaken(path, flag));
+  const missing = rows("flags.tsv").filter(([path = "", flag = ""]) => !isTaken(path, flag));
   assert.deepEqual(missing, []);
 });
 
-for (const released of releases)
-  test(`a cluster's data of ${basename(released)} open whole, and go on`, { skip }, (context) =>
-    openCluster(context, released),
-  );
+for (const released of releases) {
+  const name = basename(released);
 
-const latest = join(import.meta.dirname, "releases/557648e");
+  test(`a cluster of ${name} that was killed starts with all its data`, (context) =>
+    openCluster(context, released));
 
-test("a cluster of 557648e that was killed starts with all its data", (context) =>
-  openCluster(context, latest));
+  test(`a cluster's snapshot of ${name} is restored with its history and leases`, async (context) => {
+    const dir = scratch(context);
+    const { flags, client, peer } = await onlyMember(dir);
+    writeFileSync(join(dir, "snapshot.db"), unpack(released, "snapshot.db"));
+    const { code, stderr } = await runCommand([
+      ...["snapshot", "restore", join(dir, "snapshot.db"), "--name", "a", "--data-dir", join(dir, "a")],
+      ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
+    ]);
+    assert.equal(code, 0, stderr);
+    await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
+    await assertState(released, ["--endpoints", client]);
+  });
 
-test("a cluster's snapshot of 557648e is restored with its history and leases", async (context) => {
-  const dir = scratch(context);
-  const { flags, client, peer } = await onlyMember(dir);
-  writeFileSync(join(dir, "snapshot.db"), unpack(latest, "snapshot.db"));
-  const { code, stderr } = await runCommand([
-    ...["snapshot", "restore", join(dir, "snapshot.db"), "--name", "a", "--data-dir", join(dir, "a")],
-    ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
-  ]);
-  assert.equal(code, 0, stderr);
-  await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
-  await assertState(latest, ["--endpoints", client]);
-});
-
-test("a cluster's export of 557648e is imported with every key", async (context) => {
-  const dir = scratch(context);
-  const { flags, client } = await onlyMember(dir);
-  const endpoint = ["--endpoints", client];
-  writeFileSync(join(dir, "export.jsonl"), unpack(latest, "export.jsonl"));
-  await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
-  const { code, stderr } = await runCommand(["import", "--file", join(dir, "export.jsonl"), ...endpoint]);
-  assert.equal(code, 0, stderr);
-  const pairs = ({ kvs }: State): string[][] => kvs.map(({ key, value }) => [key, value]);
-  assert.deepEqual(pairs(await readState(endpoint)), pairs(recordedState(latest, "state.json")));
-});
+  test(`a cluster's export of ${name} is imported with every key`, async (context) => {
+    const dir = scratch(context);
+    const { flags, client } = await onlyMember(dir);
+    const endpoint = ["--endpoints", client];
+    writeFileSync(join(dir, "export.jsonl"), unpack(released, "export.jsonl"));
+    await serveHere(context, [...flags, "--encryption-keys-file", writeKeys(dir)]);
+    const { code, stderr } = await runCommand(["import", "--file", join(dir, "export.jsonl"), ...endpoint]);
+    assert.equal(code, 0, stderr);
+    const pairs = ({ kvs }: State): string[][] => kvs.map(({ key, value }) => [key, value]);
+    assert.deepEqual(pairs(await readState(endpoint)), pairs(recordedState(released, "state.json")));
+  });
+}
 
 test("an application written against 557648e runs unchanged on the data that it left", async (context) => {
   const dir = scratch(context);
-  extract(latest, "embedded.tar", dir);
+  const released = join(import.meta.dirname, "releases/557648e");
+  extract(released, "embedded.tar", dir);
   // The application imports MAIN/dist/index.js.
   mkdirSync(join(dir, "dist"));
   writeFileSync(
@@ -79,7 +75,7 @@ test("an application written against 557648e runs unchanged on the data that it 
   );
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    [join(latest, "embedded.mjs"), "check", dir],
+    [join(released, "embedded.mjs"), "check", dir],
     {
       env: { ...process.env, MAIN: dir },
       signal: context.signal,
@@ -92,10 +88,6 @@ type State = {
   readonly header: { readonly revision: number };
   readonly kvs: readonly { readonly key: string; readonly value: string; readonly mod_revision: number }[];
 };
-
-function unpack(released: string, name: string): Buffer {
-  return zstdDecompressSync(readFileSync(join(released, `${name}.zst`)));
-}
 
 function extract(released: string, name: string, dir: string): void {
   execFileSync("tar", ["-x", "-C", dir], { input: unpack(released, name) });

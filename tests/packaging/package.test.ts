@@ -25,6 +25,7 @@ import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { readApiList } from "../../scripts/package/api-list.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
+import { rows } from "../compatibility/released.ts";
 import { describeClientPackage } from "./client-package.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
@@ -258,6 +259,19 @@ describe("installed from the packed file", () => {
       JSON.parse(stdout),
       values.map((rows) => rows.map(({ name }) => name).toSorted()),
     );
+  });
+
+  test("every name of every release is listed, as a value or as a type", () => {
+    const kinds = new Map(
+      readApiList(root).flatMap(({ specifier, names }) =>
+        names.map(({ name, kind }) => [`${specifier} ${name}`, kind]),
+      ),
+    );
+    const missing = rows("exports.tsv").filter(([module = "", name, kind]) => {
+      const listed = kinds.get(`${module.replace("@quorate/cli", "quorate").replace("@", "")} ${name}`);
+      return listed !== "value" && listed !== kind;
+    });
+    assert.deepEqual(missing, []);
   });
 
   test("internal names are tagged in the declarations, and public names are not", () => {

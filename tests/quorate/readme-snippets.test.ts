@@ -8,15 +8,15 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
-import { rows, skip } from "../compatibility/released.ts";
+import { rows } from "../compatibility/released.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { onlyMember, scratch } from "../support/serve-process.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 
-test("every exported name is still there, as a value or as a type", { skip, timeout: 120_000 }, (context) => {
-  const names = rows("exports.tsv");
+test("every exported name is still there, as a value or as a type", (context) => {
+  const names = rows("exports.tsv").filter(([module]) => module?.startsWith("@"));
   assert.ok(names.length > 700);
   const uses = names.map(
     ([module, name, kind], at) =>

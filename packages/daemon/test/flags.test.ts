@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { outsideData } from "@quorate/testkit/fixtures/outside-data";
 import { assignments, given, refusal } from "@quorate/testkit/fixtures/server/given";
 import fc from "fast-check";
 import { findFlag, flagTable, suggestFlag } from "../src/config/flag-table.ts";
@@ -177,11 +177,9 @@ test("every flag stands in the table once, and is found by both of its names", (
   }
 });
 
-const reference = resolve(import.meta.dirname, "../../../../shared/reference/etcd-flags.md");
+const { path: reference, skip } = outsideData("QUORATE_ETCD_FLAGS");
 
-test("every flag of etcd is there, with etcd's default", {
-  skip: existsSync(reference) ? false : "the reference of etcd's flags is not here",
-}, () => {
+test("every flag of etcd is there, with etcd's default", { skip }, () => {
   const rows = [...readFileSync(reference, "utf8").matchAll(/^\| `--([\w-]+)` \| (.*?) *\|$/gm)];
   assert.ok(rows.length > 100);
   // Where etcd's text for the default is a rule, or says less than its code does.

@@ -3,12 +3,12 @@
  */
 
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
-import { resolve } from "node:path";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { outsideData } from "@quorate/testkit/fixtures/outside-data";
 import { readDefinitions } from "../scripts/generated-files.ts";
 
-const path = resolve(import.meta.dirname, "../../../../shared/reference/etcd-v3-wire.md");
+const { path, skip } = outsideData("QUORATE_ETCD_WIRE");
 /** Defined by gRPC and by Quorate, not by etcd. */
 const foreignPackages = ["grpc.", "google.", "quorate."];
 
@@ -77,11 +77,7 @@ function factsOfDefinitions(): Facts {
   return facts;
 }
 
-test("definitions agree with the reference", (context) => {
-  if (!existsSync(path)) {
-    context.skip("the reference etcd-v3-wire.md is not beside the repository");
-    return;
-  }
+test("definitions agree with the reference", { skip }, () => {
   const wanted = readFacts(readFileSync(path, "utf8"));
   const found = factsOfDefinitions();
   assert.ok(wanted.fields.length > 250 && wanted.enums.length > 8 && wanted.methods.length > 40);

@@ -240,9 +240,16 @@ test("a change outlives the leader that began it, or has no effect", async () =>
     const other = await cluster.leader(lead);
     await cluster.propose(other.name, "one");
     cluster.heal();
-    await cluster.run(call);
+    const [result] = await cluster.run(call);
     await cluster.advance(1000);
     const members = other.running.members().map(({ name }) => name);
+    if (result.status === "fulfilled") {
+      assert.ok(members.includes("d"), `seed ${seed}: the added member is missing`);
+    } else {
+      assert.ok(result.reason instanceof MemberError, String(result.reason));
+      if (result.reason.definite)
+        assert.ok(!members.includes("d"), `seed ${seed}: added despite a definite error`);
+    }
     if (!members.includes("d")) joiner.kill();
     await cluster.converged();
   }

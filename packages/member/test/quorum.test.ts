@@ -74,7 +74,10 @@ test("what waits at a member that is isolated gets an answer", async () => {
   const proposal = Promise.allSettled([lead.running.propose(text("x"), { timeoutMs: 1000 })]);
   const read = Promise.allSettled([lead.running.read(() => 0, { timeoutMs: 1000 })]);
   lead.running.isolate(true);
-  await cluster.run(Promise.all([proposal, read]), 5000);
+  const [[proposed], [wasRead]] = await cluster.run(Promise.all([proposal, read]), 5000);
+  assert.ok(proposed.status === "rejected" && wasRead.status === "rejected");
+  assertCode(proposed.reason, "no-leader", true);
+  assertCode(wasRead.reason, "timeout", true);
 });
 
 test("a step-down goes to the member asked for, or the best, from any member", async () => {

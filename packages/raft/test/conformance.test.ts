@@ -2,21 +2,16 @@
  * The published scripts of etcd-io/raft, if they lie beside the repository or where QUORATE_CONFORMANCE points.
  */
 
-import { existsSync } from "node:fs";
-import { relative, resolve } from "node:path";
+import { relative } from "node:path";
 import { test } from "node:test";
+import { outsideData } from "@quorate/testkit/fixtures/outside-data";
 import { findScripts } from "../conformance/discovery.ts";
 import { assertPasses } from "./script-assertion.ts";
 
-const root = resolve(import.meta.dirname, "../../..");
-const asked = process.env["QUORATE_CONFORMANCE"];
-const folder = asked === undefined ? resolve(root, "../shared/conformance/etcd-raft") : resolve(asked);
+const { path: folder, skip } = outsideData("QUORATE_CONFORMANCE");
 
-// Scripts that were asked for must be there; the default ones may be absent.
-if (asked === undefined && !existsSync(folder)) {
-  test("published scripts", (t) => {
-    t.skip(`no scripts in ${relative(root, folder)}; set QUORATE_CONFORMANCE to a checkout of etcd-io/raft`);
-  });
+if (skip !== false) {
+  test("the core passes the scripts of etcd-io/raft", { skip });
 } else {
   for (const script of findScripts([folder])) {
     test(`${script.kind}: ${relative(folder, script.path)}`, () => assertPasses(script));

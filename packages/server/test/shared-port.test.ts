@@ -3,7 +3,8 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { readFileSync } from "node:fs";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { request as httpsRequest } from "node:https";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
@@ -86,7 +87,12 @@ test("client connections have TCP keepalive enabled", {
   // https://docs.kernel.org/networking/proc_net_tcp.html: both ends, queues, which timer runs and for how many 1/100 s.
   const ends = [port, socket.localPort ?? 0].map((one) => one.toString(16).toUpperCase().padStart(4, "0"));
   const row = new RegExp(`:${ends[0]} \\S+:${ends[1]} \\S+ \\S+ (\\d\\d):([0-9A-F]+) `);
-  const [, timer, left = ""] = row.exec(await readFile("/proc/net/tcp", "utf8")) ?? [];
+  // Reading the table can take seconds. A synchronous read keeps the server from closing the silent connection meanwhile.
+  // The kernel may omit a row while other sockets close.
+  let found: RegExpExecArray | null = null;
+  for (let attempt = 0; found === null && attempt < 10; attempt++)
+    found = row.exec(readFileSync("/proc/net/tcp", "utf8"));
+  const [, timer, left = ""] = found ?? [];
   assert.equal(timer, "02", "no keepalive");
   assert.ok(Number.parseInt(left, 16) <= 3000);
 });

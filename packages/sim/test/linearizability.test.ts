@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { existsSync, globSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { describe, test } from "node:test";
+import { outsideData } from "@quorate/testkit/fixtures/outside-data";
 import fc from "fast-check";
 import {
   checkHistory,
@@ -17,7 +18,7 @@ import {
 
 type RegisterOperation = Operation<RegisterInput, RegisterOutput>;
 
-const recorded = resolve(import.meta.dirname, "../../../../shared/conformance/linearizability");
+const { path: recorded, skip } = outsideData("QUORATE_HISTORIES");
 
 function write(client: number, calledAt: number, returnedAt: number, value: number): RegisterOperation {
   return { client, calledAt, returnedAt, input: { kind: "write", value }, output: { kind: "write" } };
@@ -103,7 +104,6 @@ function isExplainable(open: readonly RegisterOperation[], value: number | null)
 
 describe("recorded histories", () => {
   const files = globSync("{jepsen/*.log,kv/*.txt}", { cwd: recorded });
-  const skip = existsSync(recorded) ? false : "there are no recorded histories beside this checkout";
 
   test("each has the verdict that its name says", { skip }, () => {
     assert.ok(files.length >= 50);

@@ -1,5 +1,5 @@
 /**
- * Prints the commands and flags of a release, for flags.txt: `node record-flags.js CHECKOUT`, with Node 24.
+ * Prints the commands and flags of a release, for flags.tsv: `node record-flags.js CHECKOUT`, with Node 24.
  */
 
 import { globSync } from "node:fs";
@@ -19,7 +19,7 @@ function print(command, path) {
     path === "serve"
       ? flagTable.map(({ name }) => `--${name}`)
       : command.options.flatMap(({ long, short }) => [long, short].filter(Boolean));
-  if (flags.length > 0) console.log(`${path}: ${flags.toSorted().join(" ")}`);
+  for (const flag of flags.toSorted()) console.log(`${path}\t${flag}`);
   for (const child of command.commands) print(child, `${path} ${child.name()}`);
 }
 
