@@ -8,7 +8,8 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, ClientError, createClient } from "@quorate/client";
-import { Namespaces, SupervisedProcess } from "@quorate/lab";
+import { Namespaces } from "@quorate/lab";
+import { SupervisedProcess } from "@quorate/testkit";
 import { type Issued, TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { Product } from "./products.ts";
 

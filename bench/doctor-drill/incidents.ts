@@ -16,7 +16,8 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { beginDiskFault, findFaketime, SupervisedProcess, WallClock } from "@quorate/lab";
+import { beginDiskFault, findFaketime, WallClock } from "@quorate/lab";
+import { SupervisedProcess } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { type DrillCluster, type DrillMember, orNull, required } from "./cluster.ts";
 import { shiftProbedTimes, usePrivateDns } from "./network-services.ts";

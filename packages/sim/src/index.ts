@@ -3,6 +3,7 @@
  */
 
 export { type Change, type Due, differenceOf, isInRange, StoreModel } from "@quorate/testkit/models";
+export { ProcessGate } from "@quorate/testkit/process-gate";
 export { type RandomStream, RandomStreams } from "@quorate/testkit/random";
 export { bytesOf, textOf } from "@quorate/testkit/text";
 export type { VirtualTime } from "@quorate/testkit/virtual-time";
@@ -123,6 +124,5 @@ export type { BegunProcess, ListenToProcess, Machine, ProcessListener } from "./
 export { MachineClock } from "./world/machine-clock.ts";
 export { MachineDisk } from "./world/machine-disk.ts";
 export { type LinkFault, noLinkFault } from "./world/network.ts";
-export { ProcessGate } from "./world/process-gate.ts";
 export type { Running } from "./world/subject.ts";
 export { World } from "./world/world.ts";

@@ -12,12 +12,12 @@ import {
 } from "@quorate/store-member/node";
 import { freePort } from "@quorate/testkit";
 import { commit, testBackendContract } from "@quorate/testkit/fixtures/store/backend-contract";
+import { ProcessGate } from "@quorate/testkit/process-gate";
 import { RandomStreams } from "@quorate/testkit/random";
 import { VirtualTime } from "@quorate/testkit/virtual-time";
 import { attachHostDisk } from "../src/world/host-disk.ts";
 import { JournalBackend } from "../src/world/journal-backend.ts";
 import { MachineDisk } from "../src/world/machine-disk.ts";
-import { ProcessGate } from "../src/world/process-gate.ts";
 
 const path = "/state/data.mdb";
 const [one, two] = [Uint8Array.of(1), Uint8Array.of(2)];

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ProcessGate } from "@quorate/testkit/process-gate";
 import { RandomStreams } from "@quorate/testkit/random";
 import { VirtualTime } from "@quorate/testkit/virtual-time";
 import { MachineClock } from "../src/world/machine-clock.ts";
 import { MachineDisk } from "../src/world/machine-disk.ts";
-import { ProcessGate } from "../src/world/process-gate.ts";
 
 const never = (): boolean => false;
 const streams = new RandomStreams(1);

@@ -41,7 +41,7 @@ export async function freePort(): Promise<number> {
   return (await ports.next()).value;
 }
 
-/** So many of them. */
+/** Several such ports. */
 export function freePorts(count: number): Promise<number[]> {
   return Promise.all(Array.from({ length: count }, freePort));
 }

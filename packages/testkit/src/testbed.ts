@@ -1,5 +1,5 @@
 /**
- * The machines on which workloads and operators run. The simulator implements this in virtual time, and the lab with real processes.
+ * The machines on which workloads and operators run. The simulator implements this in virtual time, and `ProcessTestbed` with real processes.
  */
 
 import type { ClientOptions } from "@quorate/client";
@@ -11,7 +11,7 @@ import type { StoreHost } from "@quorate/store-member/node";
 export type ServerMachine = {
   /** The machine's name, which is also the default name of its member. */
   readonly name: string;
-  /** The URLs have the form `scheme://ip:port`. Real machines share one IP address, and use https except for Consul's API. */
+  /** The URLs have the form `scheme://ip:port`. Real machines share one IP address. */
   readonly peerUrl: string;
   /** A second peer URL on which the machine can listen, for moving its member. */
   readonly otherPeerUrl: string;

@@ -2,9 +2,10 @@
  * One member of a local cluster as a child process: `quorate serve` with its flags.
  */
 
+import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { inheritedEnvironment, MemberProcess } from "@quorate/lab/member-process";
 import { childMemberEnvironment, memberNodeFlags } from "../serve/node-settings.ts";
 import { shutdownMessage } from "../serve/stop-request.ts";
 import type { ClusterPlan, PlannedMember } from "./cluster-plan.ts";
@@ -28,7 +29,7 @@ export class LocalMember {
   ended: string | null = null;
   private readonly args: readonly string[];
   private readonly listener: ProcessListener;
-  private child: MemberProcess | null = null;
+  private child: ChildProcess | null = null;
 
   constructor(
     plan: ClusterPlan,
@@ -69,25 +70,31 @@ export class LocalMember {
   start(): void {
     if (this.child !== null) return;
     this.ended = null;
-    this.child = new MemberProcess([process.execPath, ...memberNodeFlags, program, ...this.args], {
+    // Inherited settings would give every member the same name and directory.
+    const inherited = Object.entries(process.env).filter(([name]) => !/^(?:ETCD|QUORATE)_/.test(name));
+    const child = spawn(process.execPath, [...memberNodeFlags, program, ...this.args], {
       // A process group of its own, so that Ctrl-C reaches only this program. The member stops when the IPC channel closes.
       detached: true,
       stdio: ["ignore", "ignore", "pipe", "ipc"],
-      env: { ...childMemberEnvironment(), ...inheritedEnvironment() },
-      onErrorLine: (line) => this.listener.onLine(line),
-      onExit: ({ code, signal, failure }) => {
-        if (failure !== null) this.listener.onLine(failure);
-        this.child = null;
-        this.ended = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
-        this.listener.onEnd(this.ended);
-      },
+      env: { ...childMemberEnvironment(), ...Object.fromEntries(inherited) },
+      windowsHide: true,
+    });
+    this.child = child;
+    if (child.stderr !== null)
+      createInterface({ input: child.stderr }).on("line", (line) => this.listener.onLine(line));
+    child.on("error", ({ message }) => this.listener.onLine(message));
+    child.once("close", (code, signal) => {
+      this.child = null;
+      this.ended = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
+      this.listener.onEnd(this.ended);
     });
   }
 
   /** Sends a signal, if it runs. */
   signal(signal: NodeJS.Signals): void {
     // On Windows every signal kills at once, so a graceful stop is requested over the channel.
-    if (signal === "SIGTERM" && process.platform === "win32") this.child?.send(shutdownMessage);
-    else this.child?.signal(signal);
+    if (signal === "SIGTERM" && process.platform === "win32")
+      this.child?.send(shutdownMessage, () => undefined);
+    else this.child?.kill(signal);
   }
 }

@@ -5,8 +5,8 @@
 
 import { spawn } from "node:child_process";
 import type { FaultKind } from "@quorate/sim";
+import type { SupervisedProcess } from "@quorate/testkit";
 import { LabError } from "../lab-error.ts";
-import type { SupervisedProcess } from "../members/supervised-process.ts";
 
 type DiskFault = Extract<FaultKind, { readonly kind: "io-latency" | "io-fault" | "x-io-stall" }>;
 

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, ClientError, type ClientOptions, createClient } from "@quorate/client";
 import { Role } from "@quorate/raft";
 import type { Seen, Selectable } from "@quorate/sim";
-import { type Launch, SupervisedProcess } from "./supervised-process.ts";
+import { type Launch, SupervisedProcess } from "@quorate/testkit";
 
 /** How exact times of roles and lags are. */
 const askEveryMs = 25;

@@ -7,7 +7,6 @@ import type { Server } from "node:net";
 
 export const loopback = "127.0.0.1";
 export const scenarioPorts = [15_000, 19_000] as const;
-export const soakPorts = [19_000, 20_000] as const;
 
 /** Resolves to false if the port is taken. */
 export function tryListen(server: Server, port: number): Promise<boolean> {

@@ -12,8 +12,8 @@ import { loopback } from "../network/loopback.ts";
 export type Certificates = {
   /** The `tls` option of clients. */
   readonly client: NonNullable<ClientOptions["tls"]>;
-  /** The flags that make a server use TLS, without dashes. */
-  readonly flags: ReadonlyMap<string, string>;
+  /** The flags that make a server use TLS. */
+  readonly args: readonly string[];
 };
 
 /** Without a name, the gRPC library sends the IP address in the handshake, and Node prints a warning. */
@@ -41,13 +41,13 @@ export function writeCertificates(directory: string): Certificates {
   const ca = issue(signer.commonName, authority.publicKey, true);
   const certFile = write("member.crt", issue("member", member.publicKey, false));
   const keyFile = write("member.key", member.privateKey.export({ type: "pkcs8", format: "pem" }));
-  const flags = new Map([
-    ["cert-file", certFile],
-    ["key-file", keyFile],
-    ["peer-cert-file", certFile],
-    ["peer-key-file", keyFile],
-    ["peer-trusted-ca-file", write("ca.crt", ca)],
-    ["peer-client-cert-auth", "true"],
-  ]);
-  return { client: { ca, serverName }, flags };
+  const args = [
+    `--cert-file=${certFile}`,
+    `--key-file=${keyFile}`,
+    `--peer-cert-file=${certFile}`,
+    `--peer-key-file=${keyFile}`,
+    `--peer-trusted-ca-file=${write("ca.crt", ca)}`,
+    "--peer-client-cert-auth=true",
+  ];
+  return { client: { ca, serverName }, args };
 }

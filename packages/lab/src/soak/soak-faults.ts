@@ -6,16 +6,17 @@ import { createClient } from "@quorate/client";
 import { pause } from "@quorate/foundation";
 import type { LinkFault, RandomStream } from "@quorate/sim";
 import { type Features, users } from "@quorate/stack-sim";
+import type { SupervisedProcess } from "@quorate/testkit";
+import type { ProcessMachine, ProcessTestbed } from "@quorate/testkit/process-testbed";
 import { orNull } from "../members/live-member.ts";
-import type { SupervisedProcess } from "../members/supervised-process.ts";
+import type { FaultyLinks } from "../network/faulty-links.ts";
 import type { LinkDirection } from "../network/peer-network.ts";
-import type { LiveMachine } from "./live-machine.ts";
-import type { LiveTestbed } from "./live-testbed.ts";
 import { canIdentifyDialers } from "./proc-files.ts";
 
 type Scene = {
-  readonly testbed: LiveTestbed;
-  readonly victims: readonly LiveMachine[];
+  readonly testbed: ProcessTestbed;
+  readonly links: FaultyLinks;
+  readonly victims: readonly ProcessMachine[];
   readonly random: RandomStream;
 };
 
@@ -34,7 +35,7 @@ const onProcesses =
 
 const onLinks =
   (isBothWays: boolean, draw: (random: RandomStream) => Partial<LinkFault>): Inject =>
-  ({ testbed, victims, random }) => {
+  ({ testbed, links, victims, random }) => {
     const isOutgoing = random.chance(500_000);
     const directions = victims.flatMap(({ place }) =>
       testbed.machines.flatMap((other): readonly LinkDirection[] => {
@@ -43,7 +44,7 @@ const onLinks =
         return isBothWays ? [outgoing, incoming] : [isOutgoing ? outgoing : incoming];
       }),
     );
-    return [testbed.links.afflict(directions, { ...healthyLink, ...draw(random) })];
+    return [links.afflict(directions, { ...healthyLink, ...draw(random) })];
   };
 
 const processFaults: Readonly<Record<string, Inject>> = {
@@ -69,7 +70,8 @@ const networkFaults: Readonly<Record<string, Inject>> = {
 const faultKinds = Object.entries({ ...processFaults, ...(canIdentifyDialers ? networkFaults : {}) });
 
 export type SoakFaultsDeps = {
-  readonly testbed: LiveTestbed;
+  readonly testbed: ProcessTestbed;
+  readonly links: FaultyLinks;
   readonly features: Features;
   readonly random: RandomStream;
   /** The length of a round's active phase; faults and the gaps between them last up to a fifth of it. */
@@ -79,7 +81,7 @@ export type SoakFaultsDeps = {
 
 /** Injects faults until the signal is aborted, and then ends the current one at once. */
 export async function injectFaults(deps: SoakFaultsDeps, signal: AbortSignal): Promise<void> {
-  const { testbed, random, activeMs, onFault } = deps;
+  const { testbed, links, random, activeMs, onFault } = deps;
   const drawMs = (): number => random.between(Math.ceil(activeMs / 100), Math.ceil(activeMs / 5));
   const wait = (delayMs: number): Promise<void> => pause(testbed.clock, delayMs, signal);
   for (await wait(drawMs()); !signal.aborted; await wait(drawMs())) {
@@ -89,13 +91,13 @@ export async function injectFaults(deps: SoakFaultsDeps, signal: AbortSignal): P
     const durationMs = drawMs();
     const names = kind === "client pause" ? "some applications" : victims.map(({ name }) => name).join(", ");
     onFault(kind, `${kind} of ${names} for ${durationMs} ms`);
-    const ends = inject({ testbed, victims, random });
+    const ends = inject({ testbed, links, victims, random });
     await wait(durationMs);
     for (const end of ends) end();
   }
 }
 
-async function drawVictims(deps: SoakFaultsDeps): Promise<readonly LiveMachine[]> {
+async function drawVictims(deps: SoakFaultsDeps): Promise<readonly ProcessMachine[]> {
   const { testbed, random } = deps;
   const enabled = testbed.machines.filter(({ isEnabled }) => isEnabled);
   const choice = random.pick(["one", "one", "one", "leader", "leader", "leader", "majority", "all"] as const);
@@ -106,15 +108,15 @@ async function drawVictims(deps: SoakFaultsDeps): Promise<readonly LiveMachine[]
 }
 
 async function findLeader(
-  machines: readonly LiveMachine[],
+  machines: readonly ProcessMachine[],
   { testbed, features }: SoakFaultsDeps,
-): Promise<LiveMachine | undefined> {
+): Promise<ProcessMachine | undefined> {
   const application = testbed.startApplication("faults");
   const options = {
     ...application.clientSeams({}),
     ...(features.auth === "off" ? {} : { credentials: users.root }),
   };
-  const isLeader = async ({ clientUrl }: LiveMachine): Promise<boolean> => {
+  const isLeader = async ({ clientUrl }: ProcessMachine): Promise<boolean> => {
     await using client = createClient({ ...options, endpoints: [clientUrl] });
     const status = await orNull(client.maintenance.status({ timeoutMs: 1000, once: true }));
     return status !== null && status.leader === status.header?.memberId;

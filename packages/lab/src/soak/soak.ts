@@ -4,11 +4,13 @@
 
 import { once } from "node:events";
 import { join } from "node:path";
-import { RandomStreams, type RunVerdict } from "@quorate/sim";
+import { memberName, RandomStreams, type RunVerdict } from "@quorate/sim";
 import { allWorkloads, ClusterRun, type Features, stackPlan, type Workload } from "@quorate/stack-sim";
+import { ProcessTestbed } from "@quorate/testkit/process-testbed";
 import { LabError } from "../lab-error.ts";
-import { LiveTestbed, type LiveTestbedOptions } from "./live-testbed.ts";
-import { PortPool } from "./port-pool.ts";
+import { FaultyLinks } from "../network/faulty-links.ts";
+import { writeCertificates } from "./certificates.ts";
+import { dialerAmong, peakResidentBytes } from "./proc-files.ts";
 import { injectFaults } from "./soak-faults.ts";
 import { type SoakCounts, SoakRecorder } from "./soak-recorder.ts";
 
@@ -31,7 +33,14 @@ export type SoakProgress = SoakCounts & {
 };
 
 /** Options of {@link runSoak}. `directory` must be an absolute path to an empty directory, which the caller removes. */
-export type SoakOptions = Omit<LiveTestbedOptions, "flags"> & {
+export type SoakOptions = {
+  /** The command that starts a server, without its flags. */
+  readonly command: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+  readonly directory: string;
+  /** The number of founders. */
+  readonly members: number;
+  readonly hasTls: boolean;
   /** No round begins after this time. */
   readonly durationMs: number;
   /** The length of a round's active phase. */
@@ -47,6 +56,10 @@ export type SoakResult = SoakProgress & {
   /** The last lines of the trace, which is in `trace.log`. */
   readonly recentLines: readonly string[];
 };
+
+/** Machines beyond the founders, for new members. */
+const spareMachines = 3;
+const sampleEveryMs = 500;
 
 /** Operators that roll the data back, which suspends the invariants about lost writes for a whole round. */
 const rareWorkloads: ReadonlySet<string> = new Set(["disaster"]);
@@ -79,31 +92,59 @@ export function soakPlan(seed: number, names?: readonly string[]): SoakPlan {
   };
 }
 
+/** Prepares the machines, with proxies between them for the network faults. */
+async function createTestbed(
+  plan: SoakPlan,
+  options: SoakOptions,
+  recorder: SoakRecorder,
+  streams: RandomStreams,
+) {
+  const { command, environment, directory, members } = options;
+  const links = new FaultyLinks((dialer) => {
+    let place: number | undefined;
+    return () =>
+      (place ??= dialerAmong(
+        testbed.machines.map(({ pid }) => pid),
+        dialer,
+      ));
+  }, streams.stream("network"));
+  const tls = options.hasTls ? writeCertificates(directory) : null;
+  const names = Array.from({ length: members + spareMachines }, (_, place) => memberName(place));
+  const testbed: ProcessTestbed = await ProcessTestbed.create({
+    ...{ command, environment, directory, recorder, names: names.slice(0, members) },
+    ...{ hasConsul: true, hasLogFiles: true, applicationPorts: 160 },
+    ...(tls && { tls: tls.client, args: tls.args, clientScheme: "https", peerScheme: "https" }),
+    createProxy: (place, port) => links.createProxy(place, port),
+  });
+  for (const name of names.slice(members)) await testbed.addMachine(name);
+  for (const { flags } of testbed.machines) for (const [flag, value] of plan.flags) flags.set(flag, value);
+  return { testbed, links };
+}
+
 /** Runs until the time is up, an invariant is violated or the signal is aborted, and leaves no process behind. @throws LabError */
 export async function runSoak(plan: SoakPlan, options: SoakOptions): Promise<SoakResult> {
   const { features } = plan;
   const { durationMs, roundMs, signal } = options;
   const streams = new RandomStreams(plan.seed);
   const recorder = new SoakRecorder(join(options.directory, "trace.log"));
-  const ports = await PortPool.open();
-  const testbed = new LiveTestbed(
-    { ...options, flags: plan.flags },
-    ports,
-    recorder,
-    streams.stream("network"),
-  );
+  const { testbed, links } = await createTestbed(plan, options, recorder, streams);
+  let peakMemoryBytes = 0;
+  const sampler = setInterval(() => {
+    for (const { pid } of testbed.machines)
+      if (pid !== null) peakMemoryBytes = Math.max(peakMemoryBytes, peakResidentBytes(pid));
+  }, sampleEveryMs);
   const over = new AbortController();
   let rounds = 0;
   const progress = (): SoakProgress => ({
     ...{ ...recorder.counts, rounds },
-    ...{ elapsedMs: recorder.elapsedMs, peakMemoryBytes: testbed.peakMemoryBytes },
+    ...{ elapsedMs: recorder.elapsedMs, peakMemoryBytes },
   });
 
   const faultsOfRound = () => {
     const ending = new AbortController();
     const random = streams.stream(`faults ${rounds}`);
     const onFault = (kind: string, text: string): void => recorder.fault(kind, text);
-    const deps = { testbed, features, random, activeMs: roundMs, onFault };
+    const deps = { testbed, links, features, random, activeMs: roundMs, onFault };
     const injected = injectFaults(deps, AbortSignal.any([ending.signal, over.signal]));
     const end = (): Promise<void> => {
       ending.abort();
@@ -141,8 +182,9 @@ export async function runSoak(plan: SoakPlan, options: SoakOptions): Promise<Soa
   } finally {
     recorder.close();
     over.abort();
-    await testbed.close();
-    await ports.close();
+    clearInterval(sampler);
+    await testbed.stop();
+    links.disconnect();
     process.off("unhandledRejection", onUnhandled);
   }
 }

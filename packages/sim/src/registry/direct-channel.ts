@@ -9,10 +9,10 @@ import type { CallListener, Channel, ChannelCall, ChannelListener } from "@quora
 import { RpcCode } from "@quorate/etcd-api";
 import type { Clock } from "@quorate/foundation";
 import type { CallReceiver, Field } from "@quorate/rpc";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import { Priority } from "@quorate/testkit/virtual-time";
 import type { Client } from "../clients/client.ts";
 import type { Machine } from "../world/machine.ts";
-import type { ProcessGate } from "../world/process-gate.ts";
 import { type HostedRegistry, messagePrefixBytes } from "./hosted-registry.ts";
 
 /** The process at the client's end. */

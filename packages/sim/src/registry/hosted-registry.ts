@@ -19,10 +19,10 @@ import {
 } from "@quorate/rpc";
 import { type BaseServices, makeBaseServices, toRpcError } from "@quorate/server/base-services";
 import type { StoreMember } from "@quorate/store-member";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream } from "@quorate/testkit/random";
 import type { See } from "../observe/witness.ts";
 import type { Machine } from "../world/machine.ts";
-import type { ProcessGate } from "../world/process-gate.ts";
 import { apNamespace, processAt } from "./names.ts";
 import { watchRegistryApi } from "./watched-api.ts";
 

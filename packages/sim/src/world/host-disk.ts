@@ -3,9 +3,9 @@
  */
 
 import type { StoreHost } from "@quorate/store-member/node";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import { JournalBackend } from "./journal-backend.ts";
 import type { MachineDisk } from "./machine-disk.ts";
-import type { ProcessGate } from "./process-gate.ts";
 
 /** A machine's disk as one process sees it. Only one process uses a disk at a time. */
 export function attachHostDisk(

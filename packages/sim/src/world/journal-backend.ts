@@ -21,7 +21,7 @@ import {
   StoreError,
 } from "@quorate/store";
 import type { BackendFile, OpenBackend } from "@quorate/store-member/node";
-import type { ProcessGate } from "./process-gate.ts";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 
 /** A process's disk. What LMDB does synchronously goes to `memory` directly, without latency or faults. */
 type Medium = { readonly disk: HostDisk; readonly memory: MemoryDisk; readonly gate: ProcessGate };

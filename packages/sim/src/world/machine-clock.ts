@@ -4,9 +4,9 @@
  */
 
 import type { MemberClock } from "@quorate/member";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
-import type { ProcessGate } from "./process-gate.ts";
 
 const million = 1_000_000;
 /** 2023-11-14: some day at which the simulated wall clocks begin. */

@@ -18,10 +18,10 @@ import {
   type Kept,
   MemoryDisk,
 } from "@quorate/storage";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import { Platter } from "./platter.ts";
-import type { ProcessGate } from "./process-gate.ts";
 
 /** What goes wrong with operations while it lasts, in so many of a million cases. */
 export type DiskTrouble = {

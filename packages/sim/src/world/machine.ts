@@ -14,6 +14,7 @@ import {
 } from "@quorate/member";
 import type { CoreView, NodeId, Random } from "@quorate/raft";
 import { LogStore, StorageError } from "@quorate/storage";
+import { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import type { MemoryTransport } from "@quorate/transport";
@@ -26,7 +27,6 @@ import type { FaultAtlas } from "./fault-atlas.ts";
 import { MachineClock } from "./machine-clock.ts";
 import { MachineDisk } from "./machine-disk.ts";
 import type { SimNetwork } from "./network.ts";
-import { ProcessGate } from "./process-gate.ts";
 import { StateDisk } from "./state-disk.ts";
 import type {
   LogSettings,

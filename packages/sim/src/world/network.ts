@@ -3,6 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import {
@@ -14,7 +15,6 @@ import {
   type MemoryTransportOptions,
 } from "@quorate/transport";
 import type { Topology } from "../plan/plan.ts";
-import type { ProcessGate } from "./process-gate.ts";
 
 type SimNetworkOptions = {
   readonly topology: Topology;

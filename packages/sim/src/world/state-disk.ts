@@ -15,7 +15,7 @@ import {
   Store,
   writeEarlierFormat,
 } from "@quorate/store";
-import type { ProcessGate } from "./process-gate.ts";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 
 function newMedium(): MemoryBackend {
   return new MemoryBackend({ settling: "manual", isPersistent: true });

@@ -6,8 +6,8 @@ import type { Member, MemberSeams, MemberSettings } from "@quorate/member";
 import type { LogStoreOptions } from "@quorate/storage";
 import type { Backend, StorageTuning, StoreEvent } from "@quorate/store";
 import type { StoreMember, StoreMemberSettings } from "@quorate/store-member";
+import type { ProcessGate } from "@quorate/testkit/process-gate";
 import type { See } from "../observe/witness.ts";
-import type { ProcessGate } from "./process-gate.ts";
 
 /** What a plan says of all members' logs. */
 export type LogSettings = Partial<

@@ -1,5 +1,5 @@
 /**
- * An application on real sockets. It runs inside the lab's process, behind a gate that holds back its timers and responses while it is
+ * An application on real sockets. It runs inside this process, behind a gate that holds back its timers and responses while it is
  * paused, and drops them once it is killed.
  */
 
@@ -7,21 +7,20 @@ import type { Socket } from "node:net";
 import type { ClientOptions, Connection } from "@quorate/client";
 import { dialGrpc } from "@quorate/client/grpc-dial";
 import type { Clock } from "@quorate/foundation";
-import { ProcessGate } from "@quorate/sim";
 import type { StoreHost } from "@quorate/store-member/node";
-import type { Application } from "@quorate/testkit/testbed";
-import { loopback } from "../network/loopback.ts";
-import type { PortPool } from "./port-pool.ts";
+import { ProcessGate } from "../process-gate.ts";
+import type { Application } from "../testbed.ts";
 
 export type LiveApplicationDeps = {
   readonly host: StoreHost;
-  readonly ports: PortPool;
+  /** The free ports, which all applications share. The first has been free the longest. */
+  readonly ports: number[];
   readonly tls: Pick<ClientOptions, "tls">;
 };
 
 export class LiveApplication implements Application {
   readonly name: string;
-  readonly ip = loopback;
+  readonly ip = "127.0.0.1";
   readonly directory: string;
   readonly host: StoreHost;
   readonly clock: Clock;
@@ -47,8 +46,9 @@ export class LiveApplication implements Application {
 
   reservePort(): number {
     const { ports } = this.deps;
-    const port = ports.take();
-    this.gate.onDeath(() => ports.release(port));
+    const port = ports.shift();
+    if (port === undefined) throw new Error("all ports for applications are in use; run fewer workloads");
+    this.gate.onDeath(() => ports.push(port));
     return port;
   }
 

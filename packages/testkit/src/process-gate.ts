@@ -5,27 +5,27 @@
 
 import { toError } from "@quorate/foundation";
 
-/** What a stopped process takes up first when it goes on: as an event loop does, timers, then sockets, then the rest. */
+/** A resumed process handles its queued input in this order, like an event loop: timers, sockets, then the rest. */
 type EventSource = "timers" | "arrivals" | "turns";
 
-/** The life of one process. */
+/** One incarnation of a process. */
 export class ProcessGate {
   isAlive = true;
   isPaused = false;
-  /** In the order of their coming; by number, since a number is found faster than a function. */
-  private readonly mourners = new Map<number, () => void>();
-  private lastMourner = 0;
+  /** In the order of registration. Numbers are faster keys than functions. */
+  private readonly deathListeners = new Map<number, () => void>();
+  private lastListenerId = 0;
   private held: Record<EventSource, (() => void)[]> = { timers: [], arrivals: [], turns: [] };
 
-  /** Whether what enters now runs at once. */
+  /** Whether input is handled at once. */
   get isOpen(): boolean {
     return this.isAlive && !this.isPaused;
   }
 
-  /** Runs something inside of the process: now, when it goes on, or never. */
-  enter(door: EventSource, callback: () => void): void {
+  /** Runs a callback in the process: now, when it resumes, or never. */
+  enter(source: EventSource, callback: () => void): void {
     if (!this.isAlive) return;
-    if (this.isPaused) this.held[door].push(callback);
+    if (this.isPaused) this.held[source].push(callback);
     else callback();
   }
 
@@ -33,7 +33,7 @@ export class ProcessGate {
     this.isPaused = true;
   }
 
-  /** Goes on; returns what waited, in order. */
+  /** Resumes the process, and returns the queued callbacks in order. */
   resume(): readonly (() => void)[] {
     this.isPaused = false;
     const { timers, arrivals, turns } = this.held;
@@ -43,9 +43,9 @@ export class ProcessGate {
 
   /** Calls back when the process dies, unless the returned function was called before. */
   onDeath(callback: () => void): () => void {
-    const mourner = ++this.lastMourner;
-    this.mourners.set(mourner, callback);
-    return () => this.mourners.delete(mourner);
+    const id = ++this.lastListenerId;
+    this.deathListeners.set(id, callback);
+    return () => this.deathListeners.delete(id);
   }
 
   /** Settles with `call`, or rejects with `makeError()` if the process dies before. */
@@ -68,8 +68,8 @@ export class ProcessGate {
   die(): void {
     this.isAlive = false;
     this.held = { timers: [], arrivals: [], turns: [] };
-    const { mourners } = this;
-    for (const mourn of [...mourners.values()]) mourn();
-    mourners.clear();
+    const { deathListeners } = this;
+    for (const listener of [...deathListeners.values()]) listener();
+    deathListeners.clear();
   }
 }
