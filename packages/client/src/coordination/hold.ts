@@ -1,5 +1,5 @@
 /**
- * What a singleton, a scheduled run and a permit give to the code that they protect.
+ * What a singleton, a scheduled run, a permit, a lock, an election and a registry role give to the code that they protect.
  */
 
 import type { Compare } from "@quorate/etcd-api";
@@ -15,13 +15,16 @@ import { lostError } from "./errors.ts";
  * and `held` exclude a former holder with certainty.
  */
 export type Hold = {
-  /** Aborted when the work must stop. The reason is a ClientError: `lost`, or `closed` after a stop or a release. */
+  /**
+   * Aborted when the work must stop. The reason is a ClientError: `lost`, or `closed` after a stop or a release.
+   * Locks, elections and registry roles report a loss as `lease-lost`, and the first two a release as well.
+   */
   readonly signal: AbortSignal;
   /** Higher than that of every earlier holder of the same name. A resource can reject tokens below the highest it has seen. */
   readonly fencingToken: number;
   /** A comparison for `client.txn().if(held)` that is true until the store has ended the hold. */
   readonly held: Compare;
-  /** Throws the signal's reason if the hold has ended. Reads the clock, so it is correct even if timers are delayed. */
+  /** Throws such an error if the hold has ended. Reads the clock, so it is correct even if timers are delayed. */
   readonly throwIfLost: () => void;
 };
 

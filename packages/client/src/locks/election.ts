@@ -27,7 +27,7 @@ export type ObserveOptions = {
   readonly signal?: AbortSignal;
 };
 
-/** Held leadership. As with locks, only the fencing token guarantees exclusion; the signal is advisory. */
+/** Held leadership, which is also a `Hold`. As with locks, only the fencing token guarantees exclusion; the signal is advisory. */
 export type Leadership = QueuePosition & {
   /** Changes the value without resigning. Throws ClientError, `not-elected` if leadership was lost. */
   proclaim(value: Bytes, options?: CallOptions): Promise<void>;

@@ -9,7 +9,7 @@ import { acquireFirstPosition, type QueueDeps, type QueueOptions, type QueuePosi
 export type LockOptions = QueueOptions;
 
 /**
- * A held lock. Contenders for the same name acquire it one at a time, in the order of their requests.
+ * A held lock, which is also a `Hold`. Contenders for the same name acquire it one at a time, in the order of their requests.
  *
  * No lock can prevent its holder from being paused and resuming after the lock has passed on. Protect exclusive work
  * with `guard`, or pass `fencingToken` to the resource so that it can compare tokens.

@@ -5,7 +5,7 @@
  * possible with a higher fence, indefinitely. `onLost` runs between the two so that exclusive work can stop.
  */
 
-import { backOffMs, ClientError } from "@quorate/client";
+import { backOffMs, ClientError, compare, type Hold } from "@quorate/client";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
@@ -13,7 +13,7 @@ import {
 } from "@quorate/etcd-api";
 import { pause, toError } from "@quorate/foundation";
 import type { OptionNames } from "@quorate/foundation/options";
-import type { Health } from "@quorate/registry";
+import { type Health, instanceKey } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";
 
@@ -156,6 +156,40 @@ export class Registration implements AsyncDisposable {
    */
   get fence(): number {
     return this.lastFence;
+  }
+
+  /** The same as {@link fence}, under the name that locks and singletons use. */
+  get fencingToken(): number {
+    return this.lastFence;
+  }
+
+  /**
+   * The role as a Hold. It belongs to the current incarnation, and stays lost when the instance registers again. On etcd, a drain
+   * also makes its `held` false.
+   * @throws ClientError `invalid` without the `role` option; `lease-lost` before the first registration
+   */
+  hold(): Hold {
+    const { incarnation, service, id } = this;
+    const { clock, namespace } = this.context;
+    const { role = "", stopMs = 0 } = this.options;
+    if (role === "")
+      throw new ClientError("invalid", `${id} has no role to hold; register it with the role option`);
+    if (incarnation === null)
+      throw new ClientError(
+        "lease-lost",
+        `${id} does not hold the role ${role} yet; call hold() in onRegistered`,
+      );
+    const { signal, fence } = incarnation;
+    return {
+      signal,
+      fencingToken: fence,
+      held: compare.createRevision(instanceKey({ namespace, service, id })).equals(fence),
+      throwIfLost() {
+        signal.throwIfAborted();
+        if (clock.now() >= incarnation.expiresAtMs - stopMs)
+          throw new ClientError("lease-lost", `${id} has not renewed the role ${role} in time`);
+      },
+    };
   }
 
   /** Aborted when the current incarnation may have ended, and between incarnations. Each one has a new signal. */
