@@ -8,6 +8,7 @@ import { join, resolve } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { op } from "@quorate/client";
 import { findFlag } from "@quorate/daemon/config";
+import { readMetrics } from "@quorate/doctor";
 import { connect, startServer } from "@quorate/quorate";
 import type { Server } from "@quorate/server";
 import { freePorts } from "@quorate/testkit";
@@ -68,8 +69,8 @@ function metricsOf(text: string): ReadonlyMap<string, Metric> {
   const blocks = text.matchAll(/^# TYPE (\S+) (\S+)\n((?:[^#\n].*\n)*)/gm);
   return new Map(
     Array.from(blocks, ([, name = "", type = "", series = ""]) => {
-      const labels = series.matchAll(/[{,](\w+)="/g);
-      const names = new Set(Array.from(labels, ([, label = ""]) => label).filter((label) => label !== "le"));
+      const labels = [...readMetrics(series).values()].flat().flatMap((sample) => Object.keys(sample.labels));
+      const names = new Set(labels.filter((label) => label !== "le"));
       return [name, { type, labels: [...names].toSorted().join(",") }];
     }),
   );

@@ -5,11 +5,9 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, test } from "node:test";
-import { startServer } from "@quorate/daemon/start-server";
 import type { ClusterHistory, ClusterView } from "@quorate/dashboard";
-import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
-import { singleSettings } from "@quorate/testkit/fixtures/server/server-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { PeerQueries } from "../src/dashboard/peer-queries.ts";
 import type { Server } from "../src/index.ts";
@@ -18,8 +16,7 @@ import type { ServerSettings } from "../src/settings.ts";
 const json = { "content-type": "application/json" };
 
 async function serve(changes: Partial<ServerSettings> = {}): Promise<{ server: Server; url: string }> {
-  const server = await startServer(await singleSettings(changes), { exitOnFailure: false });
-  closeLater(() => server.stop());
+  const server = await startTestServer(await singleSettings(changes));
   return { server, url: server.urls[0] ?? "" };
 }
 
