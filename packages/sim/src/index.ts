@@ -69,6 +69,7 @@ export type { Observation, Seen } from "./observe/observation.ts";
 export { allFlavours, flavourNames } from "./plan/flavours/all-flavours.ts";
 export { isPairMark, type Pair, pairMark, pairNamed } from "./plan/pairs.ts";
 export { type Fault, type FaultKind, memberName, type Plan, type Selector } from "./plan/plan.ts";
+export { pickInRotation } from "./plan/rotation.ts";
 export { drawStorageTuning } from "./plan/settings.ts";
 export { type SwarmOptions, swarmPlan } from "./plan/swarm.ts";
 export {

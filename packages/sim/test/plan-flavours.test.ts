@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { RandomStreams } from "@quorate/testkit/random";
-import { allFlavours, flavourNamed, flavourNames, pickFlavour } from "../src/plan/flavours/all-flavours.ts";
+import { allFlavours, flavourNamed, flavourNames } from "../src/plan/flavours/all-flavours.ts";
 import { inOrder, moments } from "../src/plan/flavours/flavour.ts";
 import { swarmPlan } from "../src/plan/swarm.ts";
 
@@ -76,17 +76,13 @@ describe("plan flavours", () => {
   });
 });
 
-it("adding a flavour changes only the seeds that it takes over", () => {
-  const known = allFlavours.slice(0, -1);
-  const added = allFlavours.at(-1);
-  const seeds = Array.from({ length: 2000 }, (_, position) => position + 1);
-  let taken = 0;
-  for (const seed of seeds) {
-    const before = pickFlavour(new RandomStreams(seed), known);
-    const after = pickFlavour(new RandomStreams(seed), allFlavours);
-    if (after === added) taken++;
-    else assert.equal(after, before, `seed ${seed}`);
+it("any 250 seeds give every flavour to an odd seed, which a campaign runs on the core", () => {
+  for (const first of [1, 5001, 1_798_000_000_001]) {
+    const names = Array.from({ length: 125 }, (_, at) => swarmPlan(first + 2 * at).name.split(", ")[1]);
+    assert.deepEqual(
+      flavourNames.filter((name) => !names.includes(name)),
+      [],
+      `from seed ${first}`,
+    );
   }
-  const share = seeds.length / allFlavours.length;
-  assert.ok(taken > share / 2 && taken < share * 2, `${taken} of ${seeds.length}`);
 });

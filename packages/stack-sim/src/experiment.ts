@@ -8,10 +8,10 @@ import { coordinationPlan, stackPlan, workloadsOf } from "./plan.ts";
 import { StackSimulation, type Trace } from "./simulated/stack-simulation.ts";
 
 /** Of this many consecutive seeds, one is a whole-stack run. */
-const stackEverySeeds = 4;
+const stackEverySeeds = 2;
 
 /**
- * Extends the store's experiment: every fourth seed, and every seed of the flavours `stack` and `coordination`, runs the whole stack.
+ * Extends the store's experiment: every second seed, and every seed of the flavours `stack` and `coordination`, runs the whole stack.
  * `trace` receives only the first whole-stack run, and so neither its repetition nor the runs that shrink it.
  */
 export function withWholeStack(core: Experiment, trace: Trace | null = null): Experiment {

@@ -1,26 +1,28 @@
 /**
- * Draws the plan of a whole-stack run from a seed: features, workloads, server flags and faults, each independently of the others.
+ * Draws the plan of a whole-stack run from a seed: its kind, and then features, server flags and faults, each independently of the others.
  *
  * The plan has the simulator's format. Its `settings` are flags of `quorate serve`, and its workload's `parameters` name the features
- * and the workloads. Fault times count from the start of the run or, in a self-forming cluster, from the end of its bootstrap.
+ * and the workloads. Fault times count from the moment when the new cluster serves.
  */
 
 import {
   type Fault,
   type FaultKind,
   type Plan,
+  pickInRotation,
   type RandomStream,
   RandomStreams,
   type Selector,
 } from "@quorate/sim";
 import { allWorkloads } from "./all-workloads.ts";
 import type { FeatureMode, Features, Workload } from "./run/round.ts";
+import { mixedRun, runKinds } from "./run-kinds.ts";
 
 /** Options of {@link stackPlan}. */
 export type StackPlanOptions = {
   readonly members?: number;
   readonly hasFaults?: boolean;
-  /** The names of the workloads. By default they are drawn. */
+  /** The names of the workloads. They get a long run. By default the seed's kind of run names them. */
   readonly workloads?: readonly string[];
 };
 
@@ -28,19 +30,22 @@ const featureModes: readonly FeatureMode[] = ["off", "off", "on", "later"];
 
 /** Values for flags, of which a plan sets about every third. */
 const flagValues: Readonly<Record<string, readonly (string | number | boolean)[]>> = {
-  "snapshot-count": [20, 60, 200],
+  "snapshot-count": [5, 20, 60],
   "snapshot-catchup-entries": [1, 10],
   "lease-reads": [true],
-  "auto-compaction-retention": ["3s", "8s"],
-  "watch-progress-notify-interval": ["1s"],
+  "auto-compaction-retention": ["1s", "3s"],
+  "watch-progress-notify-interval": ["200ms", "1s"],
   "enable-lease-checkpoint": [true],
   "max-txn-ops": [300],
   "max-request-bytes": [256 * 1024],
-  "corrupt-check-time": ["2s"],
+  "corrupt-check-time": ["500ms", "2s"],
   "scrub-interval": ["1s"],
   "initial-corrupt-check": [true],
   metrics: ["extensive"],
 };
+
+/** Workloads connect before this. */
+const firstFaultMs = 100;
 
 const custom = (name: string): FaultKind => ({ kind: "x-custom", name, parameters: null });
 
@@ -84,9 +89,10 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const { members, hasFaults = true } = options;
   const streams = new RandomStreams(seed);
   const random = streams.stream("stack");
-  const seconds = random.between(6, 12);
+  const kind = options.workloads === undefined ? pickInRotation(seed, runKinds) : mixedRun;
+  const safetyMs = (kind.activeMs / 100) * random.between(70, 130);
   const minUs = random.pick([100, 200, 1000, 5000]);
-  const drawnMembers = random.pick([1, 3, 3, 3, 3, 3, 3, 5]);
+  const drawnMembers = random.pick(kind.members);
   // A stream for each name keeps the other choices of a seed stable when a workload or a flag is added.
   const isDrawn = (name: string, percent: number): boolean =>
     streams.stream(`draws ${name}`).chance(percent * 10_000);
@@ -95,10 +101,13 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const drawn: string[] = [];
   for (const { name, percent, excludedBy = [] } of allWorkloads)
     if (isDrawn(name, percent) && !excludedBy.some((other) => drawn.includes(other))) drawn.push(name);
-  const workloads = options.workloads ?? drawn;
-  // These runs spend the CPU time that this saves on a bootstrap, on more servers, or on scrubs.
-  const isShortened = workloads.includes("self-forming") || workloads.includes("damage");
-  const safetyMs = seconds * (isShortened ? 750 : 1000);
+  const workloads = options.workloads ?? kind.workloads ?? drawn;
+  // Only the feature's own operator can enable it later.
+  const modeOf = (feature: string, percent: number): FeatureMode => {
+    if (kind === mixedRun) return pick(feature, featureModes);
+    if (workloads.includes(feature)) return pick(feature, ["on", "later"] as const);
+    return isDrawn(`${feature} on`, percent) ? "on" : "off";
+  };
   const flags = Object.entries(flagValues).filter(([flag]) => isDrawn(flag, 33));
   return {
     format: 1,
@@ -116,8 +125,8 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
     workload: {
       ...{ kind: "stack", clients: 0, thinkMs: 0, keys: 1 },
       parameters: {
-        authMode: pick("auth", featureModes),
-        encryptionMode: pick("encryption", featureModes),
+        authMode: modeOf("auth", kind.authPercent ?? 15),
+        encryptionMode: modeOf("encryption", 20),
         ...Object.fromEntries(workloads.map((name) => [name, true])),
       },
     },
@@ -148,10 +157,14 @@ export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "
 /** Like the core's plans, each uses only some kinds of faults (swarm testing, Groce et al. 2012). */
 function drawFaults(random: RandomStream, safetyMs: number): readonly Fault[] {
   const kinds = random.sample(faultKinds, random.between(2, 8));
-  const everyMs = random.pick([500, 1000, 2000]);
+  const everyMs = Math.ceil(safetyMs / random.pick([2, 4, 8]));
   const faults: Fault[] = [];
-  for (let atMs = 1000 + random.below(everyMs); atMs < safetyMs; atMs += 1 + random.below(2 * everyMs)) {
-    const durationMs = 20 + random.below(random.pick([300, 1000, 2000, 5000]));
+  for (
+    let atMs = firstFaultMs + random.below(everyMs);
+    atMs < safetyMs;
+    atMs += 1 + random.below(2 * everyMs)
+  ) {
+    const durationMs = 20 + random.below(Math.ceil(safetyMs / random.pick([1.5, 3, 6, 20])));
     faults.push({
       id: `f${faults.length + 1}`,
       atMs,

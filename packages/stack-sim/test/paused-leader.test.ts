@@ -6,9 +6,9 @@ import { StackSimulation } from "../src/simulated/stack-simulation.ts";
 
 /**
  * The others close their connections to a paused member after 1.5 s, and redial with growing delays. The first pause ends as their
- * first dial times out, and the second, with this seed, during a delay of more than an election timeout.
+ * first dial times out, and the others when the delays are longer than an election timeout.
  */
-const pausesMs = [2000, 14_000];
+const pausesMs = [2000, 14_000, 9300, 9900];
 /** The time before and after each pause. */
 const gapMs = 2000;
 

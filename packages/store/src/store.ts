@@ -53,16 +53,7 @@ import {
   type SnapshotRestore,
 } from "./state/snapshot-restore.ts";
 import { loadState, prepareState, type State, type StateSettings } from "./state/state.ts";
-import {
-  type DigestJob,
-  finish,
-  Pace,
-  portionKeys,
-  runJob,
-  type Steps,
-  unbroken,
-  writtenKeys,
-} from "./steps.ts";
+import { type DigestJob, finish, Pace, runJob, type Steps, unbroken } from "./steps.ts";
 import { invariant, StoreError } from "./store-error.ts";
 import type { StoreEvent } from "./store-event.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
@@ -301,7 +292,7 @@ export class Store {
         entry.command,
         entry.principal ?? null,
         entry.index,
-        new Pace(writtenKeys),
+        new Pace(this.settings.tuning.stepWrites),
       );
       if ("ok" in begun) return this.complete(entry, begun);
       steps = begun;
@@ -366,7 +357,7 @@ export class Store {
   /** As {@link Store.opened}, in portions. */
   *openedInSteps(outcome: Outcome): Steps<Outcome> {
     if (this.open === null || this.encryption === null) return outcome;
-    return yield* decryptOutcome(this.open, outcome, new Pace(portionKeys));
+    return yield* decryptOutcome(this.open, outcome, new Pace(this.settings.tuning.stepReads));
   }
 
   /** What a watch handed out, with encrypted values opened. */
@@ -411,7 +402,11 @@ export class Store {
   isLongRead(request: RangeRequest | TxnRequest): boolean {
     this.assertUsable();
     const isRefused = (request.kind === "range" ? checkRange(request) : checkTxn(request)) !== null;
-    return !isRefused && !this.hasAlarm(AlarmType.corrupt) && this.reads.costOf(request) > portionKeys;
+    return (
+      !isRefused &&
+      !this.hasAlarm(AlarmType.corrupt) &&
+      this.reads.costOf(request) > this.settings.tuning.stepReads
+    );
   }
 
   /**
@@ -442,7 +437,7 @@ export class Store {
     const view = this.buffer.pin();
     const steps = begin(
       new OperationExecutor(keys.pinned(view), null, this.counts, this.open),
-      new Pace(portionKeys),
+      new Pace(this.settings.tuning.stepReads),
     );
     let result: Value | null = null;
     return {

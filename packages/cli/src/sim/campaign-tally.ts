@@ -11,6 +11,8 @@ export class CampaignTally {
   failed = 0;
   exitCode = 0;
   private virtualUs = 0;
+  /** Runs in which a checker used up its work budget. */
+  private undecided = 0;
   private readonly verdicts = new Map<string, number>();
   private readonly contracts = new Map<string, number>();
   private readonly flavours = new Map<string, number>();
@@ -32,6 +34,7 @@ export class CampaignTally {
     isExpected: boolean = report.verdict.kind === "pass",
   ): void {
     this.runs++;
+    if (report.figures.search === "not finished") this.undecided++;
     this.virtualUs += report.virtualUs;
     for (const [name, count] of report.coverage) raise(this.marks, name, count);
     raise(this.contracts, plan.contract, 1);
@@ -53,11 +56,18 @@ export class CampaignTally {
   /** One line. */
   summary(realMs: number): string {
     const kinds = [...this.verdicts].map(([kind, count]) => `${count} ${kind}`).join(", ");
-    const verdict = this.failed === 0 ? "all passed" : `${this.failed} failed (${kinds})`;
+    const verdict =
+      this.failed === 0
+        ? this.undecided === 0
+          ? "all passed"
+          : "none failed"
+        : `${this.failed} failed (${kinds})`;
+    const unknown =
+      this.undecided === 0 ? "" : `, ${this.undecided} unknown (a checker used up its work budget)`;
     const minutes = this.virtualUs / minuteUs;
     const virtual =
       minutes < 120 ? `${minutes.toFixed(1)} virtual minutes` : `${(minutes / 60).toFixed(1)} virtual hours`;
-    return `${this.runs} ${this.runs === 1 ? "run" : "runs"}, ${verdict}; ${virtual} in ${(realMs / 1000).toFixed(1)} s: ${this.speed(realMs)}`;
+    return `${this.runs} ${this.runs === 1 ? "run" : "runs"}, ${verdict}${unknown}; ${virtual} in ${(realMs / 1000).toFixed(1)} s: ${this.speed(realMs)}`;
   }
 
   /** The kinds of runs and the events in them; with `isFull`, also their counts. */

@@ -10,8 +10,8 @@ A run is a cluster in virtual time: production code on simulated clocks, disks a
 networks. The seed determines the faults, and all invariants are checked throughout.
 The same seed always produces the same run.
 
-Every fourth seed runs the whole stack: real servers, clients and operator tools, with
-a random mix of features. The other seeds run only the core, which is much faster.
+Even seeds run the whole stack: real servers, clients and operator tools, mostly with
+one feature at a time. Odd seeds run only the core, and check its internal invariants.
 --flavour stack and --flavour core choose one kind, and --flavour coordination runs the
 whole stack with only the client's coordination primitives. Only core-only runs are
 measured for --report and can be viewed with --open.

@@ -16,10 +16,17 @@ import type { FromWorker, SeedTask, ToWorker } from "./sim-worker.ts";
 
 const program = fileURLToPath(new URL("./sim-worker.ts", import.meta.url));
 /**
- * Almost all objects of a run die with it. A young generation that holds them avoids copying, and saves a tenth of the
- * time.
+ * Almost all objects of a run die with it, so a large heap avoids copying them. Every core has a worker, so helper threads only add
+ * CPU time. Runs of different kinds alternate: their code must be kept in between, and little of it repays the top-tier compiler.
  */
-const workerNodeFlags = ["--min-semi-space-size=64"];
+const workerNodeFlags = [
+  "--min-semi-space-size=64",
+  "--initial-old-space-size=512",
+  "--single-threaded-gc",
+  "--no-flush-bytecode",
+  "--retain-maps-for-n-gc=100",
+  "--invocation-count-for-turbofan=30000",
+];
 /** Workers that count lines start the recorder first. It uses Node's experimental type stripper. */
 const coverageNodeFlags = [
   "--disable-warning=ExperimentalWarning",

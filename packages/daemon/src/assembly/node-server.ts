@@ -22,6 +22,7 @@ import {
   allowNewClusterOn,
   forceNewClusterOn,
   makeNodeStoreHost,
+  type StartStoreSettings,
   type StoreHost,
   startStoreMemberOn,
 } from "@quorate/store-member/node";
@@ -77,6 +78,7 @@ export async function startMemberOn(
   settings: ServerSettings,
   wiring: MemberWiring,
   { log: target, exitOnFailure = true }: ServerOptions,
+  tune = (chosen: StartStoreSettings) => chosen,
 ): Promise<StartedMember> {
   const log = loggerFor(target);
   let logged = "";
@@ -89,7 +91,7 @@ export async function startMemberOn(
   const chosen = await memberSettings(host, settings, onWaiting, wiring.signal);
   const clusterId = chosen.clusterId ?? clusterIdOf(settings.clusterToken);
   log("identity", "cluster identity", { clusterId: clusterId.toString(16) });
-  const storeMember = await startStoreMemberOn(host, { ...chosen, ...wiring, exitOnFailure });
+  const storeMember = await startStoreMemberOn(host, { ...tune(chosen), ...wiring, exitOnFailure });
   const { sizeLimitBytes } = storeMember.store;
   if (sizeLimitBytes !== null) {
     const text = `the address space is limited (by ulimit -v, an emulator or a sandbox), so LMDB's map is smaller than 64 GiB: writes are rejected when the database file reaches ${Math.floor(sizeLimitBytes / 2 ** 20)} MiB`;

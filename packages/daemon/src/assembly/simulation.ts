@@ -20,7 +20,7 @@ import {
   type ServerOptions,
 } from "@quorate/server";
 import { type Disk, DiskError } from "@quorate/storage";
-import { SnapshotFile, type StoreHost } from "@quorate/store-member/node";
+import { SnapshotFile, type StartStoreSettings, type StoreHost } from "@quorate/store-member/node";
 import { type AssemblySettings, assembleServer, type ServerSeams } from "./assemble-server.ts";
 import { startMemberOn } from "./node-server.ts";
 
@@ -40,6 +40,12 @@ export type SimulatedHost = Pick<ServerSeams, "clock" | "wallNow" | "random" | "
   readonly sockets: Sockets;
 };
 
+/** Thresholds of a server's member that no flag sets. */
+export type MemberTuning = Pick<
+  StartStoreSettings,
+  "limits" | "linkLimits" | "watchLimits" | "rangePageRows" | "flushEntriesMax"
+>;
+
 /**
  * Starts a whole server, including its member, on a simulated host. A member that fails never exits the process.
  * @throws Error that names the input and the remedy; nothing is left running
@@ -48,9 +54,15 @@ export function startSimulatedServer(
   host: StoreHost,
   settings: AssemblySettings,
   options: ServerOptions,
+  tuning: MemberTuning = {},
 ): Promise<Server> {
   const startMember: ServerSeams["startMember"] = (resolved, wiring) =>
-    startMemberOn(host, resolved, wiring, { ...options, exitOnFailure: false });
+    startMemberOn(host, resolved, wiring, { ...options, exitOnFailure: false }, (chosen) => ({
+      ...chosen,
+      ...tuning,
+      limits: { ...chosen.limits, ...tuning.limits },
+      linkLimits: { ...chosen.linkLimits, ...tuning.linkLimits },
+    }));
   return assembleServer(settings, options, simulatedSeams({ ...host, startMember }));
 }
 

@@ -65,7 +65,7 @@ export type RunStatistics = {
   readonly liveness: "not reached" | "impossible" | "asked";
 };
 
-/** One seed in this many is searched. It is odd, because every fourth seed of a campaign is a whole-stack run. */
+/** One seed in this many is searched. It is odd, because every second seed of a campaign is a whole-stack run. */
 const searchedSeeds = 15;
 
 export class Simulation {

@@ -4,11 +4,12 @@
  */
 
 import { type RandomStream, RandomStreams } from "@quorate/testkit/random";
-import { allFlavours, flavourNamed, pickFlavour, storeFlavours } from "./flavours/all-flavours.ts";
+import { allFlavours, flavourNamed, storeFlavours } from "./flavours/all-flavours.ts";
 import type { Flavour } from "./flavours/flavour.ts";
 import { drawGrammar } from "./grammar-load.ts";
 import { memberStates } from "./pairs.ts";
 import type { Fault, FaultKind, Plan, Selector, Topology } from "./plan.ts";
+import { pickInRotation } from "./rotation.ts";
 import { withOddSettings, withTimeForBacklog } from "./settings.ts";
 
 /** How often clients do what, in percent: mixed, mostly reading, mostly writing. */
@@ -117,8 +118,8 @@ const lastingMs: Readonly<Record<string, number>> = {
   writes: 500,
 };
 
-/** So many of a million plans are directed at a situation; see `flavours/`. They are the shorter ones. */
-const directedPerMillion = 750_000;
+/** The weight of plans without a flavour. */
+const undirected = { weight: 10 };
 
 /** Flavours whose runs may be longer are about what only time brings about. */
 const longMs = 30_000;
@@ -132,7 +133,7 @@ export function swarmPlan(seed: number, options: SwarmOptions = {}): Plan {
   const streams = new RandomStreams(seed);
   const drawn = plainPlan(seed, streams.stream("swarm"), options);
   // Streams of their own: what else is drawn for a seed does not depend on how many flavours there are.
-  const flavour = drawFlavour(streams, options);
+  const flavour = drawFlavour(seed, options);
   // Where nothing is to go wrong, nothing is to be in short supply; and what is done all the time is dear in a long life.
   const isUsual = options.hasFaults === false || (flavour?.lengthMs?.[1] ?? 0) > longMs;
   const plan = isUsual ? drawn : withOddSettings(drawn, streams.stream("settings"));
@@ -155,13 +156,16 @@ function withLength(
 }
 
 function drawFlavour(
-  streams: RandomStreams,
+  seed: number,
   { hasFaults = true, flavour, drawsRegistry = true }: SwarmOptions,
 ): Flavour | null {
   if (!hasFaults || flavour === null) return null;
   if (flavour !== undefined) return flavourNamed(flavour);
-  if (!streams.stream("flavour").chance(directedPerMillion)) return null;
-  return pickFlavour(streams, drawsRegistry ? allFlavours : storeFlavours);
+  const picked = pickInRotation<Flavour | typeof undirected>(seed, [
+    undirected,
+    ...(drawsRegistry ? allFlavours : storeFlavours),
+  ]);
+  return "direct" in picked ? picked : null;
 }
 
 function plainPlan(seed: number, random: RandomStream, options: SwarmOptions): Plan {

@@ -75,6 +75,11 @@ export const users = {
   app: { username: "app", password: "app-password" },
 } as const satisfies Record<string, Credentials>;
 
+/** Counts the checks that have used up their work budget. */
+export const undecidedMark = "undecided check";
+
+const longRoundMs = 6000;
+
 /** The state that all workloads of a round share. */
 export class RoundState {
   readonly active = new AbortController();
@@ -205,6 +210,11 @@ export class Round {
     return pause(application?.clock ?? this.testbed.clock, delayMs, this.signal);
   }
 
+  /** Thinks for a random time of up to `maxMs` in a long round, and proportionally less in a short one. */
+  pace(maxMs: number, application?: Application): Promise<void> {
+    return this.think(this.random.below(maxMs) * Math.min(1, this.activeMs / longRoundMs), application);
+  }
+
   /** Waits in true time, in any phase. */
   sleep(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.testbed.clock.setTimer(resolve, delayMs));
@@ -265,6 +275,11 @@ export class Round {
   /** Reports a violation of an invariant that a rescue or a restore is allowed to break. */
   failUnlessRolledBack(invariant: string, text: string): void {
     if (!this.isRolledBack) this.fail(invariant, text);
+  }
+
+  /** Reports that a check has used up its work budget. The campaign's summary counts the run as unknown. */
+  giveUpCheck(): void {
+    this.context.recorder.mark(undecidedMark);
   }
 
   /** Adds a line to the trace. It must be the same in every replay. */

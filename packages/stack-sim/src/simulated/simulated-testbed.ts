@@ -13,7 +13,6 @@ import { type AuditRecord, auditLine } from "@quorate/server";
 import {
   attachHostDisk,
   type BegunProcess,
-  drawStorageTuning,
   JournalBackend,
   type ListenToProcess,
   type Machine,
@@ -42,6 +41,7 @@ import {
 import type { Recorder } from "../run/round.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
 import { retransmitUs, TcpNetwork } from "./tcp.ts";
+import { drawThresholds } from "./thresholds.ts";
 
 /** Machines beyond the founders, for new members. */
 const spareMachines = 3;
@@ -300,6 +300,7 @@ class SimulatedMachine implements ServerMachine {
   /** Configuration files are on a disk of their own, which faults spare. Each version has its own name there. */
   private readonly provisioned = new MemoryDisk();
   private readonly files = new Map<string, string>();
+  private readonly thresholds: ReturnType<typeof drawThresholds>;
   private filesWritten = 0;
   private server: Server | null = null;
   private listener: ProcessListener | null = null;
@@ -310,6 +311,7 @@ class SimulatedMachine implements ServerMachine {
     this.machine = machine;
     this.name = machine.name;
     this.ip = ip;
+    this.thresholds = drawThresholds(testbed.world.streams.stream(`thresholds ${this.name}`));
     this.peerUrl = `http://${ip}:2380`;
     this.otherPeerUrl = `http://${ip}:2381`;
     this.clientUrl = `http://${ip}:2379`;
@@ -448,7 +450,7 @@ class SimulatedMachine implements ServerMachine {
       needsRepair = false;
       let server: Server;
       try {
-        server = await startSimulatedServer(host, { ...settings, consul }, options);
+        server = await startSimulatedServer(host, { ...settings, consul }, options, this.thresholds.member);
       } catch (error) {
         if (needsRepair) return run(null);
         throw error;
@@ -510,7 +512,7 @@ class SimulatedMachine implements ServerMachine {
       const version = files.get(path);
       return version === undefined ? host.disk.open(path, mode) : provisioned.open(version, mode);
     };
-    const storageTuning = drawStorageTuning(this.testbed.world.streams.stream(`storage ${this.name}`));
+    const storageTuning = this.thresholds.storage;
     return { ...host, disk: { ...host.disk, open }, observeSeams: (seams) => ({ ...seams, storageTuning }) };
   }
 

@@ -4,17 +4,16 @@
 
 import type { ListenToProcess, Plan, RunReport, RunVerdict } from "@quorate/sim";
 import { FaultDriver, type World } from "@quorate/sim";
+import { encryptionOperator } from "../operators/encryption/encryption.ts";
 import { featuresOf, workloadsOf } from "../plan.ts";
 import { ClusterRun, RunAborted } from "../run/cluster-run.ts";
-import type { Recorder } from "../run/round.ts";
+import { type Recorder, undecidedMark } from "../run/round.ts";
 import { applicationFaults } from "./application-faults.ts";
 import { SimulatedTestbed } from "./simulated-testbed.ts";
 
 /** Receives the trace of a run: the workloads' notes and the servers' log lines. It must not affect the run. */
 export type Trace = (atMs: number, source: string, text: string) => void;
 
-/** The length of the round that follows a rescue or a restore. */
-const recoveredRoundMs = 2000;
 /** The rounds' own limits end every run long before this. */
 const runUsMax = 3_600_000_000;
 
@@ -90,7 +89,7 @@ export class StackSimulation {
         calls: calls.ok + calls.refused + calls.unknown,
         answered: calls.ok,
         unknown: calls.unknown,
-        search: "not searched",
+        search: this.marks.has(undecidedMark) ? "not finished" : "not searched",
         unansweredMs: null,
         faults: this.faults.begun,
         committed: Math.max(0, ...[...world.machines.values()].map(({ member }) => member?.commitIndex ?? 0)),
@@ -110,13 +109,13 @@ export class StackSimulation {
       memory: new Map(),
     };
     const workloads = workloadsOf(plan);
+    if (!workloads.includes(encryptionOperator)) await encryptionOperator.prepare?.(context);
     const run = new ClusterRun(context, workloads);
     await run.start(testbed.machines.slice(0, plan.members));
-    const hasOwnBootstrap = workloads.some((workload) => workload.bootstrap !== undefined);
     const isRolledBack = await run.round(plan.safetyMs, {
-      begin: () => faults.start(hasOwnBootstrap ? testbed.clock.now() : 0),
+      begin: () => faults.start(testbed.clock.now()),
       end: () => faults.end(),
     });
-    if (isRolledBack) await run.round(recoveredRoundMs, { begin: () => undefined, end: () => undefined });
+    if (isRolledBack) await run.round(plan.safetyMs / 4, { begin: () => undefined, end: () => undefined });
   }
 }

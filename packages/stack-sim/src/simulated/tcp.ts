@@ -252,6 +252,7 @@ class End {
         if (this.received.length > 0) queueMicrotask(() => this.deliver());
       },
       // The copy is the kernel's: a writer may reuse its buffer as soon as the write completes.
+      write: (chunk: Buffer, _, done) => this.write(Buffer.from(chunk), done),
       writev: (chunks, done) => this.write(Buffer.concat(chunks.map(({ chunk }) => chunk as Buffer)), done),
       final: (done) => {
         this.sendFin();
@@ -325,7 +326,7 @@ class End {
     const split = bytes.length > 1 && network.random.chance(splitPerMillion);
     const at = split ? network.random.between(1, bytes.length - 1) : 0;
     if (split) this.outbound.send(() => peer.receive(bytes.subarray(0, at)));
-    if (bytes.length > 0) this.outbound.send(() => peer.receive(bytes.subarray(at)));
+    if (bytes.length > 0) this.outbound.send(() => peer.receive(split ? bytes.subarray(at) : bytes));
     peer.unreadBytes += bytes.length;
     if (peer.unreadBytes < windowBytes) done();
     else this.resumeWrite = done;
@@ -344,7 +345,7 @@ class End {
     while (this.isEstablished && this.wantsBytes && !this.isClosed && this.received.length > 0) {
       const bytes = this.received.shift() ?? null;
       this.unreadBytes -= bytes?.length ?? 0;
-      Object.assign(this.socket, { bytesRead: this.socket.bytesRead + (bytes?.length ?? 0) });
+      (this.socket as { bytesRead: number }).bytesRead += bytes?.length ?? 0;
       this.noteActivity();
       this.wantsBytes = false;
       if (this.socket.push(bytes)) this.wantsBytes = true;

@@ -5,6 +5,7 @@
 
 import { blockBytesMax } from "../blocks/block.ts";
 import { pageRowsMax } from "../blocks/directory.ts";
+import { portionKeys, writtenKeys } from "../steps.ts";
 import { invariant } from "../store-error.ts";
 
 /** @internal */
@@ -28,6 +29,9 @@ export type StorageTuning = {
   readonly migratedRecords: number;
   /** Compaction collects this many superseded versions, and then removes them in one pass over the log. */
   readonly compactionBatch: number;
+  /** Keys that a request reads, or writes, before it yields to the event loop. */
+  readonly stepReads: number;
+  readonly stepWrites: number;
 };
 
 const defaults: StorageTuning = {
@@ -41,6 +45,8 @@ const defaults: StorageTuning = {
   replayedVersions: 2000,
   migratedRecords: 50_000,
   compactionBatch: 256 * 1024,
+  stepReads: portionKeys,
+  stepWrites: writtenKeys,
 };
 
 export function storageTuning(changes: Partial<StorageTuning> = {}): StorageTuning {

@@ -1,8 +1,7 @@
 /**
- * All flavours. A new flavour takes over a few seeds and leaves the other seeds unchanged.
+ * All flavours.
  */
 
-import type { RandomStreams } from "@quorate/testkit/random";
 import { changingPermissions, leaseUnderDelay, leaseUnderDrift, unheardClients } from "./client-flavours.ts";
 import { fullTables, repeatedCommands, untimelyEnds } from "./client-state-flavours.ts";
 import {
@@ -74,7 +73,7 @@ export const storeFlavours: readonly Flavour[] = [
   interruptedRecoveries,
 ];
 
-/** Those that are drawn. Their order does not matter. */
+/** Those that are drawn. */
 export const allFlavours: readonly Flavour[] = [
   ...storeFlavours,
   registryMoves,
@@ -94,24 +93,4 @@ export function flavourNamed(name: string): Flavour {
   throw new RangeError(
     `unknown flavour ${name}; use one of ${flavourNames.join(", ")}, or a pair such as transferring/killed`,
   );
-}
-
-/**
- * Picks one for a seed's streams; null if there are none. Each draws a number, or as many as it has weight, and the largest has
- * it (rendezvous hashing, Thaler and Ravishankar 1998): one flavour more takes a few seeds for itself, and all others stay
- * what they were.
- */
-export function pickFlavour(streams: RandomStreams, flavours: readonly Flavour[]): Flavour | null {
-  let picked: Flavour | null = null;
-  let most = -1;
-  for (const flavour of flavours) {
-    const random = streams.stream(`weight of ${flavour.name}`);
-    for (let drawn = 0; drawn < (flavour.weight ?? 1); drawn++) {
-      const number = random.below(2 ** 32);
-      if (number <= most) continue;
-      picked = flavour;
-      most = number;
-    }
-  }
-  return picked;
 }

@@ -42,12 +42,12 @@ export const damageOperator: Workload = {
     const scrubs = new Map<ServerMachine, number>();
     const ends = round.testbed.machines.map((machine) => followRepairs(round, machine, scrubs));
     await round.operate(async () => {
-      await round.think(round.random.between(500, round.activeMs / 2));
+      await round.think(50 + round.random.below(round.activeMs / 2));
       while (round.isActive) {
         await round.exclusively("membership", () =>
           OperatorSession.run(round, application, (session) => damageAndWait(session, scrubs)),
         );
-        await round.think(round.random.between(500, round.activeMs / 2));
+        await round.think(50 + round.random.below(round.activeMs / 2));
       }
       if (round.random.chance(700_000))
         await round.exclusively("membership", () => OperatorSession.run(round, application, loseTailOfOne));

@@ -22,7 +22,7 @@ export async function rollBack(session: OperatorSession, victim: ServerMachine):
   const folders = random.pick([allFolders, allFolders, ["log"], ["state"]]);
   const copy = await takeCopy(round, victim, folders);
   await session.write(victim);
-  await round.think(random.below(1500));
+  await round.pace(1500);
   await victim.stop(random.pick(["gracefully", "kill", "power-loss"] as const));
   await untilHealed(round, "XR1", async () => {
     const others = round.enabledMachines;

@@ -49,7 +49,7 @@ const tasks: Readonly<Record<string, (site: Site) => Promise<void>>> = {
     await expectRejection(session, "promoting a member that never started", () =>
       session.client.cluster.promote(added.member.id),
     );
-    await round.think(round.random.below(1000));
+    await round.pace(1000);
     await round.insist(() => session.client.put(operatorKey, "value"));
     await remove(session, added);
     await decommission(session, added.machine);
@@ -108,10 +108,10 @@ export const membershipOperator: Workload = {
     const locked = (task: (session: OperatorSession) => Promise<void>): Promise<void> =>
       round.exclusively("membership", () => OperatorSession.run(round, application, task));
     await round.operate(async () => {
-      await round.think(round.random.below(3000));
+      await round.pace(3000);
       while (round.isActive) {
         await locked((session) => runTask(session, moved));
-        await round.think(round.random.between(500, round.activeMs / 2));
+        await round.think(50 + round.random.below(round.activeMs / 2));
       }
       await locked(removeStrays);
     });

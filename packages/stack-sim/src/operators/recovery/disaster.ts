@@ -31,7 +31,7 @@ export const disasterOperator: Workload = {
       return writing;
     };
     await round.operate(async () => {
-      await round.think(500 + round.random.below(round.activeMs * 0.6));
+      await round.think(round.activeMs * 0.2 + round.random.below(round.activeMs * 0.5));
       await round.exclusively("membership", () => loseAndRecover(round, ledger, stopWriting));
     });
     await round.healed;

@@ -98,7 +98,7 @@ export const neighboursOperator: Workload = {
     if (!round.testbed.machines.every(({ flags }) => flags.has("join"))) return;
     const application = round.startApplication("operator");
     await round.operate(async () => {
-      await round.think(round.random.below(1000));
+      await round.pace(500);
       await round.exclusively("membership", () => OperatorSession.run(round, application, runTask));
     });
   },
@@ -107,7 +107,7 @@ export const neighboursOperator: Workload = {
 async function runTask(session: OperatorSession): Promise<void> {
   const { round, client } = session;
   const spares = round.testbed.machines.filter(({ isEnabled }) => !isEnabled).slice(0, 3);
-  if (!round.isActive || round.enabledMachines.length < 3 || spares.length < 2) return;
+  if (round.enabledMachines.length < 3 || spares.length < 2) return;
   await settle(session);
   const [name, task] = round.random.pick(Object.entries(tasks));
   round.note(`task: ${name}`);

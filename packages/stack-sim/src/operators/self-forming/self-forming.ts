@@ -114,10 +114,10 @@ export const selfFormingOperator: Workload = {
       round.exclusively("membership", () => OperatorSession.run(round, application, work));
     let isOperating = true;
     const operate = async (): Promise<void> => {
-      await round.think(round.random.below(2000));
+      await round.pace(2000);
       while (round.isActive) {
         await locked(runTask);
-        await round.think(round.random.between(500, round.activeMs / 3));
+        await round.think(50 + round.random.below(round.activeMs / 3));
       }
       isOperating = false;
     };

@@ -99,6 +99,7 @@ export class History {
       stepsMax: searchStepsMax,
     });
     round.mark(`history ${verdict}`);
+    if (verdict === "unknown") round.giveUpCheck();
     if (verdict !== "bad") return;
     const lines = [...evidence.longest.slice(-4), evidence.culprit].flatMap((at) => {
       const operation = operations[positions[at] ?? -1];

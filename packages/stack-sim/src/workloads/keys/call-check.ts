@@ -28,20 +28,36 @@ export type Call = {
 
 export type Violation = readonly [invariant: string, text: string];
 
+/** The work budget of one history, in replayed changes: about a second of CPU time. */
+const replayedChangesMax = 2_000_000;
+
+class BudgetSpent extends Error {}
+
 export class CallCheck {
   private readonly history: History;
   private readonly groups: ReadonlyMap<number, Group>;
+  private readonly budget: number;
   private readonly leases: readonly bigint[];
 
   /** `leases` exist throughout, and calls name no other lease that does. */
-  constructor(history: History, leases: readonly bigint[]) {
+  constructor(history: History, leases: readonly bigint[], budget = replayedChangesMax) {
+    this.budget = budget;
     this.history = history;
     this.groups = new Map(history.groups.map((group) => [group.revision, group]));
     this.leases = leases;
   }
 
-  /** Returns the first violation, or null. */
-  check(calls: readonly Call[]): Violation | null {
+  /** Returns the first violation, null if there is none, or "unknown" if the work budget does not suffice. */
+  check(calls: readonly Call[]): Violation | "unknown" | null {
+    try {
+      return this.checkAll(calls);
+    } catch (error) {
+      if (error instanceof BudgetSpent) return "unknown";
+      throw error;
+    }
+  }
+
+  private checkAll(calls: readonly Call[]): Violation | null {
     const unexplained = new Map(this.groups);
     for (const call of calls) {
       const violation = this.checkCall(call, unexplained);
@@ -141,6 +157,7 @@ export class CallCheck {
   }
 
   private replay(request: Request, revision: number): { due: Due; changes: readonly Change[] } {
+    if (this.history.replayedChanges > this.budget) throw new BudgetSpent();
     const model = this.history.modelAt(revision);
     // The limit depends on the member's flags, so the caller checks it.
     model.operationsMax = Number.POSITIVE_INFINITY;

@@ -21,6 +21,8 @@ type Segment = {
 };
 
 export class History {
+  /** The work of all calls of {@link modelAt}. */
+  replayedChanges = 0;
   private readonly segments: Segment[] = [];
   private current = new Map<string, Change>();
 
@@ -65,11 +67,13 @@ export class History {
   modelAt(revision: number): StoreModel {
     const { listing, groups } = this.segments.findLast(({ from }) => from <= revision) as Segment;
     const model = new StoreModel();
-    for (const change of listing) model.keys.add(change);
-    for (const group of groups) {
-      if (group.revision > revision) break;
-      for (const change of group.changes) model.keys.add(change);
-    }
+    const changes = listing.concat(
+      ...groups.filter((group) => group.revision <= revision).map((group) => group.changes),
+    );
+    // The model adds keys fastest in order. The sort is stable, so each key's changes keep theirs.
+    changes.sort((one, other) => (one.key < other.key ? -1 : one.key > other.key ? 1 : 0));
+    for (const change of changes) model.keys.add(change);
+    this.replayedChanges += changes.length;
     model.revision = revision;
     return model;
   }

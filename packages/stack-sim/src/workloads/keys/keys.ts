@@ -75,7 +75,7 @@ async function withLedger(round: Round, start: (ledger: Ledger) => Tasks): Promi
 async function keepCalling(round: Round, user: KeyUser): Promise<void> {
   while (round.isActive) {
     await Promise.all(Array.from({ length: round.random.between(1, 3) }, () => user.act()));
-    await round.think(round.random.below(700), user.application);
+    await round.pace(700, user.application);
   }
 }
 
@@ -94,18 +94,23 @@ async function useLargeValues(user: KeyUser, requestBytes: number): Promise<void
 
 async function useManyKeys({ round, known }: Ledger, user: KeyUser): Promise<void> {
   const { random } = round;
-  // A server reads 1,000 keys in one step and 4,000 in one page.
-  const batches = random.pick([9, 9, 18, 33]);
+  // By default a server reads 1,000 keys in one step and 4,000 in one page. Simulated servers mostly have lower thresholds.
+  const isFullSize = !round.testbed.isSimulated || random.chance(100_000);
+  const batches = random.pick(isFullSize ? [9, 9, 18, 33] : [1, 2]);
   for (let batch = 0; batch < batches && round.isActive; batch++)
     await user.putMany(`k:${batch}/`, 128, batch % 2 === 0 ? (known.leases[0] ?? 0n) : 0n);
   const read = async (): Promise<void> => {
     await user.read({ ...user.grammar.read(), ...bulk });
-    await user.read(rangeRequest({ ...bulk, keysOnly: true, limit: random.pick([0, 4100]) }));
+    await user.read(rangeRequest({ ...bulk, keysOnly: true, limit: random.pick([0, 128 * batches - 28]) }));
   };
   const past = rangeRequest({ ...bulk, revision: known.revision });
   // Writes to the same keys overlap the long reads.
   await Promise.all([read(), user.putMany("k:0/", 100), user.call(user.grammar.write())]);
-  await random.pick([() => user.readSimply(past, 500), () => user.readStream(past), () => user.read(past)])();
+  await random.pick([
+    () => user.readSimply(past, 50 * batches),
+    () => user.readStream(past),
+    () => user.read(past),
+  ])();
   const conditions = [compare({ ...bulk, target: 0, result: 1, number: random.below(2) })];
   const first = { ...user.grammar.read(), ...bulk, limit: 5 };
   await user.call(txnRequest({ compare: conditions, success: [first], failure: [first] }));

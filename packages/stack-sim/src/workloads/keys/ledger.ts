@@ -162,9 +162,14 @@ export class Ledger {
       ...this.watches.map((watch) =>
         checkWatch(watch, history, (revision) => this.noteUnavailable(revision)),
       ),
-      new CallCheck(history, this.known.leases).check(this.calls),
+      new CallCheck(history, this.known.leases, round.testbed.isSimulated ? undefined : Infinity).check(
+        this.calls,
+      ),
     ];
-    for (const violation of violations) if (violation !== null) this.fail(...violation);
+    for (const violation of violations) {
+      if (violation === "unknown") round.giveUpCheck();
+      else if (violation !== null) this.fail(...violation);
+    }
     const { unavailable: revision } = this;
     while (revision > 0) {
       const outcome = await round.attempt(client.get(round.prefix, { revision }));

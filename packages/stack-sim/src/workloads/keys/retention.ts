@@ -27,7 +27,7 @@ export async function checkRetention(round: Round): Promise<void> {
   while (round.isActive) {
     const startMs = round.nowMs;
     const current = await round.attempt(client.range({ key: round.prefix }));
-    await round.think(1500);
+    await round.think(retentionMs / 2);
     if (current.kind !== "ok") continue;
     const { revision } = current.value;
     const past = await round.attempt(client.get(round.prefix, { revision }));

@@ -44,7 +44,7 @@ export class Watcher {
       const drawn = this.grammar.watch();
       const request = scopeRange(round.prefix, { ...drawn, startRevision: Math.max(0, drawn.startRevision) });
       await this.watch(request, round.random.pick([500, 3000, Number.POSITIVE_INFINITY]));
-      await round.think(round.random.below(300));
+      await round.pace(300);
     }
   }
 
@@ -52,7 +52,7 @@ export class Watcher {
   async keepRequestingProgress(): Promise<void> {
     const { round } = this.ledger;
     while (round.isActive) {
-      await round.think(round.random.below(1500), this.application);
+      await round.pace(1500, this.application);
       this.client.requestWatchProgress();
     }
   }
@@ -95,7 +95,7 @@ export class Watcher {
         round.note(`${name}: ${batch.kind} up to revision ${batch.revision}`);
         round.mark(`${batch.kind} batch`);
         own.batches.push(batch);
-        if (readMs > 0) await round.think(random.below(readMs), this.application);
+        if (readMs > 0) await round.pace(readMs, this.application);
       }
       if (!signal.aborted) ledger.fail("XW5", `${name} ended without an error`);
     };

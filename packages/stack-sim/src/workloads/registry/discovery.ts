@@ -152,7 +152,7 @@ class Fleet {
         if (!round.isActive) return;
         await this.act(instance);
       }
-      await round.think(round.random.below(2000));
+      await round.pace(2000);
     }
   }
 
@@ -223,7 +223,7 @@ class Fleet {
       instance.update = kind === "ok" ? "done" : "maybe";
     } else if (action === "pause") {
       const resume = application.pause();
-      await round.think(round.random.below(5000));
+      await round.pace(5000);
       resume();
     } else {
       if (action === "leave") await registry.leave({ drainMs: 500 });
@@ -261,7 +261,7 @@ class Fleet {
       if (status !== null && !this.received.has(path))
         round.fail("XG9", `POST ${path} returned ${status}, but no instance received it`);
       if (status === 204) round.mark("call served");
-      await round.think(round.random.below(1500), application);
+      await round.pace(1500, application);
     }
   }
 }

@@ -70,7 +70,7 @@ async function write(
     const instance = { id: `${name}${number}`, fence: 0 };
     const later = random.sample<Change>([...marks, "deregister"], random.between(0, 3));
     for (const change of ["register" as const, ...later]) {
-      await round.think(random.below(500), application);
+      await round.pace(500, application);
       const machines = round.enabledMachines;
       if (machines.length === 0 || (change === "update" && instance.fence === 0)) continue;
       const machine = random.pick(machines);

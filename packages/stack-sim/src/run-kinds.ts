@@ -1,0 +1,49 @@
+/**
+ * The kinds of whole-stack runs. Most runs are short and keep one feature busy, because an idle cluster costs as much CPU time as
+ * a workload does. A few long runs mix all features.
+ */
+
+export type RunKind = {
+  /** Null: each workload is drawn by its `percent`, and authentication and encryption are drawn too. */
+  readonly workloads: readonly string[] | null;
+  /** Its share of the seeds, relative to the others. */
+  readonly weight: number;
+  /** The mean length of the active phase. */
+  readonly activeMs: number;
+  /** The cluster sizes to draw from. */
+  readonly members: readonly number[];
+  /** The share of runs with authentication, for workloads that check permissions. */
+  readonly authPercent?: number;
+};
+
+/** For features whose logic is mostly in the client or in one server. */
+const oneOrThree = [1, 3];
+const mostlyOne = [1, 1, 3];
+const mostlyThree = [1, 3, 3, 3, 3, 3, 3, 5];
+const three = [3];
+
+export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
+
+export const runKinds: readonly RunKind[] = [
+  mixedRun,
+  { workloads: ["keys"], weight: 9, activeMs: 1500, members: oneOrThree },
+  { workloads: ["bulk-keys"], weight: 4, activeMs: 800, members: mostlyOne },
+  { workloads: ["restart-reads"], weight: 3, activeMs: 1000, members: three },
+  { workloads: ["consul-kv"], weight: 5, activeMs: 1500, members: mostlyOne },
+  { workloads: ["locks"], weight: 8, activeMs: 2500, members: mostlyOne },
+  { workloads: ["leases"], weight: 7, activeMs: 3000, members: oneOrThree },
+  { workloads: ["observer"], authPercent: 70, weight: 5, activeMs: 1000, members: oneOrThree },
+  { workloads: ["registry"], authPercent: 60, weight: 5, activeMs: 1000, members: oneOrThree },
+  { workloads: ["discovery"], weight: 3, activeMs: 2000, members: oneOrThree },
+  { workloads: ["roles"], weight: 6, activeMs: 4000, members: oneOrThree },
+  { workloads: ["coordination"], weight: 8, activeMs: 5000, members: [1, 1, 1, 1, 3] },
+  { workloads: ["auth"], weight: 6, activeMs: 1000, members: mostlyOne },
+  { workloads: ["encryption"], weight: 4, activeMs: 1000, members: [1, 3, 3, 3] },
+  { workloads: ["backups"], weight: 5, activeMs: 1500, members: mostlyOne },
+  { workloads: ["disaster"], weight: 5, activeMs: 1200, members: mostlyThree },
+  { workloads: ["membership"], weight: 5, activeMs: 1500, members: mostlyThree },
+  { workloads: ["maintenance"], weight: 7, activeMs: 1500, members: mostlyThree },
+  { workloads: ["damage"], weight: 5, activeMs: 1500, members: three },
+  { workloads: ["self-forming"], weight: 7, activeMs: 1500, members: [1, 3, 3, 3] },
+  { workloads: ["self-forming", "neighbours"], weight: 3, activeMs: 300, members: three },
+];
