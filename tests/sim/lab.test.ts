@@ -39,6 +39,7 @@ async function passing(line: string): Promise<readonly RunRecord[]> {
   const { code, said } = await quorate(`${line} --report report --out runs`);
   assert.ok(code === 0 || code === 6, said);
   assert.match(said, / [0-9a-f]{8}$/m);
+  assert.match(said, /^no acknowledged write is lost \(S12\) +(\d+ )?passed$/m);
   const { runs } = JSON.parse(readFileSync(join(folder, "report/report.json"), "utf8")) as {
     runs: RunRecord[];
   };
@@ -101,6 +102,7 @@ test("the lab catches an unsynced acknowledgement, and keeps the member's data",
     "lab --scenario killed-while-writing --members 1 --program ./hasty --out caught",
   );
   assert.match(said, /violation of S12 .* acknowledged writes were lost/);
+  assert.match(said, /\(V3\) +passed\n.*\(S12\) +failed\n.*\(S5\) +not run$/m);
   assert.equal(code, 4);
   assert.ok(readdirSync(join(folder, /kept: (.*)/.exec(said)?.[1] ?? "")).includes("a.log"));
 });
@@ -112,7 +114,7 @@ test("soak checks a round with TLS, and leaves nothing behind", {
     `lab soak --duration 100ms --round 1s --seed 1 --workload keys --members ${isDrill ? 3 : 1} --out soak`,
   );
   assert.equal(code, 0, said);
-  assert.match(said, /^passed: 1 round in \S+, [1-9]\d* calls .*, [1-9]\d* faults/m);
+  assert.match(said, /^passed: 1 round in \S+, [1-9]\d* calls .*, (?:1 fault|(?!1 )[1-9]\d* faults),/m);
   assert.deepEqual(readdirSync(join(folder, "soak")), []);
 });
 

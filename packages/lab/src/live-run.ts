@@ -48,6 +48,16 @@ export type LiveRun = {
   readonly historyPage: string | null;
 };
 
+const checkTitles = {
+  V3: "every member completes a write after the faults",
+  S12: "no acknowledged write is lost",
+  S5: "all members hold the same keys",
+  linearizability: "one order of the calls explains all responses",
+  thresholds: "measurements are within the scenario's limits",
+};
+
+type CheckResult = NonNullable<RunRecord["checks"]>[number]["result"];
+
 const startMsMax = 60_000;
 const findMsMax = 5000;
 /** The interval at which a fault that targets a role polls for a member with that role. */
@@ -81,7 +91,7 @@ export async function runLive(scenario: Scenario, options: LiveOptions): Promise
   }
 }
 
-/** From the moment at which the cluster serves. */
+/** One run, from the moment when the cluster serves requests. */
 class Trial {
   private readonly scenario: Scenario;
   private readonly cluster: LiveCluster;
@@ -92,8 +102,10 @@ class Trial {
   private readonly workload: Workload;
   private readonly beganMs = performance.now();
   private readonly begun = new Set<Fault>();
+  /** By the keys of `checkTitles`. A check without an entry was not run. */
+  private readonly results = new Map<string, CheckResult>();
   private sha256: string | null = null;
-  /** What follows, the end of the members, is no part of the run. */
+  /** Set before the members are stopped, so that their exits are not recorded. */
   private isMeasured = false;
 
   constructor(scenario: Scenario, cluster: LiveCluster, prefix: string, signal: AbortSignal) {
@@ -126,6 +138,8 @@ class Trial {
       ofMembers === null || (ofHistory.verdict.kind === "violation" && ofMembers.kind !== "violation")
         ? ofHistory.verdict
         : ofMembers;
+    this.results.set("linearizability", "inconclusive");
+    if (ofHistory.verdict.kind !== "unknown") this.note("linearizability", ofHistory.verdict.kind === "pass");
     const search = ofHistory.verdict.kind === "unknown" ? "not finished" : "ok";
     return {
       record: this.record(verdict, measurement, search),
@@ -138,11 +152,15 @@ class Trial {
     return performance.now() - this.beganMs;
   }
 
+  private note(check: keyof typeof checkTitles, hasPassed: boolean): void {
+    this.results.set(check, hasPassed ? "passed" : "failed");
+  }
+
   private see(node: number, seen: Seen): void {
     if (!this.isMeasured) this.meter.take({ ...seen, node, atUs: Math.round(this.nowMs * 1000) });
   }
 
-  /** The time of faults. Whatever goes wrong in it, each one that began is ended. */
+  /** The fault phase. Every injected fault is healed, also after an error. */
   private async endure(): Promise<void> {
     const { plan } = this.scenario;
     const ending = new AbortController();
@@ -178,11 +196,12 @@ class Trial {
     }
   }
 
-  /** Null: nothing is wrong with them. */
+  /** Returns the first failure, or null. */
   private async judgeMembers(): Promise<RunVerdict | null> {
     const { prefix, workload } = this;
     const { members } = this.cluster;
     const silence = await awaitResponses(members, prefix, this.scenario.plan.livenessMs, this.signal);
+    this.note("V3", silence === null);
     const atUs = this.nowMs * 1000;
     for (const { name, crash } of members)
       if (crash !== null)
@@ -198,9 +217,11 @@ class Trial {
     try {
       await workload.readAll();
       const lost = await findLost((members[0] as LiveMember).client, workload.acknowledged);
+      this.note("S12", lost === null);
       if (lost !== null) return violation("S12", lost);
       const digests = await digestsOf(members, prefix);
       const [sha256 = null, other] = new Set(digests.values());
+      if (members.length > 1) this.note("S5", other === undefined);
       if (other !== undefined)
         return violation(
           "S5",
@@ -239,6 +260,7 @@ class Trial {
     const { name, seed, contract, faults, safetyMs } = this.scenario.plan;
     const { candidaciesInTerm: _, ...limits } = this.scenario.thresholds;
     const thresholds = compareWithThresholds(limits, measurement);
+    if (thresholds.length > 0) this.note("thresholds", describeBroken(thresholds) === null);
     const missed = faults.filter((fault) => fault.atMs < safetyMs && !this.begun.has(fault));
     const untried =
       missed.length === 0
@@ -253,6 +275,11 @@ class Trial {
     return {
       ...{ name, seed, contract, members: this.cluster.machines.size, flavour: "", hash: 0 },
       ...{ verdict, thresholds, measurement, virtualMs: this.nowMs },
+      checks: Object.entries(checkTitles).map(([id, title]) => ({
+        id,
+        title,
+        result: this.results.get(id) ?? "not run",
+      })),
       problem: verdict.kind === "pass" ? (untried ?? describeBroken(thresholds)) : describeVerdict(verdict),
       figures: {
         ...{ calls: writes + reads, answered, unknown, unansweredMs, search, faults: this.begun.size },

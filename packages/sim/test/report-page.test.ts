@@ -113,6 +113,24 @@ test("an HTML report shows the failure, its invariant and how to reproduce it", 
   assert.doesNotMatch(reportPage(input([good])), /<h2>Failures</);
 });
 
+test("an HTML report shows only the recovery statistics that its sample is large enough for", () => {
+  const pageOf = (runs: number) => reportPage(input(Array.from({ length: runs }, () => good)));
+  assert.match(pageOf(1), /: 1 loss, 1 recovery\.<\/p>/);
+  assert.doesNotMatch(pageOf(1), /recovery, |[ >]1 (?:entries|terms)/);
+  assert.deepEqual(pageOf(3).match(/(?<=<td>recovery, )\w+/g), ["median", "longest", "mean"]);
+  assert.match(pageOf(100), /recovery, p99/);
+});
+
+test("an HTML report lists the lab's checks with their results", () => {
+  const checked = (result: "passed" | "not run") => ({
+    ...good,
+    checks: [{ id: "S5", title: "same keys", result }],
+  });
+  assert.match(reportPage(input([checked("passed")])), /same keys \(S5\)<\/td><td[^>]*>passed</);
+  assert.match(reportPage(input([checked("passed"), checked("not run")])), />1 passed, 1 not run</);
+  assert.doesNotMatch(reportPage(input([good])), /<h2>Checks/);
+});
+
 test("the JUnit report has one testcase per run, with a replay command for failures", () => {
   const unsure = { ...good, problem: "unknown: no time", verdict: { kind: "unknown", text: "" } } as const;
   const text = junitText(input([good, bad, unsure]));

@@ -14,7 +14,14 @@ import {
   runLive,
   type Target,
 } from "@quorate/lab";
-import { exitCodes, makeExperiment, type RunRecord, recoveriesMs, type Scenario } from "@quorate/sim";
+import {
+  exitCodes,
+  makeExperiment,
+  type RunRecord,
+  recoveriesMs,
+  type Scenario,
+  summarize,
+} from "@quorate/sim";
 import { failure, usageError } from "../command-error.ts";
 import { childMemberEnvironment } from "../serve/node-settings.ts";
 import { worse } from "../sim/campaign-tally.ts";
@@ -104,6 +111,8 @@ async function runAll(
     print([`  ${record.problem}`, `  kept: ${directory}`]);
     exitCode = worse(exitCode, exitCodes[record.verdict.kind] || exitCodes.unknown);
   }
+  const { checks } = summarize(records, new Map());
+  if (checks.length > 0) print(["", ...alignColumns([["check", "result"], ...checks], [false, false]), ""]);
   const passed = records.filter(({ problem }) => problem === null).length;
   print([`${signal.aborted ? "interrupted: " : ""}${passed} of ${records.length} passed`]);
   if (report === undefined) return exitCode;

@@ -140,10 +140,11 @@ function failureLines({ verdict, recentLines }: SoakResult, directory: string): 
 
 function summaryOf(result: SoakResult): string {
   const { rounds, elapsedMs, calls, faults, marks } = result;
+  const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
   return [
-    `${rounds} round${rounds === 1 ? "" : "s"} in ${timeText(elapsedMs)}`,
+    `${counted(rounds, "round")} in ${timeText(elapsedMs)}`,
     `${callsOf(result)} calls (${calls.refused} refused, ${calls.unknown} unknown)`,
-    `${sum(faults)} faults, ${sum(marks)} events, peak memory of a member ${memoryText(result)}`,
+    `${counted(sum(faults), "fault")}, ${counted(sum(marks), "event")}, peak memory of a member ${memoryText(result)}`,
   ].join(", ");
 }
 

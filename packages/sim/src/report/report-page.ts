@@ -3,7 +3,7 @@
  */
 
 import { bytesText } from "@quorate/foundation";
-import { type Outage, type RunMeasurement, recoveriesMs } from "../measure/measurement.ts";
+import { type Outage, type RunMeasurement, recoveriesMs, type Spread } from "../measure/measurement.ts";
 import { type CoverageCounts, expectedMarks } from "../observe/coverage.ts";
 import { isPairMark, memberEvents, memberStates, pairMark, pairName } from "../plan/pairs.ts";
 import { countText, percentText, timeText } from "./number-format.ts";
@@ -29,6 +29,7 @@ export function reportPage(input: ReportInput): string {
 ${about(input)}
 ${tiles(summary, input)}
 ${failuresSection(input.records, input.titles)}
+${checksSection(summary)}
 ${thresholdsSection(input.records)}
 ${summary.runs === 1 ? [runs, recovery] : [recovery, runs]}
 ${measuredSections(summary)}
@@ -63,6 +64,10 @@ function about({ command, commit, startedAt, wallMs, jobs, isLive }: ReportInput
   return markup`<p class="about"><code>${command}</code> · commit ${commit} · ${when} · ${timeText(wallMs)} on ${isLive === true ? "real members" : processes}</p>`;
 }
 
+function counted(count: number, singular: string, plural = `${singular}s`): string {
+  return `${countText(count)} ${count === 1 ? singular : plural}`;
+}
+
 function tile(value: string, name: string, isBad = false): Markup {
   return markup`<div class="tile"><b${isBad ? markup` class="bad"` : null}>${value}</b><span>${name}</span></div>`;
 }
@@ -82,8 +87,9 @@ function tiles(
     const { recoveryMs, requests, lagMaxMs } = measured;
     const asked = requests.writes + requests.reads;
     all.push(
-      tile(timeText(recoveryMs.p50), "recovery, median"),
-      tile(timeText(recoveryMs.p99), "recovery, p99"),
+      ...recoveryRows(recoveryMs)
+        .slice(0, 2)
+        .map(([name, value]) => tile(value, name)),
       tile(percentText(asked - requests.answered, asked), "requests without a response"),
       tile(timeText(lagMaxMs.max), "largest replica lag"),
     );
@@ -116,6 +122,13 @@ function failuresSection(records: readonly RunRecord[], titles: ReadonlyMap<stri
   return markup`<section><h2>Failures</h2>${shown}${more}</section>`;
 }
 
+/** What the lab checked; null for simulated runs. */
+function checksSection({ checks }: ReportSummary): Markup | null {
+  return checks.length === 0
+    ? null
+    : markup`<section><h2>Checks</h2><table>${rowsOf(checks)}</table></section>`;
+}
+
 /** Thresholds against what was measured; null: there were none. */
 function thresholdsSection(records: readonly RunRecord[]): Markup | null {
   const rows = records.flatMap(({ name, thresholds }) =>
@@ -146,7 +159,7 @@ function runSection(record: RunRecord, isOnly: boolean, isLive: boolean): Markup
   const seen = isLive
     ? "roles as reported by the members, excluding candidacies"
     : `${countText(figures.observations)} observations, hash ${hash}`;
-  const facts = `${members} members, ${countText(timeline.committed)} entries committed, ${seen}`;
+  const facts = `${counted(members, "member")}, ${counted(timeline.committed, "entry", "entries")} committed, ${seen}`;
   return markup`<section><h2>${heading}</h2><p class="note">${facts}${isOnly ? null : markup` · <code>${replay}</code>`}</p>
 ${legend}
 <div class="scroll">${timelinePicture(timeline, { outages, failedAtMs })}</div>
@@ -180,12 +193,15 @@ function runStatistics({ requests, lag, elections, outages }: RunMeasurement): M
     ["writes rejected, unknown", `${countText(requests.refused)}, ${countText(requests.unknown)}`],
     ["acknowledged writes p50, p99", `${timeText(requests.writeMs.p50)}, ${timeText(requests.writeMs.p99)}`],
     ["successful reads p50, p99", `${timeText(requests.readMs.p50)}, ${timeText(requests.readMs.p99)}`],
-    ["leaders, candidacies", `${elections.leaders}, ${elections.candidacies} in ${elections.terms} terms`],
+    [
+      "leaders, candidacies",
+      `${elections.leaders}, ${elections.candidacies} in ${counted(elections.terms, "term")}`,
+    ],
     ["leaders lost, longest recovery", `${outages.length}, ${recovery === 0 ? "–" : timeText(recovery)}`],
     ["lag, mean", `${lag.meanEntries.toFixed(1)} entries, ${timeText(lag.meanMs)}`],
     [
       "lag, largest",
-      `${countText(lag.maxEntries)} entries, ${timeText(lag.maxMs)}${lag.worst === "" ? "" : ` (${lag.worst})`}`,
+      `${counted(lag.maxEntries, "entry", "entries")}, ${timeText(lag.maxMs)}${lag.worst === "" ? "" : ` (${lag.worst})`}`,
     ],
   ] as const;
   const half = facts.length / 2;
@@ -240,28 +256,39 @@ type Row = readonly [name: string, value: string];
 const rowsOf = (rows: readonly Row[]): readonly Markup[] =>
   rows.map(([name, value]) => markup`<tr><td>${name}</td><td class="number">${value}</td></tr>`);
 
+/** The statistics that the sample is large enough for: below 100 values, for example, the p99 is just the maximum. */
+function recoveryRows({ count, p50, p90, p99, max, mean }: Spread): readonly Row[] {
+  if (count === 1) return [["recovery", timeText(max)]];
+  const statistics = [
+    ["median", p50, 3],
+    ["longest", max, 2],
+    ["p90", p90, 10],
+    ["p99", p99, 100],
+    ["mean", mean, 2],
+  ] as const;
+  return statistics
+    .filter(([, , countMin]) => count >= countMin)
+    .map(([name, ms]) => [`recovery, ${name}`, timeText(ms)]);
+}
+
 /** Recovery times over all runs; null if no leader was lost, or nothing was measured. */
 function recoverySection({ measured }: ReportSummary, records: readonly RunRecord[]): Markup | null {
   if (measured === null || measured.lost.length === 0) return null;
   const times = records.flatMap(({ measurement }) => (measurement === null ? [] : recoveriesMs(measurement)));
   const { recoveryMs, lost } = measured;
   const total = lost.reduce((sum, { runs }) => sum + runs, 0);
-  const figures: readonly Row[] = [
-    ["median", timeText(recoveryMs.p50)],
-    ["90th percentile", timeText(recoveryMs.p90)],
-    ["99th percentile", timeText(recoveryMs.p99)],
-    ["longest", timeText(recoveryMs.max)],
-    ["mean", timeText(recoveryMs.mean)],
-  ];
+  const open = total - recoveryMs.count;
+  const rest =
+    open === 0 ? "" : ` For ${counted(open, "loss", "losses")}, the fault phase or the run ended first.`;
   const causes = lost.map(
     ({ name, runs, failed }) =>
       markup`<tr><td>${name}</td><td class="number">${countText(runs)}</td><td class="number">${countText(failed)}</td></tr>`,
   );
   const picture = recoveryPicture(times);
   return markup`<section><h2>Recovery</h2>
-<p class="note">From the loss of a leader to the next acknowledged write: ${countText(recoveryMs.count)} recoveries of ${countText(total)} losses. The others did not recover before the fault phase or the run ended.</p>
+<p class="note">From the loss of a leader to the next acknowledged write: ${counted(total, "loss", "losses")}, ${counted(recoveryMs.count, "recovery", "recoveries")}.${rest}</p>
 ${picture === null ? null : markup`<div class="scroll">${picture}</div>`}
-<div class="columns"><table>${rowsOf(figures)}</table>
+<div class="columns"><table>${rowsOf(recoveryRows(recoveryMs))}</table>
 <table><tr><th>how the leader was lost</th><th class="number">times</th><th class="number">not recovered</th></tr>${causes}</table></div></section>`;
 }
 

@@ -35,6 +35,8 @@ export type ReportSummary = {
   readonly neverSeen: readonly string[];
   /** Pairs of a member's state and what can happen there: how many there are, and the names of those that never came about. */
   readonly pairs: { readonly possible: number; readonly neverSeen: readonly string[] };
+  /** Each of the lab's checks with its results in words: `passed` for one run, `7 passed, 1 failed` for several. */
+  readonly checks: readonly (readonly [check: string, results: string])[];
   readonly measured: SummaryMeasured | null;
 };
 
@@ -70,8 +72,23 @@ export function summarize(records: readonly RunRecord[], coverage: CoverageCount
     coverage: Object.fromEntries([...coverage].sort(([one], [other]) => (one < other ? -1 : 1))),
     neverSeen: expectedMarks.filter((mark) => !coverage.has(mark)),
     pairs: pairsSeen(coverage),
+    checks: summarizeChecks(records),
     measured: measuredOf(records),
   };
+}
+
+function summarizeChecks(records: readonly RunRecord[]): ReportSummary["checks"] {
+  const byCheck = Map.groupBy(
+    records.flatMap(({ checks = [] }) => checks),
+    ({ id, title }) => `${title} (${id})`,
+  );
+  return [...byCheck].map(([check, runs]) => {
+    const counts = [...Map.groupBy(runs, ({ result }) => result)];
+    return [
+      check,
+      counts.map(([result, { length }]) => (runs.length === 1 ? result : `${length} ${result}`)).join(", "),
+    ];
+  });
 }
 
 function pairsSeen(coverage: CoverageCounts): ReportSummary["pairs"] {

@@ -30,6 +30,12 @@ export type RunRecord = {
   readonly figures: RunStatistics;
   readonly thresholds: readonly ThresholdResult[];
   readonly measurement: RunMeasurement | null;
+  /** The result of each of the lab's checks. Absent in simulated runs. */
+  readonly checks?: readonly {
+    readonly id: string;
+    readonly title: string;
+    readonly result: "passed" | "failed" | "inconclusive" | "not run";
+  }[];
 };
 
 /** What a run's record takes from elsewhere. */
