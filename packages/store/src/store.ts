@@ -62,7 +62,7 @@ import { defaultWatchLimits, type WatchBatch, type WatchLimits } from "./watch/w
 /** Settings of a {@link Store}. */
 export type StoreOptions = {
   readonly backend: Backend;
-  /** Entries in the write buffer at which a commit starts by itself. Default 10,000. */
+  /** Entries in the write buffer at which a commit starts automatically. Default 10,000. */
   readonly flushEntriesMax?: number;
   /**
    * The number of records at which a commit is full ({@link Store.isCommitFull}); passing many more at once would block
@@ -85,7 +85,7 @@ export type StoreOptions = {
   readonly sink?: (event: StoreEvent) => void;
   /** Called when some watcher has something to hand out; must only take note ({@link WatchHub}). */
   readonly onWatchReady?: () => void;
-  /** Bounds of the watches; what is left out has its default. */
+  /** The limits of watches. Omitted ones have their defaults. */
   readonly watchLimits?: Partial<WatchLimits>;
   /** @internal */
   readonly tuning?: Partial<StorageTuning>;
@@ -354,7 +354,7 @@ export class Store {
     return finish(this.openedInSteps(outcome));
   }
 
-  /** As {@link Store.opened}, in portions. */
+  /** As {@link Store.opened}, in steps. */
   *openedInSteps(outcome: Outcome): Steps<Outcome> {
     if (this.open === null || this.encryption === null) return outcome;
     return yield* decryptOutcome(this.open, outcome, new Pace(this.settings.tuning.stepReads));
@@ -528,14 +528,14 @@ export class Store {
   }
 
   /**
-   * Whether so much was applied that it should be a commit by itself: {@link Store.flush} sees to it, also behind another one. Only
-   * for a flusher: more and smaller commits are more work for the disk.
+   * Whether enough was applied to fill a commit, which {@link Store.flush} then queues even if another is in flight.
+   * Only for a flusher: more and smaller commits are more work for the disk.
    */
   get isCommitFull(): boolean {
     return this.flusher !== null && this.buffer.openEntries >= this.commitRecords;
   }
 
-  /** Whether what is committed outlives the process. */
+  /** Whether committed data outlives the process. */
   get isPersistent(): boolean {
     return this.backend.isPersistent;
   }
@@ -783,7 +783,7 @@ export class Store {
     invariant(index > this.state.meta.appliedIndex, "an entry was already applied", index);
   }
 
-  /** An entry was executed: what it changed is a revision, and the watches hear of it. */
+  /** Finishes an executed entry: its changes become a revision, and the watches are notified. */
   private complete(entry: StoreEntry, outcome: Outcome): Outcome {
     const { meta, keys } = this.state;
     meta.appliedIndex = entry.index;

@@ -59,7 +59,7 @@ export async function beginDiskFault(
     });
   });
   const end = async (): Promise<void> => {
-    // Killed, it lets go of calls that it holds up; but one that it is about to fail would get another error.
+    // SIGKILL releases the calls that strace delays, but would change the error of a call that it is about to fail.
     tracer.kill(fault.kind === "io-fault" ? "SIGTERM" : "SIGKILL");
     await ended;
     member.diskFaults--;

@@ -22,9 +22,9 @@ export class LiveMember implements Selectable {
   /** Null: the lab did not start it. */
   readonly process: SupervisedProcess | null;
   view: Selectable["view"] = null;
-  /** What the cluster calls it; null until it has answered. */
+  /** The member's ID; null until its first response. */
   memberId: bigint | null = null;
-  /** Why its process first ended by itself, if no fault explains that. */
+  /** The reason for the process's first exit that no fault explains. */
   crash: string | null = null;
   private see: (seen: Seen) => void = () => undefined;
   private readonly asking: Promise<void>;
@@ -72,7 +72,7 @@ export class LiveMember implements Selectable {
   private async ask(): Promise<void> {
     const pid = this.process?.pid;
     const status = await orNull(this.client.maintenance.status({ timeoutMs: answerMs, once: true }));
-    // An answer may outlive its process.
+    // A response may arrive after its process has exited.
     if (status === null || pid === null || pid !== this.process?.pid) return;
     const { id, see, view: before } = this;
     this.memberId = status.header?.memberId ?? null;
