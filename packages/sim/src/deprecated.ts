@@ -2,13 +2,13 @@
  * Former names of this package's exports, kept for programs that use them.
  */
 
+import type { LinkFault } from "@quorate/testkit/machine";
 import type { ExperimentOptions } from "./campaign/experiment.ts";
 import { unreportedRunsMax } from "./campaign/pair-memory.ts";
 import type { RunStatistics } from "./campaign/simulation.ts";
 import { faultyLinks } from "./faults/network-faults.ts";
 import type { ClientContext } from "./plugin/simulated-machine.ts";
 import { RunRecordStore } from "./report/run-record.ts";
-import type { LinkFault } from "./world/network.ts";
 
 /** @deprecated Use {@link ExperimentOptions}. */
 export type ExperimentParts = ExperimentOptions;

@@ -2,6 +2,7 @@
  * The public interface of `@quorate/sim`. See README.md.
  */
 
+export { type LinkFault, MachineClock, noLinkFault } from "@quorate/testkit/machine";
 export { type Change, type Due, differenceOf, isInRange, StoreModel } from "@quorate/testkit/models";
 export { ProcessGate } from "@quorate/testkit/process-gate";
 export { type RandomStream, RandomStreams } from "@quorate/testkit/random";
@@ -122,8 +123,6 @@ export {
 export { attachHostDisk } from "./world/host-disk.ts";
 export { JournalBackend, type RecordDamage } from "./world/journal-backend.ts";
 export type { BegunProcess, ListenToProcess, Machine, ProcessListener } from "./world/machine.ts";
-export { MachineClock } from "./world/machine-clock.ts";
 export { MachineDisk } from "./world/machine-disk.ts";
-export { type LinkFault, noLinkFault } from "./world/network.ts";
 export type { Running } from "./world/subject.ts";
 export { World } from "./world/world.ts";

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { MachineClock } from "@quorate/testkit/machine";
 import { ProcessGate } from "@quorate/testkit/process-gate";
 import { RandomStreams } from "@quorate/testkit/random";
 import { VirtualTime } from "@quorate/testkit/virtual-time";
-import { MachineClock } from "../src/world/machine-clock.ts";
 import { MachineDisk } from "../src/world/machine-disk.ts";
 
 const never = (): boolean => false;

@@ -2,18 +2,26 @@
 
 import assert from "node:assert/strict";
 import { key, range, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
+import {
+  type Due,
+  differenceOf,
+  LeasedKeys,
+  PermissionModel,
+  StoreModel,
+  spanOf,
+} from "@quorate/testkit/models";
+import { textOf } from "@quorate/testkit/text";
 import fc from "fast-check";
 import type { Access } from "../src/auth/authorizer.ts";
 import type { Backend } from "../src/backend/backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
 import { decodeAttributed, encodeCommand } from "../src/commands/command-codec.ts";
+import type { Outcome, Response } from "../src/commands/outcome.ts";
 import { type Command, isAuthCommand, type Principal, type RangeRequest } from "../src/commands/request.ts";
 import { checkCommand } from "../src/commands/request-check.ts";
 import { Store, type StoreEntry } from "../src/store.ts";
 import { type Asker, anyCommand, asker, principalOf, roleNames, userNames } from "./auth-arbitrary.ts";
-import { AuthModel, plainPermission, rangeOf } from "./auth-model.ts";
 import { feed, snapshotBytes } from "./harness.ts";
-import { Model, str } from "./model.ts";
 import { plain } from "./plain.ts";
 
 export type AuthStep =
@@ -47,8 +55,9 @@ export const authStep: fc.Arbitrary<AuthStep> = fc.oneof(
 );
 
 export class AuthHarness {
-  readonly keys = new Model();
-  readonly auth: AuthModel;
+  readonly keys = new StoreModel();
+  private auth = PermissionModel.blank;
+  private readonly leased = new LeasedKeys();
   /** How often the models refused for want of a permission, and how often they allowed what another user than root asked for. */
   readonly tally = { refused: 0, allowed: 0 };
   private readonly log: { entry: StoreEntry; outcome: unknown; digests: readonly number[] }[] = [];
@@ -56,11 +65,6 @@ export class AuthHarness {
 
   constructor(backend: Backend) {
     this.store = new Store({ backend, flushEntriesMax: 20 });
-    this.auth = new AuthModel((lease) =>
-      [...(this.keys.states.get(this.keys.revision) ?? []).values()]
-        .filter((kv) => kv.lease === lease)
-        .map((kv) => kv.key),
-    );
   }
 
   run(step: AuthStep): void {
@@ -69,17 +73,15 @@ export class AuthHarness {
         return this.apply(step.command, principalOf(step.who, this.auth.revision));
       case "read": {
         const principal = principalOf(step.who, this.auth.revision);
-        const expected = this.auth.refusal(step.request, principal);
+        const expected = this.auth.refusalOfCommand(principal, step.request, this.leased);
         assert.equal(this.store.auth.authorize(principal, step.request), expected);
         return;
       }
       case "permits": {
-        const user = this.auth.users.get(step.name);
-        const asked = rangeOf(str(step.key), str(step.rangeEnd));
-        const expected =
-          !this.auth.enabled ||
-          (user !== undefined && (user.roles.has("root") || this.auth.covers(user, step.access, asked)));
         const { name, key: from, rangeEnd: end, access } = step;
+        const principal = { kind: "user", name, authRevision: this.auth.revision } as const;
+        const span = spanOf(textOf(from), textOf(end));
+        const expected = this.auth.refusalOfUser(principal, [{ access, span }]) === null;
         assert.equal(this.store.auth.permits(name, from, end, access), expected);
         return;
       }
@@ -96,8 +98,12 @@ export class AuthHarness {
     const index = (this.log.at(-1)?.entry.index ?? 0) + 1;
     const entry: StoreEntry = { index, term: 1, ...decodeAttributed(encodeCommand(command, principal)) };
     const expected = this.expect(command, principal, index);
-    assert.deepEqual(plain(this.store.apply([entry])[0]), expected);
-    this.log.push({ entry, outcome: expected, digests: digestsOf(this.store) });
+    const outcome = this.store.apply([entry])[0] as Outcome;
+    if (typeof expected !== "string" && "authRevision" in expected)
+      assert.deepEqual(plain(outcome), expected);
+    else assert.equal(differenceOf(expected, outcome), null);
+    this.leased.take(command, outcome);
+    this.log.push({ entry, outcome: plain(outcome), digests: digestsOf(this.store) });
   }
 
   /** After a crash: a new store on what is left, and the log behind its durable index. */
@@ -125,21 +131,27 @@ export class AuthHarness {
       const user = this.auth.users.get(name);
       assert.deepEqual(
         auth.user(name),
-        user === undefined ? null : { name, noPassword: user.noPassword, roles: sorted(user.roles) },
+        user === undefined
+          ? null
+          : { name, noPassword: user.passwordHash === null, roles: sorted(user.roles) },
       );
       const passwordHash = auth.passwordHash(name);
-      assert.equal(
-        passwordHash === null ? null : str(passwordHash),
-        user === undefined || user.noPassword ? null : user.hash,
-      );
-      assert.equal(auth.isAdmin(name), user?.roles.has("root") ?? false);
+      assert.equal(passwordHash === null ? null : textOf(passwordHash), user?.passwordHash ?? null);
+      assert.equal(auth.isAdmin(name), user?.roles.includes("root") ?? false);
     }
     for (const name of roleNames) {
       const permissions = this.auth.roles.get(name);
       const expected = permissions?.toSorted((left, right) =>
-        left.key < right.key || (left.key === right.key && left.end < right.end) ? -1 : 1,
+        left.key < right.key || (left.key === right.key && left.rangeEnd < right.rangeEnd) ? -1 : 1,
       );
-      assert.deepEqual(auth.role(name)?.permissions.map(plainPermission), expected);
+      assert.deepEqual(
+        auth.role(name)?.permissions.map((one) => ({
+          type: one.type,
+          key: textOf(one.key),
+          rangeEnd: textOf(one.rangeEnd),
+        })),
+        expected,
+      );
     }
   }
 
@@ -151,24 +163,27 @@ export class AuthHarness {
     assert.deepEqual(other.hashKv(0), this.store.hashKv(0));
   }
 
-  private expect(command: Command, principal: Principal | null, index: number): unknown {
+  private expect(
+    command: Command,
+    principal: Principal | null,
+    index: number,
+  ): Due | Extract<Response, { authRevision: number }> {
     const malformed = checkCommand(command);
-    if (malformed !== null) return { code: malformed };
-    const denied = this.auth.refusal(command, principal);
+    if (malformed !== null) return malformed;
+    const denied = this.auth.refusalOfCommand(principal, command, this.leased);
     if (denied !== null) this.tally.refused++;
     else if (this.auth.enabled && isPlainUser(principal)) this.tally.allowed++;
-    if (denied !== null) return { code: denied };
-    if (!isAuthCommand(command)) return this.keys.apply(command);
+    if (denied !== null) return denied;
+    if (!isAuthCommand(command)) return this.keys.apply(command) ?? assert.fail("not a store command");
     const { revision } = this.keys;
     if (command.kind === "auth-authenticate") {
-      const user = this.auth.users.get(command.name);
-      if (!this.auth.enabled) return { code: "auth-not-enabled" };
-      if (command.authRevision !== this.auth.revision) return { code: "auth-revision-old" };
-      if (user === undefined || user.noPassword) return { code: "auth-failed" };
-      return { kind: "auth-token", revision, authRevision: this.auth.revision, index };
+      const code = this.auth.refusalOfLogin(command.name, command.authRevision);
+      return code ?? { kind: "auth-token", revision, authRevision: this.auth.revision, index };
     }
-    const code = this.auth.change(command);
-    return code === null ? { kind: "auth", revision, authRevision: this.auth.revision } : { code };
+    const next = this.auth.change(command);
+    if (typeof next === "string") return next;
+    this.auth = next;
+    return { kind: "auth", revision, authRevision: next.revision };
   }
 
   /** Sends a snapshot to a new member, which must then be indistinguishable; or goes on with its state. */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { command, key, range, rangeEnd } from "@quorate/testkit/fixtures/store/arbitrary";
+import { differenceOf, StoreModel } from "@quorate/testkit/models";
 import fc from "fast-check";
 import type { Backend } from "../src/backend/backend.ts";
 import { MemoryBackend } from "../src/backend/memory-backend.ts";
@@ -10,7 +11,6 @@ import type { Outcome } from "../src/commands/outcome.ts";
 import type { Command, RangeRequest } from "../src/commands/request.ts";
 import type { StorageTuning } from "../src/keys/storage-tuning.ts";
 import { Store, type StoreEntry, type StoreOptions } from "../src/store.ts";
-import { Model } from "./model.ts";
 import { plain } from "./plain.ts";
 import { WatchChecker } from "./watch-checker.ts";
 
@@ -85,7 +85,7 @@ const options: Omit<StoreOptions, "backend"> = {
 };
 
 export class Harness {
-  readonly model = new Model();
+  readonly model = new StoreModel();
   private readonly log: { entry: StoreEntry; outcome: unknown; digest: number }[] = [];
   private readonly watches: WatchChecker;
   private store: Store;
@@ -103,7 +103,7 @@ export class Harness {
       case "apply":
         return this.apply(action.commands);
       case "range":
-        assert.deepEqual(plain(this.store.range(action.request)), this.model.range(action.request));
+        assert.equal(differenceOf(this.model.range(action.request), this.store.range(action.request)), null);
         return;
       case "flush":
         return this.store.flush();
@@ -150,7 +150,7 @@ export class Harness {
       this.store.leases.leases().map((lease) => [lease.id, lease.ttlSeconds, lease.remainingTtlSeconds]),
       [...this.model.leases]
         .sort(([left], [right]) => (left < right ? -1 : 1))
-        .map(([id, { ttl, remaining }]) => [id, ttl, remaining]),
+        .map(([id, { ttlSeconds, remainingSeconds }]) => [id, ttlSeconds, remainingSeconds]),
     );
     this.watches.drainAll(this.store);
     this.compareWithReplay(0);
@@ -171,9 +171,9 @@ export class Harness {
     );
     const outcomes: Outcome[] = this.store.apply(entries);
     entries.forEach((entry, at) => {
-      const expected = this.model.apply(commands[at] as Command);
-      assert.deepEqual(plain(outcomes[at]), expected);
-      this.log.push({ entry, outcome: expected, digest: this.store.applyDigest });
+      const expected = this.model.apply(commands[at] as Command) ?? assert.fail("not a store command");
+      assert.equal(differenceOf(expected, outcomes[at] as Outcome), null);
+      this.log.push({ entry, outcome: plain(outcomes[at]), digest: this.store.applyDigest });
     });
     assert.equal(this.store.revision, this.model.revision);
     for (const [at] of entries.entries())

@@ -1,10 +1,15 @@
-/** The store's answers in the model's words. */
+/** Converts the store's results to plain values that tests can compare. */
 
+import type { Change } from "@quorate/testkit/models";
 import type { WatchEvent } from "../src/keys/change.ts";
 import type { KeyValue } from "../src/keys/key-value.ts";
-import { type ModelEvent, type ModelKv, str } from "./model.ts";
 
-export function plainKv(kv: KeyValue): ModelKv {
+/** One character per byte. */
+function str(bytes: Uint8Array | string): string {
+  return typeof bytes === "string" ? bytes : String.fromCharCode(...bytes);
+}
+
+export function plainKv(kv: KeyValue | Change): object {
   return {
     key: str(kv.key),
     value: str(kv.value),
@@ -15,7 +20,7 @@ export function plainKv(kv: KeyValue): ModelKv {
   };
 }
 
-export function plainEvent(event: WatchEvent): ModelEvent {
+export function plainEvent(event: WatchEvent): object {
   return {
     type: event.type === 0 ? "put" : "delete",
     kv: plainKv(event.kv),

@@ -1,10 +1,11 @@
 /** Holds every watch against the written contract (simulation W1 to W7): what the model says happened, in order, once. */
 
 import assert from "node:assert/strict";
+import { type Change, isInRange, type StoreModel } from "@quorate/testkit/models";
+import { textOf } from "@quorate/testkit/text";
 import type { Store } from "../src/store.ts";
 import type { Watcher, WatchRequest } from "../src/watch/watcher.ts";
-import { isIn, type Model, type ModelEvent, str } from "./model.ts";
-import { plainEvent } from "./plain.ts";
+import { plainEvent, plainKv } from "./plain.ts";
 
 type Checked = {
   readonly watcher: Watcher;
@@ -15,17 +16,17 @@ type Checked = {
 };
 
 export class WatchChecker {
-  private readonly model: Model;
+  private readonly model: StoreModel;
   private open: Checked[] = [];
 
-  constructor(model: Model) {
+  constructor(model: StoreModel) {
     this.model = model;
   }
 
   watch(store: Store, request: WatchRequest): void {
     const result = store.watches.watch(request);
-    const end = str(request.rangeEnd);
-    if (end !== "" && end !== "\0" && str(request.key) >= end) {
+    const end = textOf(request.rangeEnd);
+    if (end !== "" && end !== "\0" && textOf(request.key) >= end) {
       assert.deepEqual(result, { ok: false, code: "range-empty" });
       return;
     }
@@ -101,17 +102,18 @@ export class WatchChecker {
   }
 
   /** What must still come up to a revision. Up to `bare`, previous values may be out of reach. */
-  private expected(
-    checked: Checked,
-    last: number,
-    bare: number,
-  ): { revision: number; events: ModelEvent[] }[] {
-    const groups: { revision: number; events: ModelEvent[] }[] = [];
+  private expected(checked: Checked, last: number, bare: number): { revision: number; events: object[] }[] {
+    const groups: { revision: number; events: object[] }[] = [];
     for (let revision = Math.max(checked.through + 1, checked.start); revision <= last; revision++) {
-      const events = (this.model.events.get(revision) ?? [])
-        .filter(({ kv }) => isIn(kv.key, str(checked.request.key), str(checked.request.rangeEnd)))
+      const events = ((this.model.groups[revision - 2]?.events ?? []) as readonly Change[])
+        .filter(({ key }) => isInRange(key, textOf(checked.request.key), textOf(checked.request.rangeEnd)))
         .filter(({ type }) => (type === "put" ? !checked.request.noPut : !checked.request.noDelete))
-        .map((event) => (checked.request.prevKv && revision > bare ? event : { ...event, prev: null }));
+        .map((event) => ({
+          type: event.type,
+          kv: plainKv(event),
+          prev:
+            checked.request.prevKv && revision > bare && event.before !== null ? plainKv(event.before) : null,
+        }));
       if (events.length > 0) groups.push({ revision, events });
     }
     return groups;

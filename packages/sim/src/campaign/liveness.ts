@@ -8,12 +8,12 @@
 
 import { resolveTiming, tickMs } from "@quorate/member";
 import { type CoreView, EntryType, majoritySize, type NodeId, none, RaftError } from "@quorate/raft";
+import { noLinkFault } from "@quorate/testkit/machine";
 import { Priority } from "@quorate/testkit/virtual-time";
 import { historyOf } from "../invariants/revision-history.ts";
 import type { Verdict } from "../invariants/verdict.ts";
 import { healedLatencyDefault } from "../plan/plan.ts";
 import type { Machine } from "../world/machine.ts";
-import { noLinkFault } from "../world/network.ts";
 import type { World } from "../world/world.ts";
 
 /** What a disk of a twin takes. */

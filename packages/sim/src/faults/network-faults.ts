@@ -2,9 +2,9 @@
  * Network faults. Each function starts a fault on some links and returns how to end it.
  */
 
+import { type LinkFault, noLinkFault } from "@quorate/testkit/machine";
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Fault, LinkSelection, Selector } from "../plan/plan.ts";
-import { type LinkFault, noLinkFault } from "../world/network.ts";
 import type { World } from "../world/world.ts";
 import { candidates, type Fleet, partitionPairs, type Selectable, select } from "./selection.ts";
 

@@ -4,21 +4,13 @@
 
 import type { NodeId } from "@quorate/raft";
 import {
-  type AttributedCommand,
   type AuthChangeCommand,
   type Command,
   decodeAttributed,
   encodeCommand,
   type Principal,
 } from "@quorate/store";
-import {
-  type AccessRequest,
-  accessRequestsOf,
-  denials,
-  LeasedKeys,
-  PermissionModel,
-  spanOf,
-} from "@quorate/testkit/models";
+import { type AccessRequest, denials, LeasedKeys, PermissionModel, spanOf } from "@quorate/testkit/models";
 import type { Ghost } from "../observe/ghost.ts";
 import { textKeyOf } from "../observe/log-chain.ts";
 import { MemberMap } from "../observe/member-map.ts";
@@ -154,7 +146,7 @@ class PermissionIndex {
   private execute(step: Step, data: Uint8Array): void {
     const { index, command, outcome } = step;
     this.entries.push({ index, data, code: outcome.ok ? "" : outcome.code });
-    const denial = this.refusal(step) ?? "";
+    const denial = this.now.refusalOfCommand(step.principal, command, this.leased) ?? "";
     const due = isOfAuth(command) ? denial || this.replay(index, command) : null;
     if (denial !== "" || due !== null) this.dues.set(index, { denial, outcome: due });
     if (outcome.ok) {
@@ -172,30 +164,6 @@ class PermissionIndex {
     if (typeof next === "string") return next;
     if (next !== this.now) this.versions.push({ index, model: next });
     return "";
-  }
-
-  private refusal({ command, principal }: AttributedCommand): string | null {
-    const { now, leased } = this;
-    // Most runs have no users, and need not pay for them.
-    if (!now.enabled) return null;
-    switch (command.kind) {
-      case "put":
-      case "delete-range":
-      case "txn":
-        return now.refusalOfUser(principal, accessRequestsOf(command, leased));
-      case "lease-grant":
-        return now.refusalOfUser(principal, []);
-      case "lease-revoke":
-        return now.refusalOfUser(principal, leased.wishes(command.id));
-      // The leader's own, by whatever name.
-      case "lease-checkpoint":
-      case "auth-authenticate":
-        return null;
-      case "alarm":
-        return command.action === 0 ? null : now.refusalOfAdmin(principal);
-      default:
-        return now.refusalOfAdmin(principal);
-    }
   }
 
   private seeTold({ call, data, code }: Observation & { readonly kind: "command-told" }): string | null {

@@ -14,6 +14,8 @@ import {
 } from "@quorate/member";
 import type { CoreView, NodeId, Random } from "@quorate/raft";
 import { LogStore, StorageError } from "@quorate/storage";
+import type { SimNetwork } from "@quorate/testkit/machine";
+import { MachineClock, StateDisk } from "@quorate/testkit/machine";
 import { ProcessGate } from "@quorate/testkit/process-gate";
 import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
@@ -24,10 +26,7 @@ import type { Witness } from "../observe/witness.ts";
 import type { Plan } from "../plan/plan.ts";
 import { drawStorageTuning } from "../plan/settings.ts";
 import type { FaultAtlas } from "./fault-atlas.ts";
-import { MachineClock } from "./machine-clock.ts";
 import { MachineDisk } from "./machine-disk.ts";
-import type { SimNetwork } from "./network.ts";
-import { StateDisk } from "./state-disk.ts";
 import type {
   LogSettings,
   MachineOwnSettings,

@@ -3,6 +3,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
+import { SimNetwork } from "@quorate/testkit/machine";
 import { type RandomStream, RandomStreams } from "@quorate/testkit/random";
 import { Priority, VirtualTime } from "@quorate/testkit/virtual-time";
 import { Ghost } from "../observe/ghost.ts";
@@ -12,7 +13,6 @@ import { isBeyond } from "../plan/contract.ts";
 import { memberName, type Plan } from "../plan/plan.ts";
 import { FaultAtlas } from "./fault-atlas.ts";
 import { type ListenToProcess, Machine } from "./machine.ts";
-import { SimNetwork } from "./network.ts";
 import type { LogSettings, MachineOwnSettings, MachineSettings, ServerSubject, Subject } from "./subject.ts";
 
 const segmentBytesDefault = 64 * 1024;

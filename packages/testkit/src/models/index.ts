@@ -6,7 +6,6 @@ export { differenceOf, differenceOfAll } from "./difference.ts";
 export { type Change, type EventSeen, type GroupSeen, isInRange, type RowSeen } from "./key-history.ts";
 export {
   type AccessRequest,
-  accessRequestsOf,
   denials,
   LeasedKeys,
   PermissionModel,

@@ -37,7 +37,7 @@ export class KeyHistory {
   /** All that ever were, in order. */
   private readonly names: string[] = [];
 
-  /** Takes a change in, the latest of its key. */
+  /** Appends a change to the history of its key. */
   add(change: Change): void {
     const { key } = change;
     const known = this.changes.get(key);
@@ -79,7 +79,7 @@ export class KeyHistory {
     return found;
   }
 
-  /** What hangs on a lease at a revision, in the order of the keys. */
+  /** The keys attached to a lease at a revision, in order. */
   attached(lease: bigint, revision: number): Change[] {
     return this.range("", "\0", revision).filter((version) => version.lease === lease);
   }

@@ -1,5 +1,5 @@
 /**
- * An independent model of etcd's users, roles and permissions, used by A1. It shares no code with the store: names and keys
+ * An independent model of etcd's users, roles and permissions. It shares no code with the store: names and keys
  * are strings, nothing is merged or cached, and every version is immutable.
  */
 
@@ -12,6 +12,7 @@ import type {
   Permission,
   Principal,
   PutRequest,
+  RangeRequest,
 } from "@quorate/store";
 
 /**
@@ -22,26 +23,26 @@ export type UsersQuery = "status" | "user" | "role";
 
 const decoder = new TextDecoder();
 
-/** Keys from `low` on, before `high`; null: all behind. */
+/** The keys `[low, high)`; null means no upper bound. */
 type KeySpan = { readonly low: string; readonly high: string | null };
 
 /** A requested access to keys. */
 export type AccessRequest = { readonly access: "read" | "write"; readonly span: KeySpan };
 
 type Granted = { readonly type: number; readonly key: string; readonly rangeEnd: string };
-type User = { readonly hasPassword: boolean; readonly roles: readonly string[] };
+type User = { readonly passwordHash: string | null; readonly roles: readonly string[] };
 
 /** The error codes with which authentication denies a request. */
 export const denials: ReadonlySet<string> = new Set(["permission-denied", "user-empty", "auth-revision-old"]);
 
-/** Unchangeable: a change makes another one. */
+/** One immutable version of the users and roles. */
 export class PermissionModel {
   /** No users, and authentication disabled. */
   static readonly blank = new PermissionModel(false, 1, new Map(), new Map());
   readonly enabled: boolean;
   readonly revision: number;
-  private readonly users: ReadonlyMap<string, User>;
-  private readonly roles: ReadonlyMap<string, readonly Granted[]>;
+  readonly users: ReadonlyMap<string, User>;
+  readonly roles: ReadonlyMap<string, readonly Granted[]>;
 
   constructor(
     enabled: boolean,
@@ -55,15 +56,43 @@ export class PermissionModel {
     this.roles = roles;
   }
 
+  /** Why a principal may not run a command or a read; null if it may. */
+  refusalOfCommand(
+    principal: Principal | null,
+    command: Command | RangeRequest,
+    leased: LeasedKeys,
+  ): string | null {
+    if (!this.enabled) return null;
+    switch (command.kind) {
+      case "range":
+      case "put":
+      case "delete-range":
+      case "txn":
+        return this.refusalOfUser(principal, accessRequestsOf(command, leased));
+      case "lease-grant":
+        return this.refusalOfUser(principal, []);
+      case "lease-revoke":
+        return this.refusalOfUser(principal, leased.accesses(command.id));
+      case "lease-checkpoint":
+        return principal?.kind === "user" ? "permission-denied" : null;
+      case "auth-authenticate":
+        return null;
+      case "alarm":
+        return command.action === 0 ? null : this.refusalOfAdmin(principal);
+      default:
+        return this.refusalOfAdmin(principal);
+    }
+  }
+
   /** Why a principal may not make all these accesses; null if it may. An empty list needs only an authenticated user. */
-  refusalOfUser(principal: Principal | null, wishes: readonly AccessRequest[]): string | null {
+  refusalOfUser(principal: Principal | null, accesses: readonly AccessRequest[]): string | null {
     if (!this.enabled || principal?.kind === "system") return null;
     if (principal === null || principal.name === "") return "user-empty";
     if (principal.authRevision < this.revision) return "auth-revision-old";
     const user = this.users.get(principal.name);
     if (user === undefined) return "permission-denied";
     if (user.roles.includes("root")) return null;
-    return wishes.every((wish) => this.isGranted(user, wish)) ? null : "permission-denied";
+    return accesses.every((access) => this.isGranted(user, access)) ? null : "permission-denied";
   }
 
   /** Why a principal may not perform root's operations. As in etcd, the age of its token does not matter. */
@@ -93,18 +122,19 @@ export class PermissionModel {
   refusalOfLogin(name: string, authRevision: number): string | null {
     if (!this.enabled) return "auth-not-enabled";
     if (authRevision !== this.revision) return "auth-revision-old";
-    return this.users.get(name)?.hasPassword === true ? null : "auth-failed";
+    return typeof this.users.get(name)?.passwordHash === "string" ? null : "auth-failed";
   }
 
-  /** From where a key is granted on, as far as what is granted reaches: once around for each permission at most. */
+  /** Walks from permission to permission until the span is covered or a gap is found. */
   private isGranted({ roles }: User, { access, span }: AccessRequest): boolean {
     const spans = roles
       .flatMap((role) => this.roles.get(role) ?? [])
       .filter(({ type }) => type === 2 || type === (access === "read" ? 0 : 1))
       .map(({ key, rangeEnd }) => spanOf(key, rangeEnd));
-    // Of a range without any key the first one counts.
+    // An empty range needs access to its start key.
     const high = span.high !== null && span.high <= span.low ? `${span.low}\0` : span.high;
-    let reached = span.low;
+    // The empty key does not exist, so the lowest key is a zero byte.
+    let reached = span.low || "\0";
     for (;;) {
       const here = spans.find((one) => one.low <= reached && (one.high === null || reached < one.high));
       if (here === undefined) return false;
@@ -127,12 +157,17 @@ export class PermissionModel {
       case "auth-user-add":
         if (command.name === "") return "user-empty";
         if (this.users.has(command.name)) return "user-exists";
-        return this.withUser(command.name, { hasPassword: !command.noPassword, roles: [] });
+        return this.withUser(command.name, {
+          passwordHash: command.noPassword ? null : decoder.decode(command.passwordHash),
+          roles: [],
+        });
       case "auth-user-delete":
         return this.deleteUser(command.name);
       case "auth-user-change-password": {
         const user = this.users.get(command.name);
-        return user === undefined ? "user-not-found" : this.withUser(command.name, user);
+        if (user === undefined) return "user-not-found";
+        const passwordHash = user.passwordHash === null ? null : decoder.decode(command.passwordHash);
+        return this.withUser(command.name, { ...user, passwordHash });
       }
       case "auth-user-grant-role":
         return this.grantRole(command.name, command.role);
@@ -181,9 +216,9 @@ export class PermissionModel {
     if (this.enabled && name === "root") return "invalid-auth-management";
     if (!this.roles.has(name)) return "role-not-found";
     const users = new Map(
-      [...this.users].map(([user, { hasPassword, roles }]): [string, User] => [
+      [...this.users].map(([user, { passwordHash, roles }]): [string, User] => [
         user,
-        { hasPassword, roles: roles.filter((role) => role !== name) },
+        { passwordHash, roles: roles.filter((role) => role !== name) },
       ]),
     );
     return this.next(users, new Map([...this.roles].filter(([other]) => other !== name)));
@@ -230,20 +265,20 @@ export function spanOf(key: string, rangeEnd: string): KeySpan {
   return { low: key, high: rangeEnd === "\0" ? null : rangeEnd };
 }
 
-// --- what a command wants to do with keys, and which keys hang on leases
+// --- the accesses that a command needs
 
 /** Keys by lease, as of what was applied. */
 export class LeasedKeys {
   private readonly leaseOf = new Map<string, bigint>();
 
   /** Attaching to a lease or revoking it needs write access to all its keys. */
-  wishes(lease: bigint): readonly AccessRequest[] {
+  accesses(lease: bigint): readonly AccessRequest[] {
     return [...this.leaseOf]
       .filter(([, attached]) => attached === lease)
       .map(([key]) => ({ access: "write", span: spanOf(key, "") }));
   }
 
-  /** Takes in what a command did. */
+  /** Records the effect of an applied command. */
   take(command: Command, outcome: Outcome): void {
     if (!outcome.ok) return;
     const { response } = outcome;
@@ -286,8 +321,8 @@ export class LeasedKeys {
   }
 }
 
-/** What an operation wants to do with keys, whichever branch of it will be run. */
-export function accessRequestsOf(operation: Operation, leased: LeasedKeys): readonly AccessRequest[] {
+/** The accesses that an operation needs, in all its branches. */
+function accessRequestsOf(operation: Operation, leased: LeasedKeys): readonly AccessRequest[] {
   switch (operation.kind) {
     case "range":
       return [{ access: "read", span: textSpan(operation) }];
@@ -295,7 +330,7 @@ export function accessRequestsOf(operation: Operation, leased: LeasedKeys): read
       const span = spanOf(decoder.decode(operation.key), "");
       return [
         ...writes(span, operation.prevKv),
-        ...(operation.lease === 0n ? [] : leased.wishes(operation.lease)),
+        ...(operation.lease === 0n ? [] : leased.accesses(operation.lease)),
       ];
     }
     case "delete-range":

@@ -20,7 +20,7 @@ import { textOf } from "../text.ts";
 import { type Change, type GroupSeen, KeyHistory } from "./key-history.ts";
 import { faultOf, operationsMaxDefault } from "./request-rules.ts";
 
-/** What is answered, field by field as the API has it; `revision` is that of the header. */
+/** An expected response; `revision` is that of the header. */
 export type ModelResult =
   | {
       readonly kind: "range";
@@ -67,7 +67,7 @@ type Alarm = { readonly memberId: bigint; readonly alarm: number };
 /** A compaction, and what the revision was then. */
 type Compaction = { readonly during: number; readonly revision: number };
 
-/** A transaction whose conditions were looked at: what is left to do. */
+/** A transaction whose comparisons have been evaluated, with the operations of the chosen branch. */
 type Decided = {
   readonly kind: "decided";
   readonly succeeded: boolean;
@@ -95,20 +95,21 @@ export class StoreModel {
   readonly leases = new Map<bigint, ModelLease>();
   private readonly compactions: Compaction[] = [{ during: 0, revision: -1 }];
   private alarms: readonly Alarm[] = [];
-  /** Of the command that is carried out. */
+  /** The changes of the command being applied. */
   private changes = nothing;
 
-  /** What was compacted last: older revisions are out of reach. 0: nothing was. */
+  /** The revision of the last compaction, or 0. */
   get compactRevision(): number {
     return Math.max(0, this.compacted);
   }
 
-  private get compacted(): number {
+  /** The same, but -1 before the first compaction, because revision 0 can be compacted. */
+  get compacted(): number {
     return (this.compactions.at(-1) as Compaction).revision;
   }
 
   /**
-   * Carries out the next command of the log. `denial`: why its author may not, if so. Null: it is none of the model's affairs.
+   * Applies the next command of the log. `denial` is its authorization error, if any. Returns null for a command outside the model's scope.
    */
   apply(command: Command, denial = ""): Due | null {
     if (!isKnown(command)) return null;
@@ -132,6 +133,12 @@ export class StoreModel {
     return this.compactedDuring(revision).map(
       (compacted) => this.refusal(decided, revision, compacted) || this.run(decided, revision),
     );
+  }
+
+  /** The expected result of a range in the current state, including the alarms. */
+  range(request: RangeRequest): Due {
+    if (this.alarms.some(({ alarm }) => alarm === corrupt)) return "corrupt";
+    return this.read(request, this.revision).at(-1) as Due;
   }
 
   private compactedDuring(revision: number): readonly number[] {
@@ -184,7 +191,7 @@ export class StoreModel {
     return { kind: "lease-grant", revision: this.revision, id, ttlSeconds };
   }
 
-  /** CORRUPT leaves nothing but what is needed to end it, NOSPACE all that takes no room. */
+  /** CORRUPT allows only alarms and checkpoints; NOSPACE allows whatever needs no space. */
   private alarmRefusal(command: Known): string {
     if (this.alarms.length === 0 || command.kind === "alarm" || command.kind === "lease-checkpoint")
       return "";
@@ -219,7 +226,7 @@ export class StoreModel {
     return this.changes.length > 0 ? this.next : this.revision;
   }
 
-  /** Looks at all conditions, nested ones too, before anything is done. */
+  /** Evaluates all comparisons, including nested ones, before any operation runs. */
   private decide({ compare, success, failure }: TxnRequest, revision: number): Decided {
     const succeeded = compare.every((condition) => this.holds(condition, revision));
     const steps = (succeeded ? success : failure).map((step) =>
@@ -236,7 +243,7 @@ export class StoreModel {
     return found.every((version) => matches(condition, version));
   }
 
-  /** Why the state forbids it; empty: it does not. */
+  /** The error code with which the state rejects a step, or an empty string. */
   private refusal(step: Decided["steps"][number], revision: number, compacted: number): string {
     switch (step.kind) {
       case "range":
@@ -258,7 +265,7 @@ export class StoreModel {
     }
   }
 
-  /** Does it. `revision` is what counts as now. */
+  /** Executes a step at `revision`. */
   private run(step: Decided["steps"][number], revision: number): ModelResult {
     switch (step.kind) {
       case "range":

@@ -4,16 +4,17 @@
  */
 
 import type { MemberClock } from "@quorate/member";
-import type { ProcessGate } from "@quorate/testkit/process-gate";
-import type { RandomStream } from "@quorate/testkit/random";
-import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
+import type { ProcessGate } from "../process-gate.ts";
+import type { RandomStream } from "../random.ts";
+import { Priority, type VirtualTime } from "../time/virtual-time.ts";
 
 const million = 1_000_000;
 /** 2023-11-14: some day at which the simulated wall clocks begin. */
 const epochMs = 1_700_000_000_000;
 
 export class MachineClock {
-  /** Timers and turns are late by up to so much. */
+  /** A busy event loop: timers and deferred callbacks are late by `lateByUs`, plus a random delay below `lateUpToUs`. */
+  lateByUs = 0;
   lateUpToUs = 0;
   /** How far the wall clock is off. */
   wallOffsetMs = 0;
@@ -109,6 +110,6 @@ export class MachineClock {
   }
 
   private lateness(): number {
-    return this.lateUpToUs === 0 ? 0 : this.random.below(this.lateUpToUs);
+    return this.lateByUs + (this.lateUpToUs === 0 ? 0 : this.random.below(this.lateUpToUs));
   }
 }

@@ -15,24 +15,26 @@ import {
   Store,
   writeEarlierFormat,
 } from "@quorate/store";
-import type { ProcessGate } from "@quorate/testkit/process-gate";
+import type { ProcessGate } from "../process-gate.ts";
 
 function newMedium(): MemoryBackend {
   return new MemoryBackend({ settling: "manual", isPersistent: true });
 }
 
 export class StateDisk {
-  /** What the next commits come to instead of being made; for faults. */
+  /** If set, commits fail with this error. */
   failure: Error | null = null;
   /** How much longer commits take; for faults. */
   slowByUs = 0;
+  /** Called before each synchronous commit, such as those of a snapshot restore. */
+  onCommitNow: () => void = () => undefined;
   private stalls = 0;
   private readonly waiting: (() => void)[] = [];
   private medium = newMedium();
   private readonly later: (callback: () => void, slowByUs: number) => void;
 
-  /** `later` calls back when the medium has done its work, and so much later than it usually takes. */
-  constructor(later: (callback: () => void, slowByUs: number) => void) {
+  /** `later` calls back after a commit's usual latency plus `slowByUs`. By default, commits take no time. */
+  constructor(later: (callback: () => void, slowByUs: number) => void = (callback) => callback()) {
     this.later = later;
   }
 
@@ -44,7 +46,7 @@ export class StateDisk {
   unstall(): void {
     this.stalls--;
     if (this.stalls > 0) return;
-    for (const settle of this.waiting.splice(0)) this.later(settle, 0);
+    for (const retry of this.waiting.splice(0)) retry();
   }
 
   /**
@@ -65,12 +67,24 @@ export class StateDisk {
     this.medium = medium;
   }
 
-  /** A process's way to it. */
-  attach(gate: ProcessGate): Backend {
+  /** A copy of the committed state, as a backup would hold it. */
+  copy(): StateDisk {
+    const copy = new StateDisk(this.later);
+    const cursor = this.medium.cursor(new Uint8Array(0), null, false);
+    copy.medium.commitNow({
+      forEach: (change) => {
+        while (cursor.next()) change(cursor.key, cursor.value);
+      },
+    });
+    return copy;
+  }
+
+  /** Opens the disk for one process. `later` overrides the disk's latency. */
+  attach(gate: ProcessGate, later = this.later): Backend {
     const { medium } = this;
     const settle = (): void => {
       if (!gate.isAlive) return;
-      if (this.stalls > 0) this.waiting.push(settle);
+      if (this.stalls > 0) this.waiting.push(() => later(settle, 0));
       else gate.enter("arrivals", () => medium.settle(this.failure));
     };
     const check = (): void => {
@@ -86,19 +100,20 @@ export class StateDisk {
         medium.commit(changes, (error) => {
           if (gate.isAlive) done(error);
         });
-        this.later(settle, this.slowByUs);
+        later(settle, this.slowByUs);
       },
       commitNow: (changes) => {
         check();
+        this.onCommitNow();
         medium.commitNow(changes);
       },
       pin: () => medium.pin(),
       sizes: () => medium.sizes(),
-      defragment: () => new Promise((resolve) => this.later(resolve, this.slowByUs)),
+      defragment: () => new Promise((resolve) => later(resolve, this.slowByUs)),
     };
   }
 
-  /** The process is gone. The commit that is on its way happened all the same, or did not. */
+  /** Call when the process dies. `landsCommit` decides whether a commit in progress takes effect. */
   die(landsCommit: boolean): void {
     this.waiting.length = 0;
     if (landsCommit) this.medium.settle();

@@ -3,9 +3,6 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { ProcessGate } from "@quorate/testkit/process-gate";
-import type { RandomStream, RandomStreams } from "@quorate/testkit/random";
-import { Priority, type VirtualTime } from "@quorate/testkit/virtual-time";
 import {
   type Envelope,
   Lane,
@@ -14,36 +11,44 @@ import {
   type MemoryTransport,
   type MemoryTransportOptions,
 } from "@quorate/transport";
-import type { Topology } from "../plan/plan.ts";
+import type { ProcessGate } from "../process-gate.ts";
+import type { RandomStream, RandomStreams } from "../random.ts";
+import { Priority, type VirtualTime } from "../time/virtual-time.ts";
+
+type Topology = "mesh" | "ring" | "star-of-stars";
 
 type SimNetworkOptions = {
   readonly topology: Topology;
   /** How many places the topology has. */
   readonly places: number;
   readonly latency: { readonly minUs: number; readonly meanUs: number };
-  /** Where what arrives enters the process of a member: at once if it runs, later if it is paused; null if it is down. */
+  /** The gate of a member's process, or null if the member is down. */
   readonly gateOf: (node: NodeId) => ProcessGate | null;
+  /** Lets a test delay single envelopes. Called when the envelope is sent. */
+  readonly addedDelayUs?: (envelope: Envelope) => number;
+  /** Lets a test drop single envelopes silently. Called when the envelope would arrive. */
+  readonly loses?: (envelope: Envelope) => boolean;
 };
 
 export class SimNetwork {
   private readonly time: VirtualTime;
   private readonly streams: RandomStreams;
   private readonly options: SimNetworkOptions;
-  private readonly memory: MemoryNetwork;
+  readonly memory: MemoryNetwork;
   private readonly ways = new Map<NodeId, Map<NodeId, LinkDirection>>();
-  /** The same by the number that the memory network gave them. */
+  /** The links, indexed by the memory network's link number. */
   private readonly waysByNumber: LinkDirection[] = [];
   private readonly places = new Map<NodeId, number>();
-  /** What arrived over a clogged way, in order. */
+  /** The deliveries that wait on each clogged link, in order. */
   private readonly clogged = new Map<string, (() => void)[]>();
   /** Snapshot streams break after so many bytes of the whole. */
   snapshotCutAtBytes = Number.POSITIVE_INFINITY;
   /** How much longer snapshots take than anything else. */
   snapshotDelayUs = 0;
   private isDoubling = false;
-  /** Envelopes that took off. */
+  /** The number of envelopes sent. */
   sent = 0;
-  /** Told of each of them, and when it should arrive; null: it gets lost. Must not change anything. */
+  /** Observes each envelope that is sent, with its arrival time, or null if it is lost. */
   onFlight: ((envelope: Envelope, arrivesAtUs: number | null) => void) | null = null;
 
   constructor(time: VirtualTime, streams: RandomStreams, options: SimNetworkOptions) {
@@ -53,17 +58,17 @@ export class SimNetwork {
     this.memory = new MemoryNetwork({ onEnvelope: (envelope) => this.plan(envelope) });
   }
 
-  /** Says where a member stands in the topology; before anything is sent to or by it. */
+  /** Sets a member's position in the topology. Call it before the member sends or receives. */
   place(node: NodeId, place: number): void {
     this.places.set(node, place);
   }
 
-  /** A member's end. */
+  /** Creates a member's transport. */
   attach(options: MemoryTransportOptions): MemoryTransport {
     return this.memory.attach(options);
   }
 
-  /** The way from one member to another. */
+  /** The link from one member to another. */
   way(from: NodeId, to: NodeId): LinkDirection {
     let ways = this.ways.get(from);
     if (ways === undefined) {
@@ -83,12 +88,12 @@ export class SimNetwork {
     return way;
   }
 
-  /** Every way that was used. */
+  /** Every link that was used. */
   *allWays(): Iterable<LinkDirection> {
     for (const ways of this.ways.values()) yield* ways.values();
   }
 
-  /** A way is no longer clogged: what waited arrives. */
+  /** Delivers the waiting envelopes, unless the link is still clogged. */
   unclog(from: NodeId, to: NodeId): void {
     if (this.way(from, to).isClogged) return;
     const waiting = this.clogged.get(`${from}>${to}`) ?? [];
@@ -96,7 +101,7 @@ export class SimNetwork {
     for (const arrive of waiting) this.time.after(0, Priority.arrival, arrive);
   }
 
-  /** Takes every fault of every way away; what waited arrives. */
+  /** Removes all faults and delivers the waiting envelopes. */
   heal(): void {
     for (const way of this.allWays()) way.heal();
     const waiting = [...this.clogged.values()].flat();
@@ -116,7 +121,13 @@ export class SimNetwork {
     this.sent++;
     const { from, to, wayNumber, lane, payload, kind } = envelope;
     const way = (this.waysByNumber[wayNumber] ??= this.way(from, to));
-    const flight = way.plan(this.time.nowUs, lane, payload.length, kind === "message");
+    const flight = way.plan(
+      this.time.nowUs,
+      lane,
+      payload.length,
+      kind === "message",
+      this.options.addedDelayUs?.(envelope),
+    );
     const isLost = flight === null;
     const sizeUs = kind === "snapshot" ? this.snapshotDelayUs : 0;
     const arrivesAtUs = (flight?.arrivesAtUs ?? this.time.nowUs + 1) + sizeUs;
@@ -126,7 +137,7 @@ export class SimNetwork {
       this.time.after(0, Priority.arrival, () => this.double(envelope));
   }
 
-  /** The double takes a flight of its own. It has none itself: where everything is doubled there would be no end of them. */
+  /** A duplicate is delayed independently. It is never duplicated itself, which would not end at a rate of 100 %. */
   private double(envelope: Envelope): void {
     if (!this.memory.isInFlight(envelope)) return;
     this.isDoubling = true;
@@ -137,7 +148,7 @@ export class SimNetwork {
   private land(envelope: Envelope, way: LinkDirection, isLost: boolean): void {
     const { from, to } = envelope;
     if (!this.memory.isInFlight(envelope)) return;
-    if (isLost || way.isCut) {
+    if (isLost || way.isCut || this.options.loses?.(envelope)) {
       this.memory.drop(envelope, { report: false });
       return;
     }
@@ -188,10 +199,10 @@ export const noLinkFault: LinkFault = {
   bytesPerSecond: 0,
 };
 
-/** What becomes of something that takes off: when it arrives, and whether it is doubled. */
+/** When an envelope arrives, and whether it is duplicated. */
 type Flight = { readonly arrivesAtUs: number; readonly doubles: boolean };
 
-/** One direction between two members: what is wrong with it now, and when what takes off now would arrive. */
+/** One direction of a link, with its latency and current faults. */
 class LinkDirection {
   private readonly faults: LinkFault[] = [];
   private readonly random: RandomStream;
@@ -199,7 +210,7 @@ class LinkDirection {
   private meanUs: number;
   /** When the last of each lane arrives: a lane is one connection, nothing overtakes. */
   private readonly lastArrivalUs: number[] = Object.values(Lane).map(() => 0);
-  /** Until when each lane's bytes occupy a narrow way. */
+  /** Until when each lane's bytes occupy a link of limited bandwidth. */
   private readonly busyUntilUs: number[] = Object.values(Lane).map(() => 0);
 
   constructor(random: RandomStream, minUs: number, meanUs: number) {
@@ -252,10 +263,10 @@ class LinkDirection {
   }
 
   /** Plans a flight; null if it is lost. Only messages are doubled or overtake. */
-  plan(nowUs: number, laneName: LaneName, bytes: number, isMessage: boolean): Flight | null {
+  plan(nowUs: number, laneName: LaneName, bytes: number, isMessage: boolean, addedUs = 0): Flight | null {
     const { random } = this;
     const lane = Lane[laneName];
-    let delayUs = random.delayUs(this.minUs, this.meanUs);
+    let delayUs = random.delayUs(this.minUs, this.meanUs) + addedUs;
     let doubles = false;
     let overtaken = 0;
     let startsAtUs = nowUs;
