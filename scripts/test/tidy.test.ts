@@ -126,7 +126,7 @@ describe("layering", () => {
     assert.deepEqual(findIn({ [file]: `import "@quorate/storage";` }), [`${file}:1 layering`]);
   });
 
-  test("lets the tests of a package import it by its name", () => {
+  test("lets a package's tests import it by name", () => {
     assert.deepEqual(findIn({ "packages/raft/test/term.test.ts": `import "@quorate/raft";` }), []);
   });
 

@@ -1,6 +1,6 @@
 /**
- * The package as somebody gets it who has no checkout: packed, installed in an empty folder in each of the three ways, and
- * used there from the command line and in programs.
+ * The package as users get it: packed, installed into an empty folder by each of three methods, and used from the
+ * command line and from programs.
  */
 
 import assert from "node:assert/strict";
@@ -85,7 +85,7 @@ test("the manifest names the dependencies of the workspace", () => {
   assert.deepEqual(manifest.optionalDependencies, readDependencies(root, "optionalDependencies"));
 });
 
-test("the package holds what runs, types, licence and README, and nothing else", () => {
+test("the package contains only runtime files, types, licence and README", () => {
   const expected =
     /^(?:package\.json|README\.md|LICENSE|dist\/[\w-]+\.js(?:\.map)?|dist\/scenarios\/[\w-]+\.json|dist\/types\/.+\.d\.ts|packages\/cli\/bin\/[\w-]+\.js)$/;
   assert.deepEqual(
@@ -290,10 +290,8 @@ describe("installed from the packed file", () => {
     assert.equal(await compileSnippets({ folder, env }), "");
   });
 
-  test(
-    "every snippet that is not a fragment runs, and prints what its comments say",
-    { timeout: 120_000 },
-    async () => runSnippets({ folder, env }, await freePorts(6)),
+  test("every complete snippet runs, and prints the output in its comments", { timeout: 120_000 }, async () =>
+    runSnippets({ folder, env }, await freePorts(6)),
   );
 
   test("the guide's state machine is simulated, also where the package is not installed beside it", {
@@ -358,7 +356,7 @@ describe("installed from the packed file", () => {
     });
   }
 
-  test("the core is bundled for browsers, by esbuild and by Vite, without anything of Node", {
+  test("esbuild and Vite bundle the core for browsers without Node built-ins", {
     skip: isShort,
   }, async () => {
     writeFileSync(join(folder, "page.js"), page);
@@ -396,7 +394,7 @@ describe("installed from the packed file", () => {
     assert.equal(stdout, "\n");
   });
 
-  test("it runs on the oldest and the newest Node that it is for, and says nothing of the version", {
+  test("it runs on the oldest and newest supported Node without a version warning", {
     skip: isShort,
   }, async () => {
     writeFileSync(join(folder, "program.js"), counter);

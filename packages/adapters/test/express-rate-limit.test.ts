@@ -148,7 +148,7 @@ test("resetKey reaches all replicas, and leaves other keys alone", async (contex
   assert.equal(await passing(replicas, 1, "bob"), 0);
 });
 
-test("stores with other names count separately, and unusual limits and keys work", async (context) => {
+test("differently named stores count separately, and unusual limits and keys work", async (context) => {
   const client = await (await startTestServer(context)).connect();
   const cases = [
     [0, 0],

@@ -118,7 +118,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
     await assert.rejects(cut.lock("unreachable", { waitMs: 20 }), { code: "lock-timeout" });
   });
 
-  test("a lock whose release failed is freed later, although its shared lease lives on", async (context) => {
+  test("a lock whose release failed is freed later, although its shared lease is still alive", async (context) => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const proxy = new Proxy(etcd.endpoints[0] as string);
     await proxy.start();

@@ -76,7 +76,7 @@ test("missed slots are skipped, reduced to the latest, or all run", () => {
   assert.deepEqual([all.at(35), all.end(35), all.end(35), all.end(35)], ["10#1", "20#1", "30#1", null]);
 });
 
-test("a slot that is due during a run is skipped, waits, or starts beside it", () => {
+test("a slot that is due during a run is skipped, queued or run concurrently", () => {
   const outcomes = (["skip", "wait", "allow"] as const).map((overlap) => {
     const { at, end } = scheduler({ overlap, missed: "all" });
     return [at(10), at(20), end(25)];

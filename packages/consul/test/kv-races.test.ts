@@ -31,7 +31,7 @@ function prepare(
 }
 
 describe("a request that is overtaken by another write", () => {
-  it("deletes a key that its member did not have yet", async () => {
+  it("deletes a key that its member had not applied yet", async () => {
     const cluster = await ConsulCluster.started({ names: ["a"] });
     const commit = prepare(cluster, { verb: "delete", key: "old" }, { verb: "set", key: "new" });
     await cluster.told("PUT /v1/kv/old", "value");
@@ -39,7 +39,7 @@ describe("a request that is overtaken by another write", () => {
     assert.equal(await cluster.entry("old"), null);
   });
 
-  it("reports the create index that its write has left", async () => {
+  it("reports the create index that results from its write", async () => {
     const cluster = await ConsulCluster.started({ names: ["a"] });
     const storeMember = cluster.all.on(cluster.hosts[0] as ConsulCluster["hosts"][0]);
     const alarm = (action: number) =>

@@ -368,7 +368,7 @@ describe("a lock-delay", () => {
     assert.ok(seconds >= 15 && seconds < 17, `${seconds} s`);
   });
 
-  it("outlives the key, and every member that knew of the session", async () => {
+  it("survives the key's deletion and the loss of every member that knew the session", async () => {
     const cluster = await ConsulCluster.started();
     const leader = await cluster.all.cluster.leader();
     const [other] = cluster.all.cluster.followers() as [Host];

@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { findFlag, flagTable, suggestFlag } from "../src/config/flag-table.ts";
 import { readGiven } from "../src/config.ts";
 
-test("flags are written in every way that Go reads", () => {
+test("flags are parsed in every syntax that Go accepts", () => {
   const table: readonly (readonly [string, readonly string[]])[] = [
     ["--name a", ["name=a"]],
     ["--name=a", ["name=a"]],
@@ -28,7 +28,7 @@ test("flags are written in every way that Go reads", () => {
   for (const [args, expected] of table) assert.deepEqual(assignments({ args }), expected, args);
 });
 
-test("what is no flag is refused by name, with what was probably meant", () => {
+test("an unknown flag or stray argument is rejected by name, with a suggestion", () => {
   const table: readonly (readonly [string, string])[] = [
     ["--nmae a", "unknown flag --nmae; did you mean --name? quorate serve --help lists all flags"],
     [
@@ -49,7 +49,7 @@ test("what is no flag is refused by name, with what was probably meant", () => {
   for (const [args, expected] of table) assert.equal(refusal({ args }), expected, args);
 });
 
-test("requests that are longer than the log can hold are refused at the start", () => {
+test("a request size limit above what the log can hold is rejected at startup", () => {
   assert.deepEqual(assignments({ args: "--max-request-bytes 536870912" }), ["max-request-bytes=536870912"]);
   assert.match(
     refusal({ args: "--max-request-bytes 536870913" }),
@@ -57,14 +57,14 @@ test("requests that are longer than the log can hold are refused at the start", 
   );
 });
 
-test("help and version end the reading", () => {
+test("--help and --version stop flag parsing", () => {
   for (const args of [["--help"], ["-h"], ["--name", "a", "-help"]])
     assert.equal(readGiven(args, {}, () => "").wants, "help");
   for (const args of [["--version"], ["-version"], ["--name", "a", "--version"]])
     assert.equal(readGiven(args, {}, () => "").wants, "version");
 });
 
-test("variables stand for flags, and flags go before them", () => {
+test("environment variables set flags, and the command line takes precedence", () => {
   const env = {
     ETCD_NAME: "e",
     ETCD_DATA_DIR: "/d",
@@ -84,7 +84,7 @@ test("variables stand for flags, and flags go before them", () => {
   ]);
 });
 
-test("a variable that no flag belongs to is named, one of a platform is not", () => {
+test("an unknown environment variable is reported, unless a platform sets it", () => {
   const env = {
     ETCD_NMAE: "a",
     QUORATE_FROB: "1",
@@ -101,7 +101,7 @@ test("a variable that no flag belongs to is named, one of a platform is not", ()
   );
 });
 
-test("a file is used alone, and what it shadows is named in one line", () => {
+test("a configuration file overrides all other settings, which are listed in one line", () => {
   const sources = {
     args: "--config-file q.yaml --name a",
     env: { ETCD_WAL_DIR: "/w" },
@@ -117,7 +117,7 @@ test("a file is used alone, and what it shadows is named in one line", () => {
   assert.deepEqual(given({ env: { ETCD_CONFIG_FILE: "q.yaml" }, yaml: "name: f" }).notices, []);
 });
 
-test("a file has values as YAML writes them, and etcd's sections for TLS", () => {
+test("a configuration file accepts YAML values and etcd's TLS sections", () => {
   const table: readonly (readonly [string, readonly string[]])[] = [
     ["", []],
     ["# nothing\n", []],
@@ -143,7 +143,7 @@ test("a file has values as YAML writes them, and etcd's sections for TLS", () =>
     assert.deepEqual(assignments({ args: "--config-file f", yaml }), expected, yaml);
 });
 
-test("a file with a mistake is refused with the file, the key and the remedy", () => {
+test("an invalid configuration file is rejected with the file, the key and the remedy", () => {
   const table: readonly (readonly [string, string])[] = [
     ["nmae: a", "nmae in f is not a known key; did you mean name?"],
     [
@@ -168,7 +168,7 @@ test("a file with a mistake is refused with the file, the key and the remedy", (
   );
 });
 
-test("every flag stands in the table once, and is found by both of its names", () => {
+test("every flag is in the table once, and is found by both of its names", () => {
   assert.equal(new Set(flagTable.map(({ name }) => name)).size, flagTable.length);
   for (const flag of flagTable) {
     assert.equal(findFlag(flag.name), flag);
@@ -179,7 +179,7 @@ test("every flag stands in the table once, and is found by both of its names", (
 
 const { path: reference, skip } = outsideData("QUORATE_ETCD_FLAGS");
 
-test("every flag of etcd is there, with etcd's default", { skip }, () => {
+test("every etcd flag exists, with etcd's default", { skip }, () => {
   const rows = [...readFileSync(reference, "utf8").matchAll(/^\| `--([\w-]+)` \| (.*?) *\|$/gm)];
   assert.ok(rows.length > 100);
   // Where etcd's text for the default is a rule, or says less than its code does.
@@ -199,7 +199,7 @@ test("every flag of etcd is there, with etcd's default", { skip }, () => {
   }
 });
 
-test("a name with one wrong letter is always understood", () => {
+test("a flag name with one wrong letter always gets a suggestion", () => {
   const names = flagTable.map(({ name }) => name).filter((name) => name.length > 6);
   fc.assert(
     fc.property(fc.constantFrom(...names), fc.nat(), (name, seed) => {

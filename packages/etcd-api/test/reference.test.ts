@@ -1,6 +1,4 @@
-/**
- * The definitions say what the collected facts of etcd's API say: every message, field, number, enum and method.
- */
+/** The definitions match the reference data of etcd's API: every message, field, number, enum and method. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

@@ -168,7 +168,7 @@ describe("a server with signed tokens", () => {
     assert.equal(again.status, "ok");
   });
 
-  it("logs another API's caller in again when the token for its password is old", async () => {
+  it("logs a caller of another API in again when its cached token is outdated", async () => {
     const server = await started();
     const request = { what: "a request", credentials: `rita:${passwordOf("rita")}`, peer: "127.0.0.1:1" };
     await server.server.callers.admit(request);

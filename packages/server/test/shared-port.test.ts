@@ -77,7 +77,7 @@ test("http and https share a port, whichever is named first", async () => {
 const isLinux = process.platform === "linux";
 
 test("client connections have TCP keepalive enabled", {
-  skip: isLinux ? false : "only Linux tells",
+  skip: isLinux ? false : "needs Linux",
 }, async () => {
   const { url, front } = await serveHttp();
   const port = Number(new URL(url).port);
