@@ -188,7 +188,7 @@ const legend = markup`<div class="legend">${[...swatches, ...families].map(
 function runStatistics({ requests, lag, elections, outages }: RunMeasurement): Markup {
   const asked = requests.writes + requests.reads;
   const recovery = Math.max(0, ...recoveriesMs({ outages }));
-  const facts = [
+  const facts: readonly Row[] = [
     ["requests", `${countText(asked)}, ${percentText(asked - requests.answered, asked)} without a response`],
     ["writes rejected, unknown", `${countText(requests.refused)}, ${countText(requests.unknown)}`],
     ["acknowledged writes p50, p99", `${timeText(requests.writeMs.p50)}, ${timeText(requests.writeMs.p99)}`],
@@ -203,10 +203,9 @@ function runStatistics({ requests, lag, elections, outages }: RunMeasurement): M
       "lag, largest",
       `${counted(lag.maxEntries, "entry", "entries")}, ${timeText(lag.maxMs)}${lag.worst === "" ? "" : ` (${lag.worst})`}`,
     ],
-  ] as const;
+  ];
   const half = facts.length / 2;
-  const table = (rows: typeof facts | readonly (readonly [string, string])[]): Markup =>
-    markup`<table>${rows.map(([name, value]) => markup`<tr><td>${name}</td><td class="number">${value}</td></tr>`)}</table>`;
+  const table = (rows: readonly Row[]): Markup => markup`<table>${rowsOf(rows)}</table>`;
   return markup`<div class="columns">${table(facts.slice(0, half))}${table(facts.slice(half))}</div>`;
 }
 
@@ -320,7 +319,8 @@ function requestRows({ requests }: SummaryMeasured): readonly Row[] {
 
 function electionRows(measured: SummaryMeasured): readonly Row[] {
   const { candidacies, electionTerms, leaders, mostInTerm } = measured;
-  const mean = electionTerms === 0 ? "–" : (candidacies / electionTerms).toFixed(2);
+  if (electionTerms === 0) return [["leaders", countText(leaders)]];
+  const mean = (candidacies / electionTerms).toFixed(2);
   return [
     ["leaders", countText(leaders)],
     ["candidacies, in terms", `${countText(candidacies)}, ${countText(electionTerms)}`],
