@@ -56,7 +56,7 @@ function stopwatch(): () => Span {
 function row(name: string, count: number, { wallMs, cpuMs }: Span, unit: string): void {
   const rate = Math.round((count / wallMs) * 1000).toLocaleString("en");
   const cost = ((cpuMs / Math.max(1, count)) * 1000).toFixed(2);
-  const times = `${Math.round(wallMs)} ms, ${Math.round(cpuMs)} ms of processor, ${cost} µs each`;
+  const times = `${Math.round(wallMs)} ms, ${Math.round(cpuMs)} ms of CPU time, ${cost} µs each`;
   process.stdout.write(`${name.padEnd(44)} ${rate.padStart(12)} ${unit}/s   (${times})\n`);
 }
 

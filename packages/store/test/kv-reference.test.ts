@@ -1,4 +1,4 @@
-/** etcd-v3-behaviour §2, sentence by sentence. */
+/** etcd's behaviour for ranges, puts, transactions and compaction, one rule per test. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -15,14 +15,14 @@ import {
 } from "../src/commands/request.ts";
 import { Driver, del, get, put } from "./driver.ts";
 
-test("§2 a new store has revision 1; the first write is 2", () => {
+test("a new store has revision 1; the first write is 2", () => {
   const driver = new Driver();
   assert.equal(driver.store.revision, 1);
   assert.equal(driver.range("k")["revision"], 1);
   assert.equal(driver.put("k")["revision"], 2);
 });
 
-test("§2 a delete of nothing, or a txn with no change, does not raise the revision", () => {
+test("a delete of nothing, or a txn with no change, does not raise the revision", () => {
   const driver = new Driver();
   driver.put("k");
   assert.deepEqual(driver.delete("x"), { kind: "delete-range", revision: 2, deleted: 0, prevKvs: [] });
@@ -30,7 +30,7 @@ test("§2 a delete of nothing, or a txn with no change, does not raise the revis
   assert.equal(driver.store.revision, 2);
 });
 
-test('§2 range: range_end="\\0" means ≥ key; key = end = "\\0" means all', () => {
+test('range: range_end="\\0" means ≥ key; key = end = "\\0" means all', () => {
   const driver = new Driver();
   for (const key of ["\0", "a", "b", "c"]) driver.put(key);
   assert.deepEqual(driver.keys("b", "\0"), ["b", "c"]);
@@ -41,7 +41,7 @@ test('§2 range: range_end="\\0" means ≥ key; key = end = "\\0" means all', ()
   assert.deepEqual(driver.keys("b"), ["b"]);
 });
 
-test("§2 range: count ignores limit and filters and is exact; more only when truncated by limit", () => {
+test("range: count ignores limit and filters and is exact; more only when truncated by limit", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c", "d"]) driver.put(key);
   const limited = driver.range("a", "\0", { limit: 2 });
@@ -54,7 +54,7 @@ test("§2 range: count ignores limit and filters and is exact; more only when tr
   assert.deepEqual([counted["count"], counted["more"], counted["kvs"]], [4, false, []]);
 });
 
-test("§2 range: header.revision is the current one even when revision is set", () => {
+test("range: header.revision is the current one even when revision is set", () => {
   const driver = new Driver();
   driver.put("k", "1");
   driver.put("k", "2");
@@ -63,7 +63,7 @@ test("§2 range: header.revision is the current one even when revision is set", 
   assert.equal((old["kvs"] as { value: string }[])[0]?.value, "1");
 });
 
-test("§2 range: sorts and filters disable the limit push-down: filter, sort, then truncate", () => {
+test("range: sorts and filters disable the limit push-down: filter, sort, then truncate", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c", "d"]) driver.put(key);
   driver.put("a");
@@ -73,7 +73,7 @@ test("§2 range: sorts and filters disable the limit push-down: filter, sort, th
   assert.deepEqual(driver.keys("a", "\0", { sortOrder: 2, limit: 3 }), ["d", "c", "b"]);
 });
 
-test("§2 range: order NONE with another target sorts ascending, but after the limit is applied", () => {
+test("range: order NONE with another target sorts ascending, but after the limit is applied", () => {
   const driver = new Driver();
   for (const [key, value] of [
     ["a", "4"],
@@ -87,14 +87,14 @@ test("§2 range: order NONE with another target sorts ascending, but after the l
   assert.deepEqual(driver.keys("a", "\0", { sortTarget: 4, limit: 2 }), ["c", "b"]);
 });
 
-test("§2 range: a bad enum is an invalid sort option, an empty key is rejected", () => {
+test("range: a bad enum is an invalid sort option, an empty key is rejected", () => {
   const driver = new Driver();
   assert.deepEqual(driver.range("a", "", { sortOrder: 3 }), { code: "invalid-sort-option" });
   assert.deepEqual(driver.range("a", "", { sortTarget: 5 }), { code: "invalid-sort-option" });
   assert.deepEqual(driver.range("", "b"), { code: "key-empty" });
 });
 
-test("§2 range: sorting thousands of keys with a limit returns the first in sort order", () => {
+test("range: sorting thousands of keys with a limit returns the first in sort order", () => {
   const driver = new Driver();
   const name = (at: number): string => `k${String((at * 7919) % 3000).padStart(4, "0")}`;
   for (let at = 0; at < 3000; at++) driver.put(name(at), name(at));
@@ -111,7 +111,7 @@ test("§2 range: sorting thousands of keys with a limit returns the first in sor
   assert.deepEqual(driver.keys("k", "l", { sortOrder: 1, sortTarget: 4, limit: 5 }), lowest);
 });
 
-test("§2 range: without counting, count is the number of rows (RangeStream's pages)", () => {
+test("range: without counting, count is the number of rows (RangeStream's pages)", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c"]) driver.put(key);
   const result = driver.store.range(rangeRequest({ key: b("a"), rangeEnd: b("\0"), limit: 2 }), {
@@ -121,7 +121,7 @@ test("§2 range: without counting, count is the number of rows (RangeStream's pa
   assert.deepEqual([result.response.count, result.response.more], [2, true]);
 });
 
-test("§2 range: a page respects its byte and row limits, but has at least one row", () => {
+test("range: a page respects its byte and row limits, but has at least one row", () => {
   const driver = new Driver();
   for (const key of ["a", "b", "c", "d"]) driver.put(key, "x".repeat(9));
   const page = (fields: object, bytesMax: number): unknown => {
@@ -138,7 +138,7 @@ test("§2 range: a page respects its byte and row limits, but has at least one r
   assert.deepEqual(page({ keysOnly: true }, 4), [4, false, 4]);
 });
 
-test("§2 put: returns prev_kv; ignore_value and ignore_lease reject conflicts and missing keys", () => {
+test("put: returns prev_kv; ignore_value and ignore_lease reject conflicts and missing keys", () => {
   const driver = new Driver();
   driver.grant(7n);
   const prevKv = (fields: object): unknown => driver.apply(putRequest({ key: b("k"), ...fields }));
@@ -158,7 +158,7 @@ test("§2 put: returns prev_kv; ignore_value and ignore_lease reject conflicts a
   assert.equal(driver.store.revision, 3);
 });
 
-test("§2 txn: each list has at most 128 operations, and a nested txn gets the remainder", () => {
+test("txn: each list has at most 128 operations, and a nested txn gets the remainder", () => {
   const driver = new Driver();
   const gets = (count: number): ReturnType<typeof get>[] => Array.from({ length: count }, () => get("k"));
   const tooMany = { code: "too-many-ops" };
@@ -177,7 +177,7 @@ test("§2 txn: each list has at most 128 operations, and a nested txn gets the r
   assert.equal(driver.txn({ success: gets(128) })["succeeded"], true);
 });
 
-test("§2 txn: two puts of one key, or a put overlapping a delete, are duplicates; deletes may overlap; branches may share", () => {
+test("txn: two puts of one key, or a put overlapping a delete, are duplicates; deletes may overlap; branches may share", () => {
   const driver = new Driver();
   const duplicate = { code: "duplicate-key" };
   const nested = (success: ReturnType<typeof put>[], failure: ReturnType<typeof put>[] = []): TxnRequest => ({
@@ -196,13 +196,13 @@ test("§2 txn: two puts of one key, or a put overlapping a delete, are duplicate
   assert.equal(driver.txn({ success: [put("k"), del("l", "z")] })["succeeded"], true);
 });
 
-test('§2 txn: an empty op fails with "key not found"', () => {
+test('txn: an empty op fails with "key not found"', () => {
   const driver = new Driver();
   assert.deepEqual(driver.txn({ success: [{ kind: "empty" }] }), { code: "key-not-found" });
   assert.deepEqual(driver.txn({ failure: [{ kind: "empty" }] }), { code: "key-not-found" });
 });
 
-test("§2 txn: compares run before any write, nested ones too", () => {
+test("txn: compares run before any write, nested ones too", () => {
   const driver = new Driver();
   driver.put("k", "1");
   const nested: TxnRequest = {
@@ -219,7 +219,7 @@ test("§2 txn: compares run before any write, nested ones too", () => {
   assert.equal(inner?.responses[0]?.kvs[0]?.value, "2", "ranges see earlier writes of the same txn");
 });
 
-test("§2 txn: VALUE on an absent key is always false, even NOT_EQUAL; other targets compare with 0", () => {
+test("txn: VALUE on an absent key is always false, even NOT_EQUAL; other targets compare with 0", () => {
   const driver = new Driver();
   const succeeds = (fields: object): unknown =>
     driver.apply({ kind: "txn", compare: [compare({ key: b("no"), ...fields })], success: [], failure: [] })[
@@ -235,7 +235,7 @@ test("§2 txn: VALUE on an absent key is always false, even NOT_EQUAL; other tar
   assert.equal(succeeds({ target: 4, result: 1, lease: -1n }), true);
 });
 
-test("§2 txn: a ranged compare requires all keys to match", () => {
+test("txn: a ranged compare requires all keys to match", () => {
   const driver = new Driver();
   for (const key of ["a", "b"]) driver.put(key, "x");
   driver.put("c", "y");
@@ -251,7 +251,7 @@ test("§2 txn: a ranged compare requires all keys to match", () => {
   assert.equal(succeeds("\0"), false);
 });
 
-test("§2 txn: every sub-response carries the revision, and a range can read the previous one", () => {
+test("txn: every sub-response carries the revision, and a range can read the previous one", () => {
   const driver = new Driver();
   driver.put("k", "1");
   const answer = driver.txn({
@@ -269,7 +269,7 @@ test("§2 txn: every sub-response carries the revision, and a range can read the
   assert.equal(answer["revision"], 3);
 });
 
-test("§2 txn: a failing operation is detected before anything is written", () => {
+test("txn: a failing operation is detected before anything is written", () => {
   const driver = new Driver();
   driver.put("k", "1");
   const cases = [
@@ -287,7 +287,7 @@ test("§2 txn: a failing operation is detected before anything is written", () =
   assert.deepEqual(driver.txn({ success: [put("a"), get("k", "", { revision: 2 })] }), { code: "compacted" });
 });
 
-test("§2 compact: rejects compacted and future revisions; the compact revision stays readable", () => {
+test("compact: rejects compacted and future revisions; the compact revision stays readable", () => {
   const driver = new Driver();
   driver.put("k", "1");
   driver.put("k", "2");
@@ -318,7 +318,7 @@ test("M2: createRevision and version restart after a deletion", () => {
   assert.deepEqual(driver.range("k", "", { revision: 4 })["kvs"], []);
 });
 
-test("§2 txn: the end of a deleted range is not deleted, and may be put in any order", () => {
+test("txn: the end of a deleted range is not deleted, and may be put in any order", () => {
   const driver = new Driver();
   for (const key of ["a", "b"]) driver.put(key, "old");
   assert.equal(driver.txn({ success: [del("a", "b"), put("b", "new")] })["revision"], 4);

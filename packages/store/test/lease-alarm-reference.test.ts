@@ -1,4 +1,4 @@
-/** etcd-v3-behaviour §4, §5 (alarms, HashKV) and §10 (quota). */
+/** etcd's behaviour for leases, alarms, HashKV and the quota, one rule per test. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,13 +9,13 @@ import { clampLeaseTtl } from "../src/keys/lessor.ts";
 import type { StoreEvent } from "../src/store-event.ts";
 import { Driver, del, get, put } from "./driver.ts";
 
-test("§4 the TTL is raised to ceil(1.5 × election timeout) before the proposal", () => {
+test("the TTL is raised to ceil(1.5 × election timeout) before the proposal", () => {
   assert.equal(clampLeaseTtl(1, 1000), 2);
   assert.equal(clampLeaseTtl(0, 300), 1);
   assert.equal(clampLeaseTtl(60, 1000), 60);
 });
 
-test("§4 grant: rejects an existing ID, a missing ID and a TTL above 9,000,000,000", () => {
+test("grant: rejects an existing ID, a missing ID and a TTL above 9,000,000,000", () => {
   const driver = new Driver();
   assert.deepEqual(driver.grant(5n, 60), { kind: "lease-grant", revision: 1, id: 5n, ttlSeconds: 60 });
   assert.deepEqual(driver.grant(5n), { code: "lease-exists" });
@@ -24,7 +24,7 @@ test("§4 grant: rejects an existing ID, a missing ID and a TTL above 9,000,000,
   assert.equal(driver.grant(6n, 9_000_000_000)["ttlSeconds"], 9_000_000_000);
 });
 
-test("§4 lease IDs keep all 64 bits, even those that are equal as doubles", () => {
+test("lease IDs keep all 64 bits, even those that are equal as doubles", () => {
   const driver = new Driver();
   const ids = [9007199254740992n, 9007199254740993n, -1n];
   for (const id of ids) driver.grant(id);
@@ -39,7 +39,7 @@ test("§4 lease IDs keep all 64 bits, even those that are equal as doubles", () 
   assert.deepEqual(driver.keys("k", "l"), ["k1"]);
 });
 
-test("§4 revoke deletes its keys sorted, in one revision; an unknown lease is not found", () => {
+test("revoke deletes its keys sorted, in one revision; an unknown lease is not found", () => {
   const driver = new Driver();
   driver.grant(5n);
   for (const key of ["c", "a", "b"]) driver.put(key, "", 5n);
@@ -52,7 +52,7 @@ test("§4 revoke deletes its keys sorted, in one revision; an unknown lease is n
   assert.equal(driver.apply({ kind: "lease-revoke", id: 6n })["revision"], 6, "no keys, no revision");
 });
 
-test("§4 a put replaces or clears a key's lease, and a delete detaches the key", () => {
+test("a put replaces or clears a key's lease, and a delete detaches the key", () => {
   const driver = new Driver();
   driver.grant(1n);
   driver.grant(2n);
@@ -68,7 +68,7 @@ test("§4 a put replaces or clears a key's lease, and a delete detaches the key"
   assert.deepEqual(driver.keys("\0", "\0"), ["a", "b"]);
 });
 
-test("§4 checkpoints survive for the next leader; unknown leases are skipped", () => {
+test("checkpoints survive for the next leader; unknown leases are skipped", () => {
   const events: StoreEvent[] = [];
   const driver = new Driver({ sink: (event) => events.push(event) });
   driver.grant(1n, 100);
@@ -86,7 +86,7 @@ test("§4 checkpoints survive for the next leader; unknown leases are skipped", 
   );
 });
 
-test("§5 NOSPACE: put, txn that needs space and grant are rejected; deletes, reads and compaction work", () => {
+test("NOSPACE: put, txn that needs space and grant are rejected; deletes, reads and compaction work", () => {
   const driver = new Driver();
   driver.put("k");
   driver.grant(1n);
@@ -113,7 +113,7 @@ test("§5 NOSPACE: put, txn that needs space and grant are rejected; deletes, re
   assert.equal(driver.put("a")["kind"], "put");
 });
 
-test("§5 CORRUPT: all KV, grant, revoke and compact are rejected, until it is disarmed explicitly", () => {
+test("CORRUPT: all KV, grant, revoke and compact are rejected, until it is disarmed explicitly", () => {
   const driver = new Driver();
   driver.put("k");
   driver.grant(1n);
@@ -138,7 +138,7 @@ test("§5 CORRUPT: all KV, grant, revoke and compact are rejected, until it is d
   assert.deepEqual(driver.keys("k"), ["k"]);
 });
 
-test("§5 HashKV returns the compact and the hash revision, and rejects unreadable revisions", () => {
+test("HashKV returns the compact and the hash revision, and rejects unreadable revisions", () => {
   const driver = new Driver();
   driver.put("k", "1");
   const first = driver.store.hashKv(0);
@@ -155,7 +155,7 @@ test("§5 HashKV returns the compact and the hash revision, and rejects unreadab
   assert.deepEqual([at.response.compactRevision, at.response.hashRevision], [3, 3]);
 });
 
-test("§5 HashKV of a revision stays the same when it is compacted, and differs from an empty store's", () => {
+test("HashKV of a revision stays the same when it is compacted, and differs from an empty store's", () => {
   const driver = new Driver();
   const hashAt = (revision: number): number => {
     const hash = driver.store.hashKv(revision);
@@ -195,7 +195,7 @@ test("the hash that members compare is that of earlier versions of the program, 
   assert.deepEqual(hashes(), [2143366266, 3464927580]);
 });
 
-test("§10 quota: 256 + key + value per put, 64 per lease, the more expensive branch of a txn", () => {
+test("quota: 256 + key + value per put, 64 per lease, the more expensive branch of a txn", () => {
   const dear = putRequest({ key: b("key"), value: b("value") });
   assert.equal(commandCostBytes(dear), 264);
   assert.equal(commandCostBytes({ kind: "lease-grant", id: 1n, ttlSeconds: 1 }), 64);
@@ -207,7 +207,7 @@ test("§10 quota: 256 + key + value per put, 64 per lease, the more expensive br
   assert.equal(commandCostBytes({ kind: "compaction", revision: 1 }), 0);
 });
 
-test("§10 quota: a proposal that would exceed it is rejected, and compaction frees space", () => {
+test("quota: a proposal that would exceed it is rejected, and compaction frees space", () => {
   const driver = new Driver({ quotaBytes: 20_000, flushEntriesMax: 1 });
   const big = putRequest({ key: b("k"), value: new Uint8Array(3000) });
   let count = 0;

@@ -1,4 +1,4 @@
-/** etcd-v3-behaviour §3 and the watch invariants, by example; the random ones are in store-model.test.ts. */
+/** etcd's behaviour for watches, by example. The randomized tests are in store-model.test.ts. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { Driver, del, put } from "./driver.ts";
 import { feed, snapshotBytes } from "./harness.ts";
 
-test("§3 a watch rejects an empty range, and an empty key means the lowest key", () => {
+test("a watch rejects an empty range, and an empty key means the lowest key", () => {
   const driver = new Driver();
   const request = { startRevision: 0, prevKv: false, noPut: false, noDelete: false };
   for (const end of ["b", "a"]) {
@@ -20,7 +20,7 @@ test("§3 a watch rejects an empty range, and an empty key means the lowest key"
   assert.deepEqual(driver.drain(all), ["2:put k=1"]);
 });
 
-test("§3 a compacted or negative start is cancelled with the compact revision, before and after physical compaction", () => {
+test("a compacted or negative start is cancelled with the compact revision, before and after physical compaction", () => {
   const driver = new Driver();
   for (const value of ["1", "2", "3", "4"]) driver.put("k", value);
   driver.compact(4);
@@ -32,7 +32,7 @@ test("§3 a compacted or negative start is cancelled with the compact revision, 
   assert.equal(driver.store.watches.size, 0);
 });
 
-test("§3 a watch may begin at the compact revision itself, deletions included, and has no previous values there", () => {
+test("a watch may begin at the compact revision itself, deletions included, and has no previous values there", () => {
   for (const physically of [true, false]) {
     const driver = new Driver();
     driver.put("k", "1");
@@ -46,7 +46,7 @@ test("§3 a watch may begin at the compact revision itself, deletions included, 
   }
 });
 
-test("§3 a future start: no events and no progress until it is reached", () => {
+test("a future start: no events and no progress until it is reached", () => {
   const driver = new Driver();
   const watcher = driver.watch("k", { startRevision: 4 });
   driver.put("k", "1");
@@ -59,7 +59,7 @@ test("§3 a future start: no events and no progress until it is reached", () => 
   assert.equal(driver.store.watches.progress(watcher), 4);
 });
 
-test("§3 one revision is never split, whatever its size; events keep the order of the operations", () => {
+test("one revision is never split, whatever its size; events keep the order of the operations", () => {
   const driver = new Driver({ watchLimits: { bufferEventsMax: 1, catchUpRevisionsMax: 1 } });
   driver.put("x");
   const synced = driver.watch("\0", { rangeEnd: b("\0") });
@@ -79,7 +79,7 @@ test("§3 one revision is never split, whatever its size; events keep the order 
   }
 });
 
-test("§3 a delete event's kv is key and mod_revision only; prev_kv is the value at mod − 1", () => {
+test("a delete event's kv is key and mod_revision only; prev_kv is the value at mod − 1", () => {
   const driver = new Driver();
   driver.grant(3n);
   driver.put("k", "1", 3n);
@@ -99,7 +99,7 @@ test("§3 a delete event's kv is key and mod_revision only; prev_kv is the value
   assert.equal(event?.prevKv?.lease, 3n);
 });
 
-test("§3 filters leave out puts or deletions", () => {
+test("filters leave out puts or deletions", () => {
   const driver = new Driver();
   const noPut = driver.watch("k", { noPut: true });
   const noDelete = driver.watch("k", { noDelete: true });
@@ -110,7 +110,7 @@ test("§3 filters leave out puts or deletions", () => {
   assert.deepEqual(driver.drain(driver.watch("k", { noPut: true, startRevision: 1 })), ["3:delete k="]);
 });
 
-test("§3 catch-up reads a bounded number of revisions per poll, and progress waits for the end", () => {
+test("catch-up reads a bounded number of revisions per poll, and progress waits for the end", () => {
   const driver = new Driver({ watchLimits: { catchUpRevisionsMax: 10 } });
   for (let at = 0; at < 35; at++) driver.put(at % 2 === 0 ? "k" : "other", String(at));
   const watcher = driver.watch("k", { startRevision: 1 });

@@ -193,10 +193,13 @@ function runStatistics({ requests, lag, elections, outages }: RunMeasurement): M
     ["writes rejected, unknown", `${countText(requests.refused)}, ${countText(requests.unknown)}`],
     ["acknowledged writes p50, p99", `${timeText(requests.writeMs.p50)}, ${timeText(requests.writeMs.p99)}`],
     ["successful reads p50, p99", `${timeText(requests.readMs.p50)}, ${timeText(requests.readMs.p99)}`],
-    [
-      "leaders, candidacies",
-      `${elections.leaders}, ${elections.candidacies} in ${counted(elections.terms, "term")}`,
-    ],
+    // The lab cannot observe candidacies.
+    elections.terms === 0
+      ? ["leaders", `${elections.leaders}`]
+      : [
+          "leaders, candidacies",
+          `${elections.leaders}, ${elections.candidacies} in ${counted(elections.terms, "term")}`,
+        ],
     ["leaders lost, longest recovery", `${outages.length}, ${recovery === 0 ? "–" : timeText(recovery)}`],
     ["lag, mean", `${lag.meanEntries.toFixed(1)} entries, ${timeText(lag.meanMs)}`],
     [
