@@ -4,14 +4,15 @@
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
-import { type ChildProcess, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
-import { isInstalled, ProcessCluster } from "../../tests/support/process-cluster.ts";
+import { isInstalled } from "@quorate/testkit";
+import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { type LoadResult, loads } from "./loads.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup } from "./replica-group.ts";
@@ -130,8 +131,8 @@ async function measureFailover(scratch: string): Promise<void> {
     await row("a `join()` replica and the Raft leader", group, () => group.ordered("first"));
   }
   await using stack = new AsyncDisposableStack();
-  const cluster = stack.adopt(await ProcessCluster.start("quorate"), (one) => one.stop());
-  const backend = { endpoints: cluster.members.map(({ clientUrl }) => clientUrl) };
+  const cluster = stack.adopt(await startTestbed("quorate"), (one) => one.stop());
+  const backend = { endpoints: cluster.endpoints };
   const group = stack.use(await ReplicaGroup.start([backend, backend, backend]));
   await row("a client of a separate cluster", group, async () => [...group.replicas]);
 }
@@ -140,12 +141,12 @@ async function measureFailover(scratch: string): Promise<void> {
 type Side = {
   readonly title: string;
   readonly caller: ReplicaProcess;
-  readonly processes: readonly (ChildProcess | null)[];
+  readonly processes: readonly { readonly pid?: number | null | undefined }[];
 };
 
 function cpuUs({ processes }: Side): number {
   return processes.reduce((sum, child) => {
-    const fields = readFileSync(`/proc/${child?.pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
+    const fields = readFileSync(`/proc/${child.pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
     return sum + (Number(fields[11]) + Number(fields[12])) * 10_000;
   }, 0);
 }
@@ -154,15 +155,15 @@ async function startSides(scratch: string, stack: AsyncDisposableStack): Promise
   const newCaller = (): ReplicaProcess => stack.adopt(new ReplicaProcess(), (one) => one.kill());
   const group = stack.use(await ReplicaGroup.embedded(scratch));
   const [follower] = (await group.ordered("last")) as [ReplicaProcess];
-  const cluster = stack.adopt(await ProcessCluster.start("quorate"), (one) => one.stop());
+  const cluster = stack.adopt(await startTestbed("quorate"), (one) => one.stop());
   const client = newCaller();
-  await client.call("open", { endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
+  await client.call("open", { endpoints: cluster.endpoints });
   const sides: Side[] = [
     { title: "`join()`", caller: follower, processes: group.replicas.map(({ child }) => child) },
     {
       title: "separate cluster",
       caller: client,
-      processes: [client, ...cluster.members].map(({ child }) => child),
+      processes: [client.child, ...cluster.machines],
     },
   ];
   if (!isInstalled("redis-server")) {

@@ -6,8 +6,8 @@ import { execFile, execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { isInstalled } from "@quorate/testkit";
 import { programPath } from "../../tests/server/go-client.ts";
-import { isInstalled } from "../../tests/support/process-cluster.ts";
 import type { LoadResult } from "./load.ts";
 
 const packages = { etcd: ".", benchmark: "go.etcd.io/etcd/v3/tools/benchmark" } as const;

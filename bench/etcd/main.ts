@@ -7,7 +7,8 @@
  */
 
 import { execFileSync } from "node:child_process";
-import { isInstalled, ProcessCluster, type ServerKind } from "../../tests/support/process-cluster.ts";
+import { isInstalled } from "@quorate/testkit";
+import { type ServerKind, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { UsageError } from "../command-line.ts";
 import { describeMachine } from "../environment.ts";
 import { buildEtcdProgram } from "./etcd-programs.ts";
@@ -28,7 +29,9 @@ async function onClusters(
   const sides: Side[] = [];
   try {
     for (const { kind, etcd } of servers)
-      sides.push({ cluster: await ProcessCluster.start(kind, { etcd, flags }) });
+      sides.push({
+        cluster: await startTestbed(kind, { args: flags, ...(kind === "etcd" && { command: [etcd] }) }),
+      });
     await run(sides);
   } finally {
     await Promise.all(sides.map(({ cluster }) => cluster.stop()));

@@ -6,22 +6,19 @@ import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "@quorate/client";
 import { median } from "@quorate/foundation";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { findLeader } from "../../tests/support/leader.ts";
-import type { ProcessCluster } from "../../tests/support/process-cluster.ts";
 import type { LoadResult } from "./load.ts";
 import { options, rounds } from "./options.ts";
 
-export type Side = { readonly cluster: ProcessCluster; token?: string };
+export type Side = { readonly cluster: ProcessTestbed; token?: string };
 
-function ofMembers({ members }: ProcessCluster, file: string, read: (text: string) => number): number {
-  return members.reduce(
-    (sum, { child }) => sum + read(readFileSync(`/proc/${child?.pid}/${file}`, "utf8")),
-    0,
-  );
+function ofMembers({ machines }: ProcessTestbed, file: string, read: (text: string) => number): number {
+  return machines.reduce((sum, { pid }) => sum + read(readFileSync(`/proc/${pid}/${file}`, "utf8")), 0);
 }
 
 /** The CPU time of all members, in all their threads and in the kernel. */
-export function cpuUs(cluster: ProcessCluster): number {
+export function cpuUs(cluster: ProcessTestbed): number {
   return ofMembers(cluster, "stat", (text) => {
     const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
     return (Number(fields[11]) + Number(fields[12])) * 10_000;
@@ -42,7 +39,7 @@ function row(name: string, cells: readonly string[], figures: readonly number[])
 }
 
 /** Waits until the members use little CPU time, for half a minute at most. */
-async function settle(cluster: ProcessCluster): Promise<void> {
+async function settle(cluster: ProcessTestbed): Promise<void> {
   for (let left = 60, before = -Infinity; left > 0 && cpuUs(cluster) - before > 80_000; left--) {
     before = cpuUs(cluster);
     await sleep(500);
@@ -93,7 +90,7 @@ export async function amount(
 export function duration(
   sides: readonly Side[],
   name: string,
-  work: (client: Client, cluster: ProcessCluster) => Promise<unknown>,
+  work: (client: Client, cluster: ProcessTestbed) => Promise<unknown>,
 ): Promise<void> {
   return amount(sides, `${name}, s`, async ({ cluster }) => {
     await using client = await connect({

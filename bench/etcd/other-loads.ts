@@ -4,8 +4,8 @@
 
 import { type Client, connect } from "@quorate/client";
 import { AuthenticateRequest, authService } from "@quorate/etcd-api";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { findLeader } from "../../tests/support/leader.ts";
-import type { ProcessCluster } from "../../tests/support/process-cluster.ts";
 import { bulk, type Call, gets, grants, keyOf, puts } from "./calls.ts";
 import { runLoad } from "./load.ts";
 import { amount, duration, inRounds, memoryMiB, type Side } from "./measure.ts";
@@ -42,7 +42,7 @@ export async function withLittleData(sides: readonly Side[]): Promise<void> {
 }
 
 /** Enables authentication, and returns root's token. */
-async function signIn(cluster: ProcessCluster): Promise<string> {
+async function signIn(cluster: ProcessTestbed): Promise<string> {
   await using client = await connect({ endpoints: [(await findLeader(cluster)).leader] });
   const user = { name: "root", password: "of a benchmark" };
   await client.auth.addUser(user.name, user.password);
@@ -69,10 +69,11 @@ export async function withManyKeys(sides: readonly Side[]): Promise<void> {
   await duration(sides, "a fourth member added, started and read from", addMember);
 }
 
-export async function addMember(client: Client, cluster: ProcessCluster): Promise<void> {
-  const member = await cluster.addPlace();
+export async function addMember(client: Client, cluster: ProcessTestbed): Promise<void> {
+  const member = await cluster.addMachine(`m${cluster.machines.length + 1}`);
+  member.flags.set("initial-cluster", cluster.initialCluster).set("initial-cluster-state", "existing");
   await client.cluster.add([member.peerUrl]);
-  await cluster.startMember(member, undefined, 600_000);
+  await member.serve(undefined, 600_000);
   await using reader = await connect({ endpoints: [member.clientUrl], requestTimeoutMs: 600_000 });
   await reader.get(keyOf(0));
 }

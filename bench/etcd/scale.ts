@@ -26,9 +26,9 @@ export async function atScale(sides: readonly Side[], keys: number): Promise<voi
   await amount(sides, `${keys} keys: anonymous memory of a member, MiB`, memoryMiB);
   await duration(sides, `${keys} keys: a follower killed and ready again`, async (_client, cluster) => {
     const { follower } = await findLeader(cluster);
-    for (const member of cluster.members.filter(({ clientUrl }) => clientUrl === follower)) {
-      await cluster.signal(member, "SIGKILL");
-      await cluster.startMember(member, undefined, 600_000);
+    for (const member of cluster.machines.filter(({ clientUrl }) => clientUrl === follower)) {
+      await member.stop("kill");
+      await member.serve(undefined, 600_000);
     }
   });
   // Both systems reject a new member while another has just come back.

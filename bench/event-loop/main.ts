@@ -8,16 +8,12 @@
  * busy machine. It also prints whether the term rose, and the longest gap between two acknowledged writes.
  */
 
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { type Client, connect, op } from "@quorate/client";
-import { freePorts } from "@quorate/testkit";
-import { ProcessCluster } from "../../tests/support/process-cluster.ts";
-import { program } from "../../tests/support/program.ts";
+import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { probeOption } from "./delay-probe.ts";
 import { LightLoad } from "./light-load.ts";
 
@@ -45,14 +41,12 @@ type Kind = { readonly name: string; run(): Promise<unknown> };
 
 const probes = mkdtempSync(join(tmpdir(), "quorate-event-loop-"));
 const profile = options.profile === undefined ? "" : ` --cpu-prof --cpu-prof-dir=${resolve(options.profile)}`;
-process.env.NODE_OPTIONS = probeOption + profile;
-process.env.QUORATE_DELAYS_DIRECTORY = probes;
-const cluster = await ProcessCluster.start("quorate", {
-  flags: ["--max-request-bytes=33554432", "--quota-backend-bytes=17179869184"],
+const cluster = await startTestbed("quorate", {
+  environment: { NODE_OPTIONS: probeOption + profile, QUORATE_DELAYS_DIRECTORY: probes },
+  args: ["--max-request-bytes=33554432", "--quota-backend-bytes=17179869184"],
 });
-process.env.NODE_OPTIONS = "";
-const endpoints = cluster.members.map(({ clientUrl }) => clientUrl);
-const names = cluster.members.map(({ name }) => name);
+const endpoints = cluster.endpoints;
+const names = cluster.machines.map(({ name }) => name);
 const client: Client = await connect({ endpoints, requestTimeoutMs: hour });
 
 /** Writes `count` keys under a prefix, with a lease or without. */
@@ -86,25 +80,18 @@ function base64(text: string): string {
 
 /** Adds a fourth member, and resolves with its longest iteration when it has caught up. */
 async function join4(): Promise<string> {
-  const [clientPort, peerPort] = await freePorts(2);
-  const [clientUrl, peerUrl] = [`http://127.0.0.1:${clientPort}`, `http://127.0.0.1:${peerPort}`];
+  const member = await cluster.addMachine("m4");
+  const { clientUrl, peerUrl } = member;
   await client.cluster.add([peerUrl]);
   const { revision } = await client.range({ key: "any" });
-  const args = [
-    ...["--name", "m4", "--data-dir", join(cluster.scratch, "m4"), "--initial-cluster-state", "existing"],
-    ...["--listen-client-urls", clientUrl, "--advertise-client-urls", clientUrl],
-    ...["--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl],
-    ...["--initial-cluster", `${cluster.initialCluster},m4=${peerUrl}`],
-    "--quota-backend-bytes=17179869184",
-  ];
-  const env = { ...process.env, NODE_OPTIONS: probeOption + profile };
+  member.flags.set("initial-cluster", cluster.initialCluster).set("initial-cluster-state", "existing");
   const begunAtMs = Date.now();
   let readyMs: number | null = null;
-  const child = spawn(process.execPath, [program, "serve", ...args], { stdio: "ignore", env });
+  member.start();
   try {
     for (let tries = 0; tries < joinTriesMax; tries++) {
       await new Promise((done) => setTimeout(done, 200));
-      if (child.exitCode !== null) throw new Error(`the new member exited with ${child.exitCode}`);
+      if (member.lastExit !== null) throw new Error(`the new member exited with ${member.lastExit}`);
       const seen = await revisionOf(clientUrl);
       if (seen >= 0) readyMs ??= Date.now() - begunAtMs;
       if (seen < revision) continue;
@@ -115,9 +102,8 @@ async function join4(): Promise<string> {
   } finally {
     const joined = (await client.cluster.members()).find(({ peerURLs }) => peerURLs.includes(peerUrl));
     if (joined !== undefined) await client.cluster.remove(joined.id);
-    const ended = once(child, "exit");
     // A profile is written only on a graceful exit.
-    if (child.kill(profile === "" ? "SIGKILL" : "SIGTERM")) await ended;
+    await member.stop(profile === "" ? "kill" : "gracefully");
   }
 }
 
@@ -330,7 +316,7 @@ try {
   await load.stop();
   await client.close();
   if (options.profile !== undefined)
-    await Promise.all(cluster.members.map((member) => cluster.signal(member, "SIGTERM")));
+    await Promise.all(cluster.machines.map((member) => member.stop("gracefully")));
   await cluster.stop();
   rmSync(probes, { recursive: true, force: true });
 }

@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { type Client, connect, op } from "@quorate/client";
 import { readMetrics, sumOf } from "@quorate/doctor";
-import { ProcessCluster, type ServerProcess } from "../../tests/support/process-cluster.ts";
+import { type ProcessMachine, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 const batchKeys = 100;
 const inFlight = 32;
@@ -32,8 +32,8 @@ async function fill(client: Client, keys: number): Promise<void> {
 }
 
 /** Resident memory, and the JavaScript heap from the member's metrics, in MiB. */
-async function memory(member: ServerProcess): Promise<string> {
-  const status = readFileSync(`/proc/${member.child?.pid}/status`, "utf8");
+async function memory(member: ProcessMachine): Promise<string> {
+  const status = readFileSync(`/proc/${member.pid}/status`, "utf8");
   const resident = Number(/VmRSS:\s+(\d+)/.exec(status)?.[1] ?? 0) / 1024;
   const peak = Number(/VmHWM:\s+(\d+)/.exec(status)?.[1] ?? 0) / 1024;
   const metrics = await (await fetch(`${member.clientUrl}/metrics`)).text();
@@ -43,10 +43,10 @@ async function memory(member: ServerProcess): Promise<string> {
 
 const { values } = parseArgs({ options: { keys: { type: "string", default: "1000000" } } });
 const keys = Number(values.keys);
-const cluster = await ProcessCluster.start("quorate");
+const cluster = await startTestbed("quorate");
 try {
   const client = await connect({
-    endpoints: cluster.members.map(({ clientUrl }) => clientUrl),
+    endpoints: cluster.endpoints,
     requestTimeoutMs: 30_000,
   });
   const begunAtMs = performance.now();
@@ -54,13 +54,13 @@ try {
   const seconds = (performance.now() - begunAtMs) / 1000;
   const count = await client.count({ prefix: "million/" });
   process.stdout.write(`${count} keys in ${seconds.toFixed(1)} s, ${(keys / seconds).toFixed(0)} keys/s\n`);
-  for (const member of cluster.members) process.stdout.write(`${await memory(member)}\n`);
+  for (const member of cluster.machines) process.stdout.write(`${await memory(member)}\n`);
   await client.close();
-  const [member] = cluster.members;
+  const [member] = cluster.machines;
   if (member !== undefined) {
-    await cluster.signal(member, "SIGKILL");
+    await member.stop("kill");
     const killedAtMs = performance.now();
-    await cluster.startMember(member);
+    await member.serve();
     const readyMs = performance.now() - killedAtMs;
     await using alone = await connect({ endpoints: [member.clientUrl] });
     const found = await alone.count({ prefix: "million/" });

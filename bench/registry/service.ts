@@ -20,7 +20,7 @@ import {
   ReportRequest,
   registryService,
 } from "@quorate/etcd-api";
-import { ProcessCluster, type ServerProcess } from "../../tests/support/process-cluster.ts";
+import { type ProcessMachine, startTestbed } from "@quorate/testkit/fixtures/processes";
 import type { RegistrySize } from "./core.ts";
 
 /** What was measured; times in milliseconds. */
@@ -48,19 +48,19 @@ type BenchClient = InstanceType<typeof Client>;
 
 export async function measureService(size: RegistrySize): Promise<ServiceMetrics> {
   const { instances, perService, watchers, seconds } = size;
-  const cluster = await ProcessCluster.start("quorate");
-  const clients = cluster.members.map(
+  const cluster = await startTestbed("quorate");
+  const clients = cluster.machines.map(
     ({ clientUrl }) => new Client(clientUrl.replace("http://", ""), credentials.createInsecure(), unlimited),
   );
   const clientOf = (at: number): BenchClient => clients[at % clients.length] as BenchClient;
   try {
-    const emptyMb = residentMb(cluster.members);
+    const emptyMb = residentMb(cluster.machines);
     const beganMs = performance.now();
-    const idleCpu = cpuSeconds(cluster.members);
+    const idleCpu = cpuSeconds(cluster.machines);
     await registerAll(size, clientOf);
     for (const client of clients) while ((await countAll(client)) < instances) await sleep(20);
     const registerMs = performance.now() - beganMs;
-    const registerCpuMs = (cpuSeconds(cluster.members) - idleCpu) * 1000;
+    const registerCpuMs = (cpuSeconds(cluster.machines) - idleCpu) * 1000;
 
     const listedAtMs = performance.now();
     const service = ListInstancesRequest.create({ service: "service-0" });
@@ -72,12 +72,12 @@ export async function measureService(size: RegistrySize): Promise<ServiceMetrics
 
     const stopReports = report(instances, clientOf);
     await sleep(2000);
-    const cpuBefore = cpuSeconds(cluster.members);
+    const cpuBefore = cpuSeconds(cluster.machines);
     await sleep(5000);
-    const restShare = (cpuSeconds(cluster.members) - cpuBefore) / 5 / cluster.members.length;
+    const restShare = (cpuSeconds(cluster.machines) - cpuBefore) / 5 / cluster.machines.length;
     const changeMs = await change(perService, watchers, seconds, clientOf);
     stopReports();
-    const heldMb = residentMb(cluster.members) - emptyMb;
+    const heldMb = residentMb(cluster.machines) - emptyMb;
     return { registerMs, registerCpuMs, residentMb: heldMb, firstListMs, allListMs, changeMs, restShare };
   } finally {
     for (const client of clients) client.close();
@@ -213,19 +213,19 @@ function registrationOf(at: number, perService: number, mark: string): RegisterR
   return RegisterRequest.create({ registration });
 }
 
-function residentMb(members: readonly ServerProcess[]): number {
-  const sizes = members.map(({ child }) => {
-    const status = readFileSync(`/proc/${child?.pid}/status`, "utf8");
+function residentMb(members: readonly ProcessMachine[]): number {
+  const sizes = members.map(({ pid }) => {
+    const status = readFileSync(`/proc/${pid}/status`, "utf8");
     return Number(/RssAnon:\s+(\d+)/.exec(status)?.[1] ?? 0) / 1000;
   });
   return sizes.reduce((sum, size) => sum + size, 0) / members.length;
 }
 
 /** CPU time that the members have taken, in seconds. */
-function cpuSeconds(members: readonly ServerProcess[]): number {
+function cpuSeconds(members: readonly ProcessMachine[]): number {
   let ticks = 0;
-  for (const { child } of members) {
-    const fields = readFileSync(`/proc/${child?.pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
+  for (const { pid } of members) {
+    const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
     ticks += Number(fields[11]) + Number(fields[12]);
   }
   return ticks / 100;

@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "@quorate/client";
 import { median } from "@quorate/foundation";
-import { ProcessCluster } from "../../tests/support/process-cluster.ts";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { cpuUs } from "../etcd/measure.ts";
 
 const keys = 10_000;
@@ -23,15 +23,13 @@ async function writeAll(client: Client): Promise<void> {
   await Promise.all(Array.from({ length: writers }, writer));
 }
 
-const clusters: ProcessCluster[] = [];
+const clusters: ProcessTestbed[] = [];
 try {
   for (const interval of ["0s", "1ms"]) {
     const flags = ["--scrub-interval", interval, "--heartbeat-interval", "100", "--election-timeout", "1000"];
-    clusters.push(await ProcessCluster.start("quorate", { flags }));
+    clusters.push(await startTestbed("quorate", { args: flags }));
   }
-  const clients = await Promise.all(
-    clusters.map(({ endpoints }) => connect({ endpoints: endpoints.split(",") })),
-  );
+  const clients = await Promise.all(clusters.map(({ endpoints }) => connect({ endpoints })));
   const load = (): Promise<unknown> => Promise.all(clients.map(writeAll));
   await load();
   console.log("| share of a core per member | no scan | continuous scan | ratio |\n|---|---|---|---|");

@@ -15,7 +15,7 @@
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { type Client, ClientError, compare, connect, op } from "@quorate/client";
-import { ProcessCluster, type ServerProcess } from "../../tests/support/process-cluster.ts";
+import { type ProcessMachine, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 const warmUpMinutes = 10;
 const minuteMs = 60_000;
@@ -59,9 +59,9 @@ function kindOf(name: string): Mapped {
   return name.startsWith("/") ? "program" : "script";
 }
 
-async function memoryOf(member: ServerProcess): Promise<Memory> {
-  const { pid } = member.child ?? {};
-  if (pid === undefined) throw new Error(`${member.name} has ended:\n${member.output}`);
+async function memoryOf(member: ProcessMachine): Promise<Memory> {
+  const { pid } = member;
+  if (pid === null) throw new Error(`${member.name} has ended:\n${member.output}`);
   const response = await fetch(`${member.clientUrl}/debug/vars`);
   const { memory } = (await response.json()) as { memory: NodeJS.MemoryUsage };
   return {
@@ -135,14 +135,12 @@ const rate = Number(values.rate);
 const valueBytesMax = Number(values.bytes);
 const slopeMax = Number(values.slope);
 
-const cluster = await ProcessCluster.start("quorate", {
+const cluster = await startTestbed("quorate", {
   members: Number(values.members),
-  flags: ["--auto-compaction-mode", "periodic", "--auto-compaction-retention", "1m"],
+  args: ["--auto-compaction-mode", "periodic", "--auto-compaction-retention", "1m"],
 });
 const stopping = new AbortController();
 // Stopping the benchmark stops its members.
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  process.once(signal, () => void cluster.stop().finally(() => process.exit(130)));
 }
 let done = 0;
 const failures = new Map<string, number>();
@@ -153,7 +151,7 @@ const noteFailure = (error: unknown): void => {
 let inFlight = 0;
 try {
   const clients = await Promise.all(
-    cluster.members.map(({ clientUrl }) => connect({ endpoints: [clientUrl], requestTimeoutMs: 30_000 })),
+    cluster.machines.map(({ clientUrl }) => connect({ endpoints: [clientUrl], requestTimeoutMs: 30_000 })),
   );
   const clientAt = (at: number): Client => clients[at % clients.length] as Client;
   const watches = Array.from({ length: watchCount }, (_, at) => watchOn(clientAt(at), stopping.signal));
@@ -169,12 +167,12 @@ try {
   process.stdout.write(
     "MiB             resident = script + native + program + database   used: heap  buffers\n",
   );
-  const history = new Map<string, number[]>(cluster.members.map(({ name }) => [name, []]));
+  const history = new Map<string, number[]>(cluster.machines.map(({ name }) => [name, []]));
   const begunAtMs = performance.now();
   for (let minute = 1; minute <= minutes; minute++) {
     const waitMs = begunAtMs + minute * minuteMs - performance.now();
     await new Promise((resolve) => setTimeout(resolve, Math.max(0, waitMs)));
-    for (const member of cluster.members) {
+    for (const member of cluster.machines) {
       const memory = await memoryOf(member);
       history.get(member.name)?.push(ownMemory(memory));
       const { script, native, program, database, usedHeap, usedBuffers } = memory;

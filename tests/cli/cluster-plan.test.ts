@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePort } from "@quorate/testkit";
+import { freePort, scratch } from "@quorate/testkit";
 import {
   consulPortsOf,
   findConsulPorts,
@@ -13,7 +13,6 @@ import {
   portsFrom,
 } from "../../packages/cli/src/cluster/cluster-plan.ts";
 import { CommandError } from "../../packages/cli/src/command-error.ts";
-import { scratch } from "../support/serve-process.ts";
 
 const request = (dataDir: string, more: Partial<PlanRequest> = {}): PlanRequest => ({
   dataDir,

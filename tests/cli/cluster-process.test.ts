@@ -5,9 +5,10 @@ import { closeSync, constants, openSync, readdirSync, readFileSync, rmSync } fro
 import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
+import { quorate, run } from "@quorate/testkit/fixtures/processes";
 import { runRejected } from "../support/rejected-command.ts";
 import { runCommand } from "../support/run-client-command.ts";
-import { quorate, run, scratch } from "../support/serve-process.ts";
 
 const leads = /^(m\d) is the leader in term (\d+)/;
 
@@ -24,7 +25,7 @@ test("a local cluster survives a leader crash and a full restart", async (contex
   const put = await run(context, ["put", "--endpoints", endpoints, "greeting", "hello"]);
   assert.deepEqual(put.stdout, ["OK"], put.stderr.join("\n"));
 
-  const before = first.stdout.length;
+  const before = first.lines.length;
   first.write("kill");
   await first.line(new RegExp(`^kill -9 \\d+: ${leader}, the leader$`));
   await first.line(
@@ -80,8 +81,7 @@ test("a local cluster survives a leader crash and a full restart", async (contex
   assert.equal(self.Config.NodeName, "m1");
   const again = await runCommand(["get", "--endpoints", endpoints, "greeting"]);
   assert.equal(again.stdout, "greeting\nhello\n", again.stderr);
-  second.child.kill("SIGINT");
-  assert.deepEqual(await second.ended, { code: 0, signal: null });
+  assert.deepEqual(await second.stop("SIGINT"), { code: 0, signal: null });
 });
 
 test("members stop when their supervisor is killed", async (context) => {
@@ -95,7 +95,7 @@ test("members stop when their supervisor is killed", async (context) => {
   socket.on("error", () => undefined);
   await once(socket, "connect");
   const closed = once(socket, "close");
-  cluster.child.kill("SIGKILL");
+  cluster.signal("SIGKILL");
   await closed;
   assert.match(readFileSync(join(dir, "m1.log"), "utf8"), /parent-exited/);
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { etcdIsAbsent } from "../support/debian-etcd.ts";
+import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
 import { runCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 

@@ -5,14 +5,12 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { type ProcessTestbed, program, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { restoreArguments } from "../../packages/cli/src/raw-arguments.ts";
-import { program } from "../support/program.ts";
 import { type CommandResult, runCommand, startCommand } from "../support/run-client-command.ts";
-import { onlyMember, QuorateProcess } from "../support/serve-process.ts";
 
 /** Converts byte strings, one character per byte, to the program's form of arguments. */
 function typed(...args: readonly string[]): string[] {
@@ -23,21 +21,13 @@ function typed(...args: readonly string[]): string[] {
 }
 
 describe("binary arguments", () => {
-  let member: QuorateProcess;
+  let cluster: ProcessTestbed;
   let client = "";
-  let dir = "";
   before(async () => {
-    dir = mkdtempSync(join(tmpdir(), "quorate-bytes-"));
-    const only = await onlyMember(dir);
-    client = only.client;
-    member = new QuorateProcess(["serve", ...only.flags]);
-    await member.line(/ready to serve client requests/);
+    cluster = await startTestbed("quorate", { members: 1 });
+    client = cluster.hosts;
   });
-  after(async () => {
-    member.child.kill("SIGKILL");
-    await member.ended;
-    rmSync(dir, { recursive: true, force: true });
-  });
+  after(() => cluster.stop());
 
   const call = async (...args: readonly string[]): Promise<string> => {
     const { stdout, stderr, code } = await runCommand([...typed(...args), "--endpoints", client]);
@@ -124,7 +114,7 @@ describe("binary arguments", () => {
   test("an export and an import keep a prefix and its keys", async () => {
     await call("put", "x\xff1", "in");
     await call("put", "x\xfe1", "out");
-    const file = join(dir, "export");
+    const file = join(cluster.directory, "export");
     await call("export", "--prefix", "x\xff", file);
     const lines = readFileSync(file, "utf8")
       .split("\n")
@@ -149,7 +139,7 @@ describe("binary arguments", () => {
       ["get", "k", "--user", "u\xff:p"],
       ["lock", "l\xff", "--", "true"],
       ["lock", "l", "--", "echo", "\xff"],
-      ["export", join(dir, "file\xff")],
+      ["export", join(cluster.directory, "file\xff")],
     ];
     for (const args of cases) {
       const { code, stderr } = await refused(...args);

@@ -2,16 +2,17 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { type DebianEtcd, etcdIsAbsent, runEtcdctl, startEtcd } from "../support/debian-etcd.ts";
+import { etcdIsAbsent, runEtcdctl, startEtcd } from "@quorate/testkit/fixtures/etcd";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 
 describe("check", { skip: etcdIsAbsent }, () => {
-  let etcd: DebianEtcd;
+  let etcd: ProcessTestbed;
   before(async () => {
     etcd = await startEtcd();
   });
   after(() => etcd.stop());
-  const at = (): string[] => ["--endpoints", etcd.endpoint];
+  const at = (): string[] => ["--endpoints", etcd.hosts];
   const countKeys = async (): Promise<string> =>
     (await runCommand(["get", "", "--prefix", "--count-only", ...at()])).stdout;
 
@@ -46,7 +47,7 @@ describe("check", { skip: etcdIsAbsent }, () => {
   });
 
   test("existing keys are not touched", async () => {
-    await runEtcdctl(etcd.endpoint, ["put", "/quorate-check-perf/mine", "x"]);
+    await runEtcdctl(etcd.hosts, ["put", "/quorate-check-perf/mine", "x"]);
     const { code, stderr } = await runCommand(["check", "perf", "--seconds", "1", ...at()]);
     assert.equal(code, 3);
     assert.match(stderr, /^Error: prefix "\/quorate-check-perf\/" has keys\. Delete them with 'quorate del/);

@@ -5,7 +5,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
+import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { runCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 
@@ -40,7 +40,7 @@ describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
       if (format === "json" || format === "fields")
         await twins.compare([["endpoint", "health", "-w", format]]);
     }
-    const { stdout } = await runCommand(["endpoint", "health", "--endpoints", twins.ours.endpoint]);
+    const { stdout } = await runCommand(["endpoint", "health", "--endpoints", twins.ours.hosts]);
     assert.match(
       stdout,
       /^127\.0\.0\.1:\d+ is healthy: successfully committed proposal: took = [0-9.]+(?:Â?µs|ms|s)\n$/,
@@ -48,7 +48,7 @@ describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
   });
 
   test("an unreachable endpoint", async () => {
-    const endpoints = `${twins.ours.endpoint},127.0.0.1:1`;
+    const endpoints = `${twins.ours.hosts},127.0.0.1:1`;
     for (const command of ["status", "hashkv", "health"]) {
       const limit = ["--command-timeout", "500ms"];
       const { stdout, stderr, code } = await runCommand([
@@ -59,7 +59,7 @@ describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
         ...limit,
       ]);
       assert.equal(code, 1, command);
-      assert.ok(stdout.startsWith(twins.ours.endpoint), stdout);
+      assert.ok(stdout.startsWith(twins.ours.hosts), stdout);
       assert.match(stderr, /127\.0\.0\.1:1/);
     }
   });
@@ -86,10 +86,10 @@ describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
     ]));
 
   test("a member is added, changed and removed", async () => {
-    const { endpoint } = twins.ours;
+    const { hosts: endpoint } = twins.ours;
     const urls = "http://127.0.0.1:23801,http://127.0.0.1:23802";
     const args = ["member", "add", "new", "--learner", "--peer-urls", urls];
-    const theirs = await runEtcdctl(twins.theirs.endpoint, args);
+    const theirs = await runEtcdctl(twins.theirs.hosts, args);
     const ours = await runCommand([...args, "--endpoints", endpoint]);
     // etcd orders members by their IDs, and the new ID is made from the time.
     const plain = (text: string): string[] =>
@@ -132,8 +132,8 @@ describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
 
   test("a snapshot is saved completely, and its status is read", async () => {
     const path = join(folder, "snapshot.db");
-    await runCommand(["put", "big", "--endpoints", twins.ours.endpoint], { stdin: "x".repeat(300_000) });
-    const saved = await runCommand(["snapshot", "save", path, "--endpoints", twins.ours.endpoint]);
+    await runCommand(["put", "big", "--endpoints", twins.ours.hosts], { stdin: "x".repeat(300_000) });
+    const saved = await runCommand(["snapshot", "save", path, "--endpoints", twins.ours.hosts]);
     assert.deepEqual(saved, { stdout: `Snapshot saved at ${path}\n`, stderr: "", code: 0 });
     assert.deepEqual(await readdir(folder), ["snapshot.db"]);
     for (const format of formats) {

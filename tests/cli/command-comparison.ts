@@ -4,7 +4,8 @@
  */
 
 import assert from "node:assert/strict";
-import { type DebianEtcd, runEtcdctl, startEtcd } from "../support/debian-etcd.ts";
+import { runEtcdctl, startEtcd } from "@quorate/testkit/fixtures/etcd";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { type CommandResult, runCommand } from "../support/run-client-command.ts";
 
 /** A script line: its arguments (`$LEASE` is the latest granted lease) and standard input. */
@@ -14,8 +15,8 @@ export type ScriptLine = readonly string[] | { readonly args: readonly string[];
 export type Twins = {
   /** Runs the script against both and compares each line's result. */
   compare(script: readonly ScriptLine[]): Promise<void>;
-  readonly theirs: DebianEtcd;
-  readonly ours: DebianEtcd;
+  readonly theirs: ProcessTestbed;
+  readonly ours: ProcessTestbed;
   stop(): Promise<void>;
 };
 
@@ -30,13 +31,13 @@ export async function startTwins(): Promise<Twins> {
       for (const line of script) {
         const { args, stdin } = "args" in line ? line : { args: line, stdin: "" };
         const [expected, got] = await Promise.all([
-          runEtcdctl(theirs.endpoint, fill(args, leases.theirs), { stdin }),
-          runCommand(["--endpoints", ours.endpoint, ...fill(args, leases.ours)], { stdin }),
+          runEtcdctl(theirs.hosts, fill(args, leases.theirs), { stdin }),
+          runCommand(["--endpoints", ours.hosts, ...fill(args, leases.ours)], { stdin }),
         ]);
         leases.theirs = grantedLease(expected) ?? leases.theirs;
         leases.ours = grantedLease(got) ?? leases.ours;
-        const their = plain(expected, theirs.endpoint, leases.theirs);
-        const our = plain(got, ours.endpoint, leases.ours);
+        const their = plain(expected, theirs.hosts, leases.theirs);
+        const our = plain(got, ours.hosts, leases.ours);
         assert.deepEqual(our, their, `${args.join(" ")}\n${got.stderr}`);
         if (got.code !== 0) assertOneLine(got.stderr, args);
       }

@@ -19,8 +19,9 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { freePort } from "@quorate/testkit";
+import { freePort, isInstalled, scratch } from "@quorate/testkit";
 import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
+import { quorate } from "@quorate/testkit/fixtures/processes";
 import { startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { summarize } from "../../packages/cli/src/client-commands/members/profile-command.ts";
 import {
@@ -30,8 +31,6 @@ import {
   type TestCluster,
   type TestMember,
 } from "../support/command-cluster-fixture.ts";
-import { isInstalled } from "../support/process-cluster.ts";
-import { quorate, scratch } from "../support/serve-process.ts";
 
 /** Commands whose effect another file tests. */
 const testedElsewhere: Readonly<Record<string, readonly string[]>> = {

@@ -14,11 +14,10 @@ import {
 import { join } from "node:path";
 import { test } from "node:test";
 import { readKeyFileText } from "@quorate/server";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
 import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 import { type CommandResult, runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { scratch } from "../support/serve-process.ts";
 
 const options = { timeout: 120_000 };
 

@@ -8,13 +8,12 @@ import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { freePort } from "@quorate/testkit";
+import { freePort, scratch } from "@quorate/testkit";
 import { CommanderError } from "commander";
 import { CommandError } from "../../packages/cli/src/command-error.ts";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
 import { commandNames, Shell, startCluster } from "../support/command-cluster-fixture.ts";
 import { isDrill } from "../support/drill.ts";
-import { scratch } from "../support/serve-process.ts";
 
 /** A command that works with a cluster. In arguments `DIR` is an empty directory, `EXPORT` a file to import, `PEER` a free URL. */
 type ClusterCommand = {

@@ -21,10 +21,10 @@ import { type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { createClient, op } from "@quorate/client";
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
-import { program } from "../support/program.ts";
+import { scratch } from "@quorate/testkit";
+import { onlyMember, program } from "@quorate/testkit/fixtures/processes";
 import { type CommandResult, runCommand, startCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, scratch } from "../support/serve-process.ts";
 
 const limits = { timeout: 60_000 };
 const withPipes = { ...limits, skip: process.platform === "win32" && "Windows has no mkfifo" };

@@ -1,7 +1,7 @@
 /** Compares `put`, `get` and `del` with etcdctl. */
 
 import { after, before, describe, test } from "node:test";
-import { etcdIsAbsent } from "../support/debian-etcd.ts";
+import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
 import { startTwins, type Twins } from "./command-comparison.ts";
 
 describe("put, get and del print what etcdctl prints", { skip: etcdIsAbsent }, () => {

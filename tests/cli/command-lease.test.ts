@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
+import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 
@@ -60,7 +60,7 @@ describe("lease matches etcdctl", { skip: etcdIsAbsent }, () => {
     ]));
 
   test("keep-alive runs until the lease ends", async () => {
-    const { endpoint } = twins.ours;
+    const { hosts: endpoint } = twins.ours;
     const granted = await runCommand(["lease", "grant", "1", "--endpoints", endpoint]);
     const id = granted.stdout.split(" ")[1] ?? "";
     const line = `lease ${id} keepalived with TTL(1)\n`;

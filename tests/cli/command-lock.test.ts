@@ -2,16 +2,17 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { type DebianEtcd, etcdIsAbsent, runEtcdctl, startEtcd } from "../support/debian-etcd.ts";
+import { etcdIsAbsent, runEtcdctl, startEtcd } from "@quorate/testkit/fixtures/etcd";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 
 describe("lock and elect", { skip: etcdIsAbsent }, () => {
-  let etcd: DebianEtcd;
+  let etcd: ProcessTestbed;
   before(async () => {
     etcd = await startEtcd();
   });
   after(() => etcd.stop());
-  const at = (): string[] => ["--endpoints", etcd.endpoint];
+  const at = (): string[] => ["--endpoints", etcd.hosts];
 
   test("a lock is held until an interrupt, then released", async () => {
     const running = startCommand(["lock", "one", ...at()]);
@@ -42,7 +43,7 @@ describe("lock and elect", { skip: etcdIsAbsent }, () => {
   test("etcdctl and quorate wait in the same queue", async () => {
     const holder = startCommand(["lock", "four", ...at()]);
     await holder.printed((text) => text.endsWith("\n\n"));
-    const theirs = runEtcdctl(etcd.endpoint, ["lock", "four", "--", "echo", "theirs"]);
+    const theirs = runEtcdctl(etcd.hosts, ["lock", "four", "--", "echo", "theirs"]);
     let isOver = false;
     void theirs.then(() => {
       isOver = true;

@@ -6,12 +6,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import type { Server } from "@quorate/server";
-import { freePort } from "@quorate/testkit";
+import { freePort, isInstalled, scratch } from "@quorate/testkit";
+import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { Shell, startCluster } from "../support/command-cluster-fixture.ts";
-import { isInstalled } from "../support/process-cluster.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, scratch } from "../support/serve-process.ts";
 
 async function freeUrl(scheme = "http"): Promise<string> {
   return `${scheme}://127.0.0.1:${await freePort()}`;

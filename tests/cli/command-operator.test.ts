@@ -4,29 +4,33 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { connect } from "@quorate/client";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, type Subprocess, until } from "@quorate/testkit";
+import {
+  type ProcessMachine,
+  type ProcessTestbed,
+  quorate,
+  startTestbed,
+} from "@quorate/testkit/fixtures/processes";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { keepWriting } from "../support/keep-writing.ts";
-import { ProcessCluster, type ServerProcess } from "../support/process-cluster.ts";
 import { runCommand } from "../support/run-client-command.ts";
-import { type QuorateProcess, quorate } from "../support/serve-process.ts";
 
-let cluster: ProcessCluster;
+let cluster: ProcessTestbed;
 before(async () => {
   // Prevents spurious elections on a busy machine.
-  cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
+  cluster = await startTestbed("quorate", { args: ["--election-timeout=1000"] });
 });
 closeLater(() => cluster.stop());
 
 const ask = (...args: string[]): ReturnType<typeof runCommand> =>
-  runCommand([...args, "--endpoints", cluster.endpoints]);
+  runCommand([...args, "--endpoints", cluster.hosts]);
 
 type Node = { readonly id: string; readonly name: string; readonly status: string; readonly role: string };
 
 /** The nodes, according to a member that has a leader. */
 async function nodes(): Promise<readonly Node[]> {
   for (;;) {
-    for (const { clientUrl } of cluster.members) {
+    for (const { clientUrl } of cluster.machines) {
       const response = await fetch(`${clientUrl}/nodes`).catch(() => null);
       if (response?.ok !== true) continue;
       const { nodes: all } = (await response.json()) as { readonly nodes: readonly Node[] };
@@ -36,14 +40,14 @@ async function nodes(): Promise<readonly Node[]> {
   }
 }
 
-async function byRole(role: string): Promise<readonly ServerProcess[]> {
+async function byRole(role: string): Promise<readonly ProcessMachine[]> {
   const all = await nodes();
-  return cluster.members.filter(({ name }) => all.some((node) => node.name === name && node.role === role));
+  return cluster.machines.filter(({ name }) => all.some((node) => node.name === name && node.role === role));
 }
 
 describe("member isolate", () => {
   test("is visible everywhere, rejects a second member, survives a restart, and is undone by reinstate", async () => {
-    const [target, other] = (await byRole("follower")) as [ServerProcess, ServerProcess];
+    const [target, other] = (await byRole("follower")) as [ProcessMachine, ProcessMachine];
     const done = await ask("member", "isolate", target.name);
     assert.equal(done.stderr, "");
     assert.match(
@@ -71,8 +75,8 @@ describe("member isolate", () => {
     assert.match(lines[2] ?? "", new RegExp(`^ {2}- member ${target.name} .* does not respond$`));
     assert.match(lines[3] ?? "", /^To continue, .*force it/);
 
-    await cluster.signal(target, "SIGKILL");
-    await cluster.startMember(target, "isolated by an operator");
+    await target.stop("kill");
+    await target.serve("isolated by an operator");
     const doctor = await ask("doctor");
     assert.match(doctor.stdout, new RegExp(`${target.name} is isolated by an operator`));
     const back = await runCommand(["member", "reinstate", target.name, "--endpoints", target.clientUrl]);
@@ -85,7 +89,7 @@ describe("member isolate", () => {
 
 describe("step-down", () => {
   test("previews and transfers leadership, and lists every reason when it cannot", async () => {
-    let to = cluster.members[0] as ServerProcess;
+    let to = cluster.machines[0] as ProcessMachine;
     let silent = to;
     await until(async () => {
       // On a busy machine the leader may have changed since.
@@ -100,7 +104,7 @@ describe("step-down", () => {
     });
     const done = await ask("step-down", "--to", to.name);
     assert.match(done.stdout, new RegExp(`^${to.name} \\([0-9a-f]+\\) is now the leader\n$`), done.stderr);
-    await cluster.signal(silent, "SIGSTOP");
+    silent.signal("SIGSTOP");
     try {
       // Until the failure is detected, the transfer would be attempted.
       await until(async () => (await ask("step-down", "--dry-run")).code === 8);
@@ -110,7 +114,7 @@ describe("step-down", () => {
       assert.match(refused.stderr, expected);
       assert.equal(refused.code, 1);
     } finally {
-      await cluster.signal(silent, "SIGCONT");
+      silent.signal("SIGCONT");
     }
     const nobody = await ask("step-down", "--to", "nobody");
     assert.match(nobody.stderr, /^Error: there is no member nobody; members are m\d /);
@@ -119,21 +123,21 @@ describe("step-down", () => {
 
 describe("member replace", () => {
   test("fails no request under load, resumes after an interrupt, and reports its steps", async (context) => {
-    await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
+    await using client = await connect({ endpoints: cluster.endpoints });
     const stopWriting = keepWriting(client, 8);
     context.after(stopWriting);
     // Replacing the leader is the hardest case.
-    const [old] = (await byRole("leader")) as [ServerProcess];
+    const [old] = (await byRole("leader")) as [ProcessMachine];
     const [peerPort, clientPort] = await freePorts(2);
     const peerUrl = `http://127.0.0.1:${peerPort}`;
     const replacing = (endpoints: string): string[] => [
       ...["member", "replace", old.name, "m4"],
       ...["--peer-urls", peerUrl, "--endpoints", endpoints],
     ];
-    const replace = (): QuorateProcess => quorate(context, replacing(cluster.endpoints));
+    const replace = (): Subprocess => quorate(context, replacing(cluster.hosts));
     const first = replace();
     const hint = await first.line(/^ {2}quorate serve /);
-    first.child.kill("SIGINT");
+    first.signal("SIGINT");
     assert.equal((await first.ended).code, 130);
     assert.match(
       first.stderr.join("\n"),
@@ -156,7 +160,7 @@ describe("member replace", () => {
     const clientUrl = `http://127.0.0.1:${clientPort}`;
     const started = quorate(context, [
       ...hint.trim().split(" ").slice(1),
-      ...["--data-dir", join(cluster.scratch, "m4")],
+      ...["--data-dir", join(cluster.directory, "m4")],
       ...["--listen-client-urls", clientUrl, "--advertise-client-urls", clientUrl],
     ]);
     const second = replace();
@@ -165,7 +169,7 @@ describe("member replace", () => {
     assert.match(second.stdout.join("\n"), new RegExp(`^Member m4 \\(.*\\) has replaced ${old.name} `));
     await started.line(/ready to serve client requests/);
     // The old member exits by itself, and clients continue with the others.
-    await until(async () => old.child === null);
+    await until(async () => old.pid === null);
     const again = await runCommand(replacing(clientUrl));
     assert.deepEqual(
       [again.code, /^Nothing was changed: m4 .* is already a voting member/.test(again.stdout)],

@@ -16,12 +16,12 @@ import {
 } from "@quorate/etcd-api";
 import { freePort } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { etcdIsAbsent, startEtcd } from "@quorate/testkit/fixtures/etcd";
 import {
   clusterSettings,
   singleSettings,
   startTestServer,
 } from "@quorate/testkit/fixtures/server/server-fixture";
-import { etcdIsAbsent, startEtcd } from "../support/debian-etcd.ts";
 import { type CommandResult, runCommand, startCommand } from "../support/run-client-command.ts";
 
 type Call = (...args: string[]) => Promise<CommandResult>;
@@ -370,7 +370,7 @@ test("registry diff shows differences between partitioned members, and none afte
 test("registry commands report that etcd has no registry", { skip: etcdIsAbsent }, async () => {
   const etcd = await startEtcd();
   after(() => etcd.stop());
-  const { stderr, code } = await at(etcd.endpoint)("list");
+  const { stderr, code } = await at(etcd.hosts)("list");
   assert.equal(code, 1);
   assert.match(stderr, /^Error: this server has no service registry: it is etcd, or an older Quorate/);
 });

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, type Subprocess, scratch } from "@quorate/testkit";
+import { quorate, run } from "@quorate/testkit/fixtures/processes";
 import { onlyInDrills } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
-import { type QuorateProcess, quorate, run, scratch } from "../support/serve-process.ts";
 
 const ready = /ready to serve client requests/;
 const names = ["a", "b", "c"];
@@ -24,7 +24,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
       ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
     ];
   };
-  const start = (name: string, ...more: string[]): QuorateProcess =>
+  const start = (name: string, ...more: string[]): Subprocess =>
     quorate(context, [...flagsOf(name), ...more]);
   const old = names.map((name) => start(name, "--initial-cluster", cluster, "--data-dir", join(dir, name)));
   await Promise.all(old.map((one) => one.line(ready)));
@@ -36,7 +36,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   // Every member has the write, whichever survives.
   assert.equal((await call("get", "leased", "--print-value-only")).stdout, "too\n");
 
-  for (const lost of old.slice(1)) lost.child.kill("SIGKILL");
+  for (const lost of old.slice(1)) lost.signal("SIGKILL");
   await Promise.all(old.slice(1).map(({ ended }) => ended));
   const file = join(dir, "export");
   const refused = await call("export", file);
@@ -58,7 +58,7 @@ test("a survivor's keys can be exported, and its data become a new cluster that 
   const running = await rescue();
   assert.equal(running.code, 1);
   assert.match(running.stderr, /the survivor is running: stop it first/);
-  old[0]?.child.kill("SIGTERM");
+  old[0]?.signal("SIGTERM");
   await old[0]?.ended;
 
   const found = await rescue();
@@ -135,7 +135,7 @@ class Trio {
   }
 
   /** Starts them, and writes some keys. */
-  static async started(context: TestContext): Promise<readonly [Trio, readonly QuorateProcess[]]> {
+  static async started(context: TestContext): Promise<readonly [Trio, readonly Subprocess[]]> {
     const trio = new Trio(context, await freePorts(9));
     const members = names.map((name) => trio.start(name, name));
     await Promise.all(members.map((member) => member.line(ready)));
@@ -144,7 +144,7 @@ class Trio {
   }
 
   /** `dir`: its data directory. `moved`: use other ports, as if its own were taken. */
-  start(name: string, dir: string, ...more: string[]): QuorateProcess {
+  start(name: string, dir: string, ...more: string[]): Subprocess {
     const peers = names.map((each) => `${each}=${this.peer(each)}`).join(",");
     const flags = [
       ...["--name", name, "--data-dir", this.path(dir), "--initial-cluster", peers],
@@ -155,14 +155,14 @@ class Trio {
   }
 
   /** Starts an old member whose ports its successor has taken. */
-  startElsewhere(name: string, dir: string): QuorateProcess {
+  startElsewhere(name: string, dir: string): Subprocess {
     const [client, peer] = [this.url(6), this.url(7)];
     const places = ["--listen-client-urls", client, "--listen-peer-urls", peer];
     return this.start(name, dir, ...places);
   }
 
   /** Adds a member through the leader `a`, and starts it with an empty directory. */
-  async grow(name: string, ...more: string[]): Promise<QuorateProcess> {
+  async grow(name: string, ...more: string[]): Promise<Subprocess> {
     const added = await this.call("a", "member", "add", name, "--peer-urls", this.peer(name));
     const cluster = /ETCD_INITIAL_CLUSTER="(.*)"/.exec(added)?.[1] ?? "";
     const joins = ["--initial-cluster", cluster, "--initial-cluster-state", "existing"];
@@ -203,8 +203,8 @@ class Trio {
   }
 }
 
-async function end(members: readonly QuorateProcess[]): Promise<void> {
-  for (const member of members) member.child.kill("SIGKILL");
+async function end(members: readonly Subprocess[]): Promise<void> {
+  for (const member of members) member.signal("SIGKILL");
   await Promise.all(members.map(({ ended }) => ended));
 }
 
@@ -276,7 +276,7 @@ test("rescue picks the most recent survivor, and reports damaged and foreign one
 
 test("--force-new-cluster bootstraps in place only once, and rejects the old members", async (context) => {
   const [trio, members] = await Trio.started(context);
-  const [first, second, third] = members as [QuorateProcess, QuorateProcess, QuorateProcess];
+  const [first, second, third] = members as [Subprocess, Subprocess, Subprocess];
   await end([first]);
   const refused = trio.start("a", "a", "--force-new-cluster");
   await refused.ended;

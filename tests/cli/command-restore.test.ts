@@ -16,11 +16,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
 import type { Server } from "@quorate/server";
-import { freePorts } from "@quorate/testkit";
-import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "../support/debian-etcd.ts";
+import { freePorts, scratch } from "@quorate/testkit";
+import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "@quorate/testkit/fixtures/etcd";
+import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
 
 const ready = /ready to serve client requests/;
 
@@ -109,8 +109,7 @@ test("a member's own backup is restored as any other snapshot", async (context) 
   const first = quorate(context, ["serve", ...flags]);
   await first.line(ready);
   await caller(client)("put", "k", "v");
-  first.child.kill("SIGTERM");
-  await first.ended;
+  await first.stop("SIGTERM");
   const member = quorate(context, ["serve", ...flags, "--backup-dir", target]);
   const { path, revision } = JSON.parse(await member.line(/"event":"backup-saved"/)) as {
     path: string;
@@ -118,8 +117,7 @@ test("a member's own backup is restored as any other snapshot", async (context) 
   };
   assert.match(path, /quorate-a-[\dT-]+Z-revision-2\.db$/);
   assert.equal(revision, 2);
-  member.child.kill("SIGTERM");
-  await member.ended;
+  await member.stop("SIGTERM");
   const restored = await runCommand([
     ...["snapshot", "restore", path, "--data-dir", join(dir, "r"), "--name", "a"],
     ...["--initial-cluster", `a=${peer}`, "--initial-advertise-peer-urls", peer],
@@ -236,7 +234,7 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
   context.after(() => etcd.stop());
   const file = join(dir, "etcd.db");
   const etcdctl = async (...args: string[]): Promise<string> => {
-    const { stdout, stderr, code } = await runEtcdctl(etcd.endpoint, args);
+    const { stdout, stderr, code } = await runEtcdctl(etcd.hosts, args);
     assert.equal(code, 0, `${args.join(" ")}: ${stderr}`);
     return stdout;
   };
@@ -248,7 +246,7 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
     if (at === 12) await etcdctl("del", "k3");
     if (at === 20) await etcdctl("compaction", "15");
   }
-  await runEtcdctl(etcd.endpoint, ["txn"], { stdin: "\nput t1 a\nput t2 b\ndel k5\n\n\n\n" });
+  await runEtcdctl(etcd.hosts, ["txn"], { stdin: "\nput t1 a\nput t2 b\ndel k5\n\n\n\n" });
   await etcdctl("put", "long", "x".repeat(100_000));
   await etcdctl("del", "t2");
   await etcdctl("user", "add", "root:secret");
@@ -273,7 +271,7 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
   const ours = client.slice("http://".length);
   const both = async (...args: string[]): Promise<readonly [string, string]> => {
     const [theirs, mine] = [
-      await runEtcdctl(etcd.endpoint, [...args, ...root]),
+      await runEtcdctl(etcd.hosts, [...args, ...root]),
       await runEtcdctl(ours, [...args, ...root]),
     ];
     assert.equal(mine.code, theirs.code, `${args.join(" ")}: ${mine.stderr}`);
@@ -307,7 +305,7 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
     });
     return stdout;
   };
-  assert.equal(await watch(ours), await watch(etcd.endpoint));
+  assert.equal(await watch(ours), await watch(etcd.hosts));
 
   // Users keep their passwords and permissions.
   const ann = ["--user", "ann:pass"];
@@ -341,13 +339,13 @@ test("an etcd snapshot is restored as a Quorate cluster with all its data", {
   ]) {
     const [mine, theirs] = [
       await runEtcdctl(ours, [...args, ...root, "-w", "json"]),
-      await runEtcdctl(third.endpoint, [...args, ...root, "-w", "json"]),
+      await runEtcdctl(third.hosts, [...args, ...root, "-w", "json"]),
     ];
     assert.equal(theirs.code, 0, theirs.stderr);
     assert.deepEqual(plain(theirs.stdout), plain(mine.stdout), args.join(" "));
   }
   assert.equal(
-    (await runEtcdctl(third.endpoint, ["lease", "list", ...root])).stdout,
+    (await runEtcdctl(third.hosts, ["lease", "list", ...root])).stdout,
     (await runEtcdctl(ours, ["lease", "list", ...root])).stdout,
   );
 

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
 import fc from "fast-check";
 import { readQuoted, splitTokens } from "../../packages/cli/src/client-commands/keys/script-tokens.ts";
 import { parseCompare, parseRequest } from "../../packages/cli/src/client-commands/keys/txn-script.ts";
 import { quote } from "../../packages/cli/src/client-commands/output/go-text.ts";
-import { etcdIsAbsent } from "../support/debian-etcd.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 

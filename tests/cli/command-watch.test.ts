@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
+import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
 
@@ -61,7 +61,7 @@ describe("watch matches etcdctl", { skip: etcdIsAbsent }, () => {
 
   test("the key may come from the environment", async () => {
     const env = { ETCDCTL_WATCH_KEY: "w2" };
-    const args = ["watch", "--rev=3", "--endpoints", twins.ours.endpoint, ...stop];
+    const args = ["watch", "--rev=3", "--endpoints", twins.ours.hosts, ...stop];
     const { stdout } = await runCommand(args, { env });
     assert.equal(stdout, "PUT\nw2\nb\n");
   });
@@ -69,7 +69,7 @@ describe("watch matches etcdctl", { skip: etcdIsAbsent }, () => {
   test("a watch resumes after a server restart without gaps or duplicates", async () => {
     const { ours } = twins;
     const running = startCommand([
-      ...["watch", "r", "--prefix", "--endpoints", ours.endpoint],
+      ...["watch", "r", "--prefix", "--endpoints", ours.hosts],
       ...["--", "sh", "-c", `[ "$ETCD_WATCH_VALUE" != '"last"' ]`],
     ]);
     // The watch's start time is unknown, so keys are written until it has seen one.
@@ -79,11 +79,12 @@ describe("watch matches etcdctl", { skip: etcdIsAbsent }, () => {
       .then(() => {
         seen = true;
       });
-    for (let number = 1; !seen; number++) await runEtcdctl(ours.endpoint, ["put", "r", `first ${number}`]);
+    for (let number = 1; !seen; number++) await runEtcdctl(ours.hosts, ["put", "r", `first ${number}`]);
     await first;
-    await ours.restart();
-    await runEtcdctl(ours.endpoint, ["put", "r", "second"]);
-    await runEtcdctl(ours.endpoint, ["put", "r", "last"]);
+    await ours.machines[0]?.stop("kill");
+    await ours.serve();
+    await runEtcdctl(ours.hosts, ["put", "r", "second"]);
+    await runEtcdctl(ours.hosts, ["put", "r", "last"]);
     const { stdout } = await running.result;
     const values = stdout.split("\n").filter((_line, index) => index % 3 === 2);
     const firsts = values.slice(0, -2);
@@ -97,7 +98,7 @@ describe("watch matches etcdctl", { skip: etcdIsAbsent }, () => {
   });
 
   test("interactive mode handles concurrent watches, progress and invalid lines", async () => {
-    const { endpoint } = twins.ours;
+    const { hosts: endpoint } = twins.ours;
     const running = startCommand(["watch", "-i", "--endpoints", endpoint], { stdin: null });
     running.stdin.write("fetch x\nwatch\n\nwatch w2 --rev=3\n");
     await running.printed((text) => text.startsWith("PUT\nw2\nb\n"));

@@ -3,13 +3,13 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { Command } from "commander";
 import { bashCompletion } from "../../packages/cli/src/completion/bash-completion.ts";
 import { completionNodes } from "../../packages/cli/src/completion/completion-model.ts";
 import { fishCompletion } from "../../packages/cli/src/completion/fish-completion.ts";
 import { zshCompletion } from "../../packages/cli/src/completion/zsh-completion.ts";
 import { registerServe } from "../../packages/cli/src/serve/register-serve.ts";
-import { scratch } from "../support/serve-process.ts";
 
 function program(): Command {
   const root = new Command("quorate").enablePositionalOptions();

@@ -6,11 +6,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { shellWord } from "@quorate/foundation";
+import { isInstalled, scratch } from "@quorate/testkit";
+import { run } from "@quorate/testkit/fixtures/processes";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { textOfBytes } from "../../packages/cli/src/raw-arguments.ts";
-import { isInstalled } from "../support/process-cluster.ts";
 import { type CommandResult, type RunOptions, runCommand } from "../support/run-client-command.ts";
-import { run, scratch } from "../support/serve-process.ts";
 
 /** Sets the window's title, turns red, starts a sequence in 8 bits, and reverses the line. */
 const hostile = "x\u001b]0;title\u0007\u001b[31m\u009b2J\u202ey";

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { type Client, connect, type Watch, type WatchEvent } from "@quorate/client";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 const root = { username: "root", password: "pw of root" };
 const app = { username: "app", password: "pw of app" };
@@ -53,11 +53,11 @@ async function auditLines(file: string, key: string): Promise<AuditLine[]> {
 }
 
 suite("a client that logs in by simple tokens", () => {
-  let cluster: ProcessCluster;
+  let cluster: ProcessTestbed;
   let endpoints: string[];
   before(async () => {
-    cluster = await ProcessCluster.start("quorate", { flags: ["--auth-token-ttl", "2"] });
-    endpoints = cluster.members.map(({ clientUrl }) => clientUrl);
+    cluster = await startTestbed("quorate", { args: ["--auth-token-ttl", "2"] });
+    endpoints = cluster.endpoints;
     await addUsers(endpoints);
   });
   after(() => cluster.stop());
@@ -90,8 +90,8 @@ suite("a client that logs in by simple tokens", () => {
     for await (const { blob } of admin.maintenance.snapshot()) size += blob.length;
     assert.equal(size % 512, 32);
     assert.equal(await nextText(events), "one");
-    for (const member of cluster.members) await cluster.signal(member, "SIGKILL");
-    await Promise.all(cluster.members.map((member) => cluster.startMember(member)));
+    for (const member of cluster.machines) await member.stop("kill");
+    await cluster.serve();
     await client.put("app/1", "two", { repeatable: true, timeoutMs: 30_000 });
     assert.equal(await nextText(events), "two");
     await lease.revoke();
@@ -121,7 +121,7 @@ suite("a client that logs in by simple tokens", () => {
 });
 
 suite("a client that logs in by signed tokens", () => {
-  let cluster: ProcessCluster;
+  let cluster: ProcessTestbed;
   let endpoints: string[];
   let directory: string;
   before(async () => {
@@ -129,8 +129,8 @@ suite("a client that logs in by signed tokens", () => {
     const [secret, audit] = [join(directory, "secret"), join(directory, "audit.log")];
     writeFileSync(secret, randomBytes(64));
     const flags = ["--auth-token", `jwt,sign-method=HS256,priv-key=${secret}`, "--audit-log", audit];
-    cluster = await ProcessCluster.start("quorate", { members: 1, flags });
-    endpoints = cluster.members.map(({ clientUrl }) => clientUrl);
+    cluster = await startTestbed("quorate", { members: 1, args: flags });
+    endpoints = cluster.endpoints;
     await addUsers(endpoints);
   });
   after(async () => {
@@ -155,13 +155,14 @@ suite("a client that logs in by signed tokens", () => {
 
   test("appears in the audit log, which SIGHUP reopens", async () => {
     const path = join(directory, "audit.log");
-    const [member] = cluster.members;
+    const [member] = cluster.machines;
     assert.ok(member);
     await using client = await connect({ endpoints, credentials: app });
     await assert.rejects(client.get("other"), { code: "permission-denied" });
     const moved = `${path}.1`;
     renameSync(path, moved);
-    await cluster.signalAndWaitFor(member, "SIGHUP", "log-reopened");
+    member.reload();
+    await member.serve("log-reopened");
     await assert.rejects(client.get("another"), { code: "permission-denied" });
     const before = await auditLines(moved, "other");
     assert.equal(before[0]?.event, "admin");

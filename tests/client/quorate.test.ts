@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, suite, test } from "node:test";
 import { type Client, ClientError, compare, connect, createClient, op } from "@quorate/client";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 
 /** Creates a key. It is idempotent, so it may be retried. */
@@ -14,11 +14,11 @@ async function create(client: Client, key: string): Promise<void> {
 }
 
 suite("the client with three members of quorate", () => {
-  let cluster: ProcessCluster;
+  let cluster: ProcessTestbed;
   let endpoints: string[];
   before(async () => {
-    cluster = await ProcessCluster.start("quorate");
-    endpoints = cluster.members.map(({ clientUrl }) => clientUrl);
+    cluster = await startTestbed("quorate");
+    endpoints = cluster.endpoints;
   });
   after(() => cluster.stop());
 
@@ -79,10 +79,10 @@ suite("the client with three members of quorate", () => {
     for (const [index, key] of expected.entries()) {
       await create(client, key);
       if (index % 15 !== 9) continue;
-      const member = cluster.members.find(({ clientUrl }) => clientUrl === client.endpoint);
+      const member = cluster.machines.find(({ clientUrl }) => clientUrl === client.endpoint);
       assert.ok(member !== undefined);
-      await cluster.signal(member, "SIGKILL");
-      await cluster.startMember(member);
+      await member.stop("kill");
+      await member.serve();
     }
     await reading;
     assert.deepEqual(seen, expected);
@@ -95,11 +95,11 @@ suite("the client with three members of quorate", () => {
   test("a lease is reported lost while no member responds", async () => {
     await using client = createClient({ endpoints });
     const lease = await client.lease({ ttlSeconds: 1 });
-    for (const member of cluster.members) await cluster.signal(member, "SIGSTOP");
+    for (const member of cluster.machines) member.signal("SIGSTOP");
     if (!lease.signal.aborted) await once(lease.signal, "abort");
     assert.ok(lease.signal.reason instanceof ClientError);
     assert.equal(lease.signal.reason.code, "lease-lost");
-    for (const member of cluster.members) await cluster.signal(member, "SIGCONT");
+    for (const member of cluster.machines) member.signal("SIGCONT");
     await create(client, "awake");
   });
 });

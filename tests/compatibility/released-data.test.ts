@@ -7,9 +7,10 @@ import { execFileSync } from "node:child_process";
 import { existsSync, globSync, readFileSync, renameSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
+import { scratch } from "@quorate/testkit";
+import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, scratch } from "../support/serve-process.ts";
 
 type State = {
   readonly header: { readonly revision: number };

@@ -9,12 +9,12 @@ import { basename, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { promisify } from "node:util";
 import { findFlag } from "@quorate/daemon/config";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
+import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import type { Command } from "commander";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
 import { releases, rows, unpack } from "./released.ts";
 
 test("every flag of every command is still taken", () => {

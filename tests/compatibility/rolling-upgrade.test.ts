@@ -7,10 +7,9 @@ import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Client, ClientError, createClient } from "@quorate/client";
-import { freePorts, until } from "@quorate/testkit";
-import { program } from "../support/program.ts";
+import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
+import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
-import { type QuorateProcess, quorate, scratch } from "../support/serve-process.ts";
 
 const release = "557648e";
 const skip =
@@ -65,7 +64,7 @@ async function makeMembers(context: TestContext, isSelfForming: boolean) {
     ];
     const client = createClient({ endpoints: [url], requestTimeoutMs: 5000 });
     context.after(() => client.close());
-    let running: QuorateProcess | null = null;
+    let running: Subprocess | null = null;
     return {
       ...{ name, url, client, acknowledged: new Map<string, number>() },
       async start(launcher: string): Promise<void> {
@@ -73,7 +72,7 @@ async function makeMembers(context: TestContext, isSelfForming: boolean) {
         await running.line(/"event":"ready"/);
       },
       async stop(signal: "SIGTERM" | "SIGKILL"): Promise<void> {
-        running?.child.kill(signal);
+        running?.signal(signal);
         assert.deepEqual(
           await running?.ended,
           signal === "SIGTERM" ? { code: 0, signal: null } : { code: null, signal },

@@ -10,11 +10,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
+import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { parse, parseAllDocuments } from "yaml";
 import { keepWriting } from "../support/keep-writing.ts";
-import { program } from "../support/program.ts";
-import { type QuorateProcess, quorate, scratch } from "../support/serve-process.ts";
 
 const deploy = resolve(import.meta.dirname, "../../deploy");
 const read = (file: string): string => readFileSync(join(deploy, file), "utf8");
@@ -67,7 +66,7 @@ function here(text: string, hosts: ReadonlyMap<string, Ports>): string {
   });
 }
 
-async function assertRejectsForeignPages(member: QuorateProcess | undefined): Promise<void> {
+async function assertRejectsForeignPages(member: Subprocess | undefined): Promise<void> {
   const [, url] = /listening for clients at (http:[\d/.:]+)/.exec(member?.stderr.join("\n") ?? "") ?? [];
   const headers = { origin: "http://other.example" };
   const response = await fetch(`${url}/v3/kv/range`, { method: "POST", headers, body: '{"key":"YQ=="}' });
@@ -115,7 +114,7 @@ describe("kubernetes", () => {
 
   /** Starts pods as Kubernetes does. */
   async function pods(context: TestContext): Promise<{
-    readonly start: (ordinal: number) => QuorateProcess;
+    readonly start: (ordinal: number) => Subprocess;
     readonly isOk: (ordinal: number, probe: Probe) => Promise<boolean>;
     /** Runs the preStop hook, and resolves with its exit code. */
     readonly beforeStop: (ordinal: number) => Promise<number>;
@@ -203,12 +202,12 @@ describe("kubernetes", () => {
     await assertRejectsForeignPages(running[0]);
 
     // The first pod is killed. Kubernetes still restarts the last pod first, whose hook waits for it.
-    running[0]?.child.kill("SIGKILL");
+    running[0]?.signal("SIGKILL");
     await running[0]?.ended;
     await using client = await connect({ endpoints });
     const stopWriting = keepWriting(client, 4);
     for (const ordinal of [...running.keys()].toReversed()) {
-      const pod = running[ordinal] as QuorateProcess;
+      const pod = running[ordinal] as Subprocess;
       const stopping = beforeStop(ordinal);
       if (ordinal === replicas - 1) {
         const first = await Promise.race([
@@ -219,8 +218,7 @@ describe("kubernetes", () => {
         running[0] = start(0);
       }
       assert.equal(await stopping, 0);
-      pod.child.kill("SIGTERM");
-      assert.deepEqual(await pod.ended, { code: 0, signal: null });
+      assert.deepEqual(await pod.stop("SIGTERM"), { code: 0, signal: null });
       running[ordinal] = start(ordinal);
       await until(() => isOk(ordinal, readinessProbe));
     }
@@ -244,7 +242,7 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
   const peers = ports.map((own) => `127.0.0.1:${own.get(2380)}`);
   const endpoints = ports.map((own) => `http://127.0.0.1:${own.get(2379)}`);
   /** Containers get their addresses in the order in which they start. Only named volumes are kept. */
-  const up = async (order: readonly Service[]): Promise<QuorateProcess[]> => {
+  const up = async (order: readonly Service[]): Promise<Subprocess[]> => {
     const containers = order.map(({ hostname, command, secrets, volumes, networks }, at) => {
       for (const name of secrets) writeFileSync(join(dir, name), "the secret of the containers");
       const [volume = "", target = ""] = volumes[0].split(":");
@@ -270,7 +268,7 @@ test("the containers of the Compose file form a cluster, which keeps its data ov
   await assertRejectsForeignPages(containers[0]);
   await using before = await connect({ endpoints });
   await before.put("written", "before down");
-  for (const container of containers) container.child.kill("SIGTERM");
+  for (const container of containers) container.signal("SIGTERM");
   for (const container of containers) await container.ended;
   await up([...services.slice(1), ...services.slice(0, 1)]);
   await using after = await connect({ endpoints });
@@ -371,8 +369,7 @@ test("the container's command serves, passes its health check and stops graceful
     return (await once(child, "exit"))[0] as number;
   };
   assert.equal(await healthy(), 0);
-  member.child.kill("SIGTERM");
-  assert.deepEqual(await member.ended, { code: 0, signal: null });
+  assert.deepEqual(await member.stop("SIGTERM"), { code: 0, signal: null });
   assert.equal(await healthy(), 1);
 });
 

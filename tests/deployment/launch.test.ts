@@ -6,8 +6,8 @@ import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { program } from "../support/program.ts";
-import { onlyMember, scratch } from "../support/serve-process.ts";
+import { scratch } from "@quorate/testkit";
+import { onlyMember, program } from "@quorate/testkit/fixtures/processes";
 
 const root = resolve(import.meta.dirname, "../..");
 const replacer = join(root, "packages/cli/bin/replace-process.js");

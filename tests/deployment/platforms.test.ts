@@ -4,10 +4,11 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "nod
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { nodeVersionProblem } from "@quorate/foundation";
+import { scratch } from "@quorate/testkit";
+import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
 import type { CommandIo } from "../../packages/cli/src/client-commands/command-io.ts";
 import { runChild } from "../../packages/cli/src/client-commands/processes/child-command.ts";
 import { runCommand } from "../support/run-client-command.ts";
-import { onlyMember, quorate, run, scratch } from "../support/serve-process.ts";
 import { emulate } from "./emulated-platform.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -103,8 +104,7 @@ test(
     const snapshot = join(dir, "snapshot.db");
     await succeeds("snapshot", "save", snapshot, "--endpoints", client);
     await succeeds("export", join(dir, "export.jsonl"), "--endpoints", client);
-    first.child.kill("SIGKILL");
-    await first.ended;
+    await first.stop("SIGKILL");
     assert.deepEqual(
       first.stderr.filter((line) => /emulated/.test(line)),
       [],

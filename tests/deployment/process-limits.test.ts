@@ -6,9 +6,9 @@ import { connect as connectTcp, type Socket } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
+import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
-import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
 
 const options = {
   timeout: 120_000,

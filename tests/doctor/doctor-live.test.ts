@@ -7,8 +7,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { RecentLines } from "@quorate/daemon";
+import { scratch } from "@quorate/testkit";
+import { onlyMember, quorate } from "@quorate/testkit/fixtures/processes";
 import { Shell, startCluster } from "../support/command-cluster-fixture.ts";
-import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
 
 type Report = {
   readonly outcome: string;

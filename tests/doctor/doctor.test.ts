@@ -10,12 +10,11 @@ import { LogReader } from "@quorate/doctor";
 import type { SourcedEvent } from "@quorate/member";
 import { MessageType, Role } from "@quorate/raft";
 import type { Plan } from "@quorate/sim";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
+import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { logFiles, logMembers } from "../../packages/cli/src/sim/member-logs.ts";
-import { etcdIsAbsent, runEtcdctl } from "../support/debian-etcd.ts";
 import { onlyInDrills } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
-import { scratch } from "../support/serve-process.ts";
 
 /** Events that a member logs, and how the doctor must classify them. */
 const told: readonly (readonly [SourcedEvent, string])[] = [

@@ -12,12 +12,11 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect, type TlsOptions } from "@quorate/client";
 import { freePorts } from "@quorate/testkit";
+import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
+import { type ProcessTestbed, program, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { etcdIsAbsent } from "../support/debian-etcd.ts";
 import { onlyInDrills } from "../support/drill.ts";
 import { findLeader } from "../support/leader.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { program } from "../support/program.ts";
 import { badInputs } from "./bad-inputs.ts";
 
 /** The responses of both servers, except for the differences below. */
@@ -82,10 +81,10 @@ const flags = ["--heartbeat-interval", "100", "--election-timeout", "1000"];
 for (const kind of ["etcd", "quorate"] as const) {
   const skip = kind === "etcd" && (etcdIsAbsent || onlyInDrills("also runs against Quorate"));
   describe(`bad inputs to ${kind}`, { skip, timeout: 120_000 }, () => {
-    let cluster: ProcessCluster;
+    let cluster: ProcessTestbed;
     let leader = "";
     before(async () => {
-      cluster = await ProcessCluster.start(kind, { flags });
+      cluster = await startTestbed(kind, { args: flags });
       ({ leader } = await findLeader(cluster));
     });
     after(() => cluster.stop());
@@ -95,8 +94,8 @@ for (const kind of ["etcd", "quorate"] as const) {
       });
     }
     test("every member still runs and responds afterwards", async () => {
-      for (const { name, clientUrl, child } of cluster.members) {
-        assert.ok(child !== null, `${name} ended`);
+      for (const { name, clientUrl, pid } of cluster.machines) {
+        assert.ok(pid !== null, `${name} ended`);
         await using client = await connect({ endpoints: [clientUrl] });
         await client.put("after", "all");
         assert.equal((await client.get("after"))?.text(), "all");
@@ -107,27 +106,23 @@ for (const kind of ["etcd", "quorate"] as const) {
 
 describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 120_000 }, () => {
   test("a full quota rejects writes, allows deletes and reads, and its alarm can be disarmed", async () => {
-    const cluster = await ProcessCluster.start("quorate", {
+    await using cluster = await startTestbed("quorate", {
       members: 1,
-      flags: ["--quota-backend-bytes", "2000000"],
+      args: ["--quota-backend-bytes", "2000000"],
     });
-    try {
-      await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
-      const fill = async (): Promise<void> => {
-        for (let count = 0; count < 200; count++) await client.put(`full/${count}`, "x".repeat(50_000));
-      };
-      await assert.rejects(fill(), /mvcc: database space exceeded/);
-      await assert.rejects(client.put("small", "x"), /mvcc: database space exceeded/);
-      assert.equal((await client.maintenance.alarms()).length, 1);
-      assert.ok((await client.get("full/0")) !== null);
-      const { revision } = await client.delete({ prefix: "full/" });
-      await client.compact(revision, { physical: true });
-      await client.maintenance.disarm();
-      await client.put("small", "x");
-      assert.equal((await client.get("small"))?.text(), "x");
-    } finally {
-      await cluster.stop();
-    }
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const fill = async (): Promise<void> => {
+      for (let count = 0; count < 200; count++) await client.put(`full/${count}`, "x".repeat(50_000));
+    };
+    await assert.rejects(fill(), /mvcc: database space exceeded/);
+    await assert.rejects(client.put("small", "x"), /mvcc: database space exceeded/);
+    assert.equal((await client.maintenance.alarms()).length, 1);
+    assert.ok((await client.get("full/0")) !== null);
+    const { revision } = await client.delete({ prefix: "full/" });
+    await client.compact(revision, { physical: true });
+    await client.maintenance.disarm();
+    await client.put("small", "x");
+    assert.equal((await client.get("small"))?.text(), "x");
   });
 
   test("invalid certificates are rejected, and valid ones accepted", async () => {
@@ -141,16 +136,16 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
       writeFileSync(join(directory, name), content);
       return join(directory, name);
     };
-    const cluster = await ProcessCluster.start("quorate", {
+    const cluster = await startTestbed("quorate", {
       members: 1,
       clientScheme: "https",
-      flags: [
+      args: [
         ...["--cert-file", file("server.pem", server.cert), "--key-file", file("server.key", server.key)],
         ...["--trusted-ca-file", file("ca.pem", authority.cert), "--client-cert-auth"],
       ],
     });
     try {
-      const endpoints = cluster.members.map(({ clientUrl }) => clientUrl);
+      const endpoints = cluster.endpoints;
       const tryWith = async (tls: TlsOptions): Promise<string> => {
         try {
           await using client = await connect({ endpoints, tls, dialTimeoutMs: 2000, requestTimeoutMs: 2000 });
@@ -173,9 +168,9 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
   });
 
   test("a member of another cluster is rejected with the reason", async () => {
-    const cluster = await ProcessCluster.start("quorate", { members: 1 });
+    const cluster = await startTestbed("quorate", { members: 1 });
     const [clientPort, peerPort] = await freePorts(2);
-    const [known] = cluster.members;
+    const [known] = cluster.machines;
     const dataDir = mkdtempSync(join(tmpdir(), "quorate-other-"));
     const child = spawn(
       process.execPath,

@@ -4,8 +4,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isInstalled } from "@quorate/testkit";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { isDrill } from "../support/drill.ts";
-import { isInstalled, ProcessCluster } from "../support/process-cluster.ts";
 import { authScript, shortAuthScript } from "./etcdctl-auth-script.ts";
 import { differences, runScript } from "./etcdctl-compare.ts";
 
@@ -16,11 +17,11 @@ test("etcdctl's user and role commands print the same for Quorate and etcd", {
   skip,
   timeout: 240_000,
 }, async () => {
-  const clusters: ProcessCluster[] = [];
+  const clusters: ProcessTestbed[] = [];
   const script = isDrill ? authScript : shortAuthScript;
   try {
     for (const kind of ["etcd", "quorate"] as const)
-      clusters.push(await ProcessCluster.start(kind, { members: isDrill ? 3 : 1 }));
+      clusters.push(await startTestbed(kind, { members: isDrill ? 3 : 1 }));
     const [etcd, quorate] = await Promise.all(clusters.map((cluster) => runScript(cluster, script)));
     const listing = differences(etcd ?? [], quorate ?? []).map(
       ({ title, one, other }) => `# ${title}\n--- etcd\n${one}--- quorate\n${other}`,

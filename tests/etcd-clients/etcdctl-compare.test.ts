@@ -4,7 +4,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isInstalled, ProcessCluster } from "../support/process-cluster.ts";
+import { isInstalled } from "@quorate/testkit";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { differences, runScript } from "./etcdctl-compare.ts";
 import { script } from "./etcdctl-script.ts";
 import { knownDifferences } from "./known-differences.ts";
@@ -15,10 +16,10 @@ const skip = missing.length === 0 ? false : `not installed: ${missing.join(", ")
 const flags = ["--heartbeat-interval", "100", "--election-timeout", "1000"];
 
 test("etcdctl prints the same for Quorate and etcd", { skip, timeout: 240_000 }, async () => {
-  const clusters: ProcessCluster[] = [];
+  const clusters: ProcessTestbed[] = [];
   try {
     const kinds = ["etcd", "quorate"] as const;
-    for (const kind of kinds) clusters.push(await ProcessCluster.start(kind, { flags }));
+    for (const kind of kinds) clusters.push(await startTestbed(kind, { args: flags }));
     const [etcd, quorate] = await Promise.all(clusters.map((cluster) => runScript(cluster, script)));
     const found = differences(etcd ?? [], quorate ?? []);
     const unexpected = found.filter(({ title }) => !knownDifferences.has(title));

@@ -1,6 +1,6 @@
 /** Runs the script on one cluster, and normalises the output for comparison. */
 
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import type { Printed } from "./etcdctl.ts";
 import type { Scene, Step } from "./etcdctl-script.ts";
 
@@ -10,7 +10,7 @@ const triesMax = 3;
 export type Record = { readonly title: string; readonly text: string };
 
 /** Runs every step. */
-export async function runScript(cluster: ProcessCluster, script: readonly Step[]): Promise<Record[]> {
+export async function runScript(cluster: ProcessTestbed, script: readonly Step[]): Promise<Record[]> {
   const scene: Scene = { cluster, names: new Map() };
   const records: Record[] = [];
   for (const step of script) {
@@ -53,7 +53,7 @@ function errorText(stderr: string): string {
 
 function nameThings(text: string, { cluster, names }: Scene): string {
   let result = text;
-  for (const member of cluster.members) {
+  for (const member of cluster.machines) {
     result = result
       .replaceAll(member.clientUrl, `<client ${member.name}>`)
       .replaceAll(member.clientUrl.replace("http://", ""), `<client ${member.name}>`)

@@ -3,13 +3,13 @@
  */
 
 import { join } from "node:path";
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import type { Printed } from "./etcdctl.ts";
 import { etcdctl } from "./etcdctl.ts";
 
 /** The state of a script run: the cluster, and placeholders for cluster-specific values. */
 export type Scene = {
-  readonly cluster: ProcessCluster;
+  readonly cluster: ProcessTestbed;
   /** Values by their placeholder in normalised output. */
   readonly names: Map<string, string>;
 };
@@ -285,8 +285,8 @@ const operation: readonly Step[] = [
   {
     title: "snapshot save",
     run: ({ cluster }) =>
-      etcdctl(cluster, ["snapshot", "save", join(cluster.scratch, "saved.db")], {
-        endpoints: cluster.endpoints.split(",")[0] ?? "",
+      etcdctl(cluster, ["snapshot", "save", join(cluster.directory, "saved.db")], {
+        endpoints: cluster.hosts.split(",")[0] ?? "",
       }),
     normalise: (text) => text.replaceAll(/\S*saved\.db/g, "FILE"),
   },
@@ -305,7 +305,7 @@ function hideStatus(text: string): string {
 }
 
 async function moveLeader({ cluster, names }: Scene): Promise<Printed> {
-  const endpoints = cluster.endpoints.split(",");
+  const endpoints = cluster.hosts.split(",");
   const status = await etcdctl(cluster, ["endpoint", "status", "-w", "json"]);
   type Line = { Endpoint: string; Status: { header: { member_id: number | bigint }; leader: number } };
   const hex = (text: string, pattern: RegExp): string => BigInt(pattern.exec(text)?.[1] ?? 0).toString(16);

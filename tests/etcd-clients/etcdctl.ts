@@ -3,7 +3,7 @@
  */
 
 import { spawn } from "node:child_process";
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 
 /** What a run printed. */
 export type Printed = { readonly code: number | null; readonly stdout: string; readonly stderr: string };
@@ -24,11 +24,11 @@ const timeoutMsDefault = 15_000;
 
 /** Runs etcdctl against a cluster. A run that times out is killed, which is noted in its output. */
 export function etcdctl(
-  cluster: ProcessCluster,
+  cluster: ProcessTestbed,
   args: readonly string[],
   options: RunOptions = {},
 ): Promise<Printed> {
-  return runClient("etcdctl", ["--endpoints", options.endpoints ?? cluster.endpoints, ...args], options);
+  return runClient("etcdctl", ["--endpoints", options.endpoints ?? cluster.hosts, ...args], options);
 }
 
 /** Runs a client command with the environment of etcd's v3 API. */

@@ -8,11 +8,16 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
+import {
+  type ProcessMachine,
+  type ProcessTestbed,
+  type ServerKind,
+  startTestbed,
+} from "@quorate/testkit/fixtures/processes";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { Etcd3, type IKeyValue, type IOptions, type WatchBuilder, type Watcher } from "etcd3";
-import { etcdIsAbsent } from "../support/debian-etcd.ts";
 import { onlyInDrills } from "../support/drill.ts";
-import { ProcessCluster, type ServerKind, type ServerProcess } from "../support/process-cluster.ts";
 
 /** The timeout for a test that hangs. */
 const testTimeoutMs = 120_000;
@@ -21,11 +26,11 @@ const testTimeoutMs = 120_000;
 export class TlsNode {
   /** The CA that a client must trust. */
   readonly rootCertificate: Buffer;
-  private readonly cluster: ProcessCluster;
+  private readonly cluster: ProcessTestbed;
   private readonly certificates: string;
   private readonly clients: Etcd3[] = [];
 
-  private constructor(cluster: ProcessCluster, certificates: string, rootCertificate: Buffer) {
+  private constructor(cluster: ProcessTestbed, certificates: string, rootCertificate: Buffer) {
     this.cluster = cluster;
     this.certificates = certificates;
     this.rootCertificate = rootCertificate;
@@ -39,7 +44,7 @@ export class TlsNode {
     writeFileSync(certFile, cert);
     writeFileSync(keyFile, key);
     const flags = ["--cert-file", certFile, "--key-file", keyFile];
-    const cluster = await ProcessCluster.start(kind, { members: 1, clientScheme: "https", flags });
+    const cluster = await startTestbed(kind, { members: 1, clientScheme: "https", args: flags });
     return new TlsNode(cluster, certificates, Buffer.from(authority.cert));
   }
 
@@ -51,8 +56,8 @@ export class TlsNode {
     return this.member.name;
   }
 
-  private get member(): ServerProcess {
-    const [member] = this.cluster.members;
+  private get member(): ProcessMachine {
+    const [member] = this.cluster.machines;
     if (member === undefined) throw new Error("the node has no member");
     return member;
   }
@@ -67,12 +72,12 @@ export class TlsNode {
 
   /** Kills the server. */
   async kill(): Promise<void> {
-    await this.cluster.signal(this.member, "SIGKILL");
+    await this.member.stop("kill");
   }
 
   /** Starts it again with its data; resolves when it serves. */
   async restart(): Promise<void> {
-    await this.cluster.startMember(this.member);
+    await this.member.serve();
   }
 
   async stop(): Promise<void> {

@@ -8,10 +8,11 @@ import { spawnSync } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
+import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { rows } from "../compatibility/released.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, scratch } from "../support/serve-process.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 

@@ -3,14 +3,14 @@
  */
 
 import { parseArgs } from "node:util";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { KillLoop } from "./kill-loop.ts";
 
 const { values } = parseArgs({
   options: { rounds: { type: "string", default: "30" }, kind: { type: "string", default: "quorate" } },
 });
 const kind = values.kind === "etcd" ? "etcd" : "quorate";
-const cluster = await ProcessCluster.start(kind);
+const cluster = await startTestbed(kind);
 try {
   const report = await new KillLoop(cluster).run(Number(values.rounds), (round) => {
     process.stderr.write(`round ${round}\n`);

@@ -4,21 +4,17 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { KillLoop } from "./kill-loop.ts";
 
 test("leaders are killed under load, and nothing acknowledged or watched is lost", {
   timeout: 600_000,
 }, async (t) => {
-  const cluster = await ProcessCluster.start("quorate");
-  try {
-    const report = await new KillLoop(cluster).run(Number(process.env["QUORATE_ROUNDS"] ?? 2));
-    t.diagnostic(
-      `${report.acked} acknowledged, ${report.refused} refused, ${report.unknown} unknown, ${report.tookEffect} of them took effect`,
-    );
-    assert.deepEqual(report.problems, []);
-    assert.ok(report.acked > 0);
-  } finally {
-    await cluster.stop();
-  }
+  await using cluster = await startTestbed("quorate");
+  const report = await new KillLoop(cluster).run(Number(process.env["QUORATE_ROUNDS"] ?? 2));
+  t.diagnostic(
+    `${report.acked} acknowledged, ${report.refused} refused, ${report.unknown} unknown, ${report.tookEffect} of them took effect`,
+  );
+  assert.deepEqual(report.problems, []);
+  assert.ok(report.acked > 0);
 });

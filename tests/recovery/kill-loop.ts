@@ -5,8 +5,8 @@
  */
 
 import { type Client, ClientError, connect, type WatchEvent } from "@quorate/client";
+import type { ProcessMachine, ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { findLeader } from "../support/leader.ts";
-import type { ProcessCluster, ServerProcess } from "../support/process-cluster.ts";
 
 const prefix = "kill/";
 const writerCount = 6;
@@ -54,18 +54,18 @@ class Witness {
 
 /** One run of the kill loop. */
 export class KillLoop {
-  private readonly cluster: ProcessCluster;
+  private readonly cluster: ProcessTestbed;
   private readonly writes: Write[] = [];
   private readonly stop = new AbortController();
   private ackedAtMs = 0;
 
-  constructor(cluster: ProcessCluster) {
+  constructor(cluster: ProcessTestbed) {
     this.cluster = cluster;
   }
 
   /** Kills the leader the given number of times, and resolves with the results. */
   async run(rounds: number, onRound: (round: number) => void = () => undefined): Promise<KillLoopReport> {
-    const endpoints = this.cluster.members.map(({ clientUrl }) => clientUrl);
+    const endpoints = this.cluster.endpoints;
     const clients = await Promise.all(
       Array.from({ length: writerCount + watcherCount }, () =>
         connect({ endpoints, requestTimeoutMs: 10_000 }),
@@ -125,20 +125,20 @@ export class KillLoop {
     const leader = await this.leader();
     await this.nextAck();
     const killedAtMs = performance.now();
-    await this.cluster.signal(leader, "SIGKILL");
+    await leader.stop("kill");
     const died = performance.now();
     await this.nextAck(died);
     const gapMs = this.ackedAtMs - killedAtMs;
-    await this.cluster.startMember(leader);
+    await leader.serve();
     await this.nextAck();
     return gapMs;
   }
 
-  private async leader(): Promise<ServerProcess> {
+  private async leader(): Promise<ProcessMachine> {
     for (let attempts = 0; ; attempts++) {
       try {
         const { leader } = await findLeader(this.cluster);
-        const found = this.cluster.members.find(({ clientUrl }) => clientUrl === leader);
+        const found = this.cluster.machines.find(({ clientUrl }) => clientUrl === leader);
         if (found !== undefined) return found;
       } catch (error) {
         if (attempts > 300) throw error;
@@ -214,7 +214,7 @@ export class KillLoop {
   private async compareHashes(): Promise<string[]> {
     const hashes: string[] = [];
     const clients = await Promise.all(
-      this.cluster.members.map(({ clientUrl }) => connect({ endpoints: [clientUrl] })),
+      this.cluster.machines.map(({ clientUrl }) => connect({ endpoints: [clientUrl] })),
     );
     try {
       let revision = 0;

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { readBaseline } from "../../packages/cli/src/client-commands/recovery/baseline-file.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
 type Member = { readonly sha256: string };
@@ -19,30 +19,30 @@ const parse = (text: string): Found => JSON.parse(text) as Found;
 const shape = ["--seconds", "1", "--workers", "4"];
 
 describe("three members", () => {
-  let cluster: ProcessCluster;
+  let cluster: ProcessTestbed;
   let baseline: string;
   before(async () => {
-    cluster = await ProcessCluster.start("quorate");
-    baseline = join(cluster.scratch, "baseline.json");
+    cluster = await startTestbed("quorate");
+    baseline = join(cluster.directory, "baseline.json");
   });
   after(() => cluster.stop());
-  const run = (...args: readonly string[]) => runCommand([...args, "--endpoints", cluster.endpoints]);
+  const run = (...args: readonly string[]) => runCommand([...args, "--endpoints", cluster.hosts]);
 
   test("verify queries all members, including those not given as endpoints", async () => {
     await run("put", "greeting", "hello");
-    const [first = ""] = cluster.endpoints.split(",");
+    const [first = ""] = cluster.hosts.split(",");
     const { code, stdout, stderr } = await runCommand(["verify", "--endpoints", first]);
     assert.deepEqual([code, stderr], [0, ""]);
     assert.match(stdout, /^Keys at revision \d+:\n/);
-    for (const { name } of cluster.members)
+    for (const { name } of cluster.machines)
       assert.match(stdout, new RegExp(`^${name} +[0-9a-f]{16}\\S* +same$`, "m"));
     const { members } = parse((await run("verify", "-w", "json")).stdout);
     assert.equal(new Set(members.map(({ sha256 }) => sha256)).size, 1);
   });
 
   test("the first check saves a baseline, a later one compares with it, and no key is left", async () => {
-    const report = join(cluster.scratch, "report.html");
-    const data = join(cluster.scratch, "report.json");
+    const report = join(cluster.directory, "report.html");
+    const data = join(cluster.directory, "report.json");
     const first = await run(
       "recover-check",
       ...shape,
@@ -72,7 +72,7 @@ describe("three members", () => {
   });
 
   test("an invalid baseline, or one for a different load, is rejected up front", async () => {
-    const path = join(cluster.scratch, "other.json");
+    const path = join(cluster.directory, "other.json");
     writeFileSync(path, "{}");
     const none = await run("recover-check", "--baseline", path);
     assert.deepEqual([none.code, /is not a baseline file/.test(none.stderr)], [3, true]);
@@ -84,7 +84,7 @@ describe("three members", () => {
   });
 
   test("a report path that is unwritable or is the baseline's is rejected before the load", async () => {
-    const missing = await run("recover-check", "--report", join(cluster.scratch, "none", "AFTER.HTML"));
+    const missing = await run("recover-check", "--report", join(cluster.directory, "none", "AFTER.HTML"));
     assert.equal(missing.code, 6);
     assert.match(missing.stderr, /--report \S+AFTER\.HTML cannot be written: ENOENT/);
     const same = await run("recover-check", ...shape, "--baseline", baseline, "--report", baseline);
@@ -93,7 +93,7 @@ describe("three members", () => {
 
   test("a baseline is read as PowerShell saves it", () => {
     const load = { seconds: 1, workers: 4, valueBytes: 256 };
-    const saved = join(cluster.scratch, "BASELINE.JSON");
+    const saved = join(cluster.directory, "BASELINE.JSON");
     writeFileSync(saved, `\ufeff${readFileSync(baseline, "utf8")}\r\n\r\n`, "utf16le");
     assert.deepEqual(readBaseline(saved, load), readBaseline(baseline, load));
     writeFileSync(saved, JSON.stringify({ ...readBaseline(baseline, load), load: null }));
@@ -101,9 +101,9 @@ describe("three members", () => {
   });
 
   test("a member that is down is reported", async () => {
-    const [, , lost] = cluster.members;
+    const [, , lost] = cluster.machines;
     assert.ok(lost);
-    await cluster.signal(lost, "SIGKILL");
+    await lost.stop("kill");
     const { code, stdout } = await run("verify");
     assert.equal(code, 7);
     assert.match(stdout, /^m3 +- .*\S/m);
@@ -111,10 +111,10 @@ describe("three members", () => {
   });
 
   test("a failed check does not become the baseline", async () => {
-    const unfit = join(cluster.scratch, "unfit.json");
+    const unfit = join(cluster.directory, "unfit.json");
     const { code, stdout, stderr } = await runCommand([
       ...["recover-check", ...shape, "--baseline", unfit],
-      ...["--endpoints", cluster.endpoints.split(",")[0] ?? ""],
+      ...["--endpoints", cluster.hosts.split(",")[0] ?? ""],
     ]);
     assert.equal(code, 8);
     assert.match(stdout, /m3 returned no checksum/);

@@ -8,7 +8,8 @@ import { globSync, mkdirSync, readdirSync, readFileSync, truncateSync, writeFile
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { findFlag } from "@quorate/daemon/config";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, type Subprocess, scratch } from "@quorate/testkit";
+import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
 import type { Command } from "commander";
 import { registerClientCommands } from "../../packages/cli/src/client-commands/register-client-commands.ts";
 import { registerCluster } from "../../packages/cli/src/cluster/register-cluster.ts";
@@ -19,7 +20,6 @@ import { registerServe } from "../../packages/cli/src/serve/register-serve.ts";
 import { registerSim } from "../../packages/cli/src/sim/register-sim.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, type QuorateProcess, quorate, run, scratch } from "../support/serve-process.ts";
 
 const packages = resolve(import.meta.dirname, "../../packages");
 const ready = /ready to serve client requests/;
@@ -217,8 +217,7 @@ test("every remedy that a failed start suggests works", async (context) => {
   const forced = quorate(context, ["serve", ...flags, "--force-new-cluster"]);
   await forced.line(/no new cluster was created: the data directory is empty.*Remove --force-new-cluster/);
   await forced.line(ready);
-  forced.child.kill("SIGTERM");
-  await forced.ended;
+  await forced.stop("SIGTERM");
 
   const ofEtcd = await run(context, ["serve", ...flags, "--data-dir", etcdDir]);
   assert.match(
@@ -228,8 +227,7 @@ test("every remedy that a failed start suggests works", async (context) => {
   const member = quorate(context, ["serve", ...flags]);
   await member.line(ready);
   assert.equal((await runCommand(["put", "a", "b", "--endpoints", client])).code, 0);
-  member.child.kill("SIGTERM");
-  await member.ended;
+  await member.stop("SIGTERM");
 
   const rescued = join(dir, "rescued");
   const args = ["member", "rescue", "--data-dir", join(dir, "a"), "--new-data-dir", rescued, "--yes"];
@@ -265,7 +263,7 @@ test("with repair disabled, a damaged member can be replaced by following its me
   const ports = await freePorts(6);
   const names = ["a", "b", "c"];
   const url = (at: number): string => `http://127.0.0.1:${ports[at]}`;
-  const start = (at: number, ...more: string[]): QuorateProcess =>
+  const start = (at: number, ...more: string[]): Subprocess =>
     quorate(context, [
       ...[
         "serve",
@@ -285,7 +283,7 @@ test("with repair disabled, a damaged member can be replaced by following its me
   await Promise.all(members.map((member) => member.line(ready)));
   const there = ["--endpoints", `${url(0)},${url(1)}`];
   assert.equal((await runCommand(["put", "k", "v", ...there])).code, 0);
-  members[2]?.child.kill("SIGKILL");
+  members[2]?.signal("SIGKILL");
   await members[2]?.ended;
   const logDir = join(dataDir(2), "log");
   const segment = readdirSync(logDir).find((name) => /^log-\d+$/.test(name));

@@ -7,11 +7,11 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, watch } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
+import { onlyMember } from "@quorate/testkit/fixtures/processes";
 import { replaceStoredText } from "@quorate/testkit/fixtures/store/stored-state";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, scratch } from "../support/serve-process.ts";
 
 const names = ["a", "b", "c"];
 

@@ -5,10 +5,9 @@ import { spawn } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePorts } from "@quorate/testkit";
-import { program } from "../support/program.ts";
+import { freePorts, type Subprocess, scratch } from "@quorate/testkit";
+import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
-import { type QuorateProcess, quorate, scratch } from "../support/serve-process.ts";
 
 const page = readFileSync(resolve(import.meta.dirname, "../../docs/operations.md"), "utf8");
 const names = ["n1", "n2", "n3", "n4"] as const;
@@ -28,7 +27,7 @@ type Ran = { readonly code: number | null; readonly stdout: string; readonly std
 
 /** Maps the guide's host names, ports and directories to local ones. */
 class Site {
-  readonly members = new Map<Name, QuorateProcess>();
+  readonly members = new Map<Name, Subprocess>();
   readonly dir: string;
   private readonly context: TestContext;
   private readonly ports: readonly number[];
@@ -66,7 +65,7 @@ class Site {
     await Promise.all(
       ended.map(async (name) => {
         const member = this.members.get(name);
-        member?.child.kill(signal);
+        member?.signal(signal);
         await member?.ended;
       }),
     );

@@ -34,10 +34,10 @@ import {
   txnRequest,
 } from "@quorate/store";
 import { snapshotBlobs } from "@quorate/store-member/node";
-import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "../support/debian-etcd.ts";
+import { scratch } from "@quorate/testkit";
+import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "@quorate/testkit/fixtures/etcd";
 import { isDrill } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
-import { scratch } from "../support/serve-process.ts";
 
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 const leaseIds = [1n, 255n, 256n, 2n ** 32n, 2n ** 63n - 2n, -1n, -77n, -(2n ** 63n)];
@@ -142,7 +142,7 @@ async function runsOnEtcd(context: TestContext, store: Store): Promise<void> {
   ]);
   assert.equal(restored.code, 0, restored.stderr);
   const etcd = await startEtcd(twins, dataDir);
-  const client = createClient({ endpoints: [etcd.endpoint] });
+  const client = createClient({ endpoints: [etcd.hosts] });
   context.after(() => client.close().then(() => etcd.stop()));
   const { range, put, compact, deleteRange } = kvService.methods;
   const compare = async (revision: number): Promise<void> => {

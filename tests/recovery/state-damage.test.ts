@@ -6,9 +6,8 @@ import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
-import { until } from "@quorate/testkit";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
+import { scratch, until } from "@quorate/testkit";
+import { onlyMember, quorate, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 function damageBalance(dataDir: string): void {
   const path = join(dataDir, "state/data.mdb");
@@ -18,16 +17,16 @@ function damageBalance(dataDir: string): void {
 }
 
 test("a damaged value fails its reads and watches, is logged, and leaves other keys usable", async (context) => {
-  const cluster = await ProcessCluster.start("quorate", { members: 1 });
+  const cluster = await startTestbed("quorate", { members: 1 });
   context.after(() => cluster.stop());
-  const [member = assert.fail()] = cluster.members;
+  const [member = assert.fail()] = cluster.machines;
   await using client = await connect({ endpoints: [member.clientUrl] });
   await client.put("account", "balance=1000000".padEnd(3000));
   await client.put("other", "intact");
-  await cluster.signal(member, "SIGTERM");
+  await member.stop("gracefully");
 
   damageBalance(member.dataDir);
-  await cluster.startMember(member);
+  await member.serve();
 
   await assert.rejects(client.get("account"), /corrupt/);
   // The watch stream fails, so that the client tries other members.
@@ -63,17 +62,17 @@ test("the background scan finds corruption in unread parts of the log and the da
 });
 
 test("a read of corrupt data is served by another member, and the process repairs itself", async (context) => {
-  const cluster = await ProcessCluster.start("quorate", { members: 3 });
+  const cluster = await startTestbed("quorate", { members: 3 });
   context.after(() => cluster.stop());
-  const [member = assert.fail()] = cluster.members;
+  const [member = assert.fail()] = cluster.machines;
   await using writer = await connect({ endpoints: [member.clientUrl] });
   const value = "balance=1000000".padEnd(3000);
   await writer.put("account", value);
-  await cluster.signal(member, "SIGTERM");
+  await member.stop("gracefully");
   damageBalance(member.dataDir);
-  await cluster.startMember(member);
+  await member.serve();
 
-  await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
+  await using client = await connect({ endpoints: cluster.endpoints });
   const body = JSON.stringify({ key: btoa("account") });
   const range = (): Promise<Response> => fetch(`${member.clientUrl}/v3/kv/range`, { method: "POST", body });
   await until(async () => (await fetch(`${member.clientUrl}/readyz`)).ok);

@@ -8,12 +8,11 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "@quorate/client";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, isInstalled, scratch, until } from "@quorate/testkit";
+import { onlyMember, quorate, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { etcdctl } from "../etcd-clients/etcdctl.ts";
-import { isInstalled, ProcessCluster } from "../support/process-cluster.ts";
 import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { onlyMember, quorate, scratch } from "../support/serve-process.ts";
 
 /** A marker in every secret value. */
 const marker = "Rapunzel-lets-down-her-hair";
@@ -50,15 +49,15 @@ test("no file ever contains the plaintext of an encrypted value", { timeout: 240
     ...["--encryption-keys-file", keys, "--encrypted-prefixes", "/secrets/"],
     ...["--snapshot-count", "300", "--snapshot-catchup-entries", "100"],
   ];
-  const cluster = await ProcessCluster.start("quorate", { flags });
+  const cluster = await startTestbed("quorate", { args: flags });
   context.after(() => cluster.stop());
-  const { endpoints } = cluster;
+  const endpoints = cluster.hosts;
   const ask = async (...args: readonly string[]): Promise<string> => {
     const { stdout, stderr, code } = await runCommand([...args, "--endpoints", endpoints]);
     assert.equal(code, 0, `${args.join(" ")}: ${stderr}`);
     return stdout;
   };
-  await using client = await connect({ endpoints: cluster.members.map(({ clientUrl }) => clientUrl) });
+  await using client = await connect({ endpoints: cluster.endpoints });
   let isOver = false;
   let writes = 0;
   const load = Array.from({ length: 4 }, async (_, hand) => {
@@ -94,18 +93,18 @@ test("no file ever contains the plaintext of an encrypted value", { timeout: 240
   }
 
   const look = async (name: string): Promise<void> => {
-    await ask("export", join(cluster.scratch, `${name}.jsonl`));
+    await ask("export", join(cluster.directory, `${name}.jsonl`));
     const [endpoint = ""] = endpoints.split(",");
     const saved = await runCommand([
-      ...["snapshot", "save", join(cluster.scratch, `${name}.db`)],
+      ...["snapshot", "save", join(cluster.directory, `${name}.db`)],
       ...["--endpoints", endpoint],
     ]);
     assert.equal(saved.code, 0, saved.stderr);
-    assert.deepEqual(filesWith(cluster.scratch), []);
-    for (const { output } of cluster.members) assert.equal(output.includes(marker), false);
+    assert.deepEqual(filesWith(cluster.directory), []);
+    for (const { output } of cluster.machines) assert.equal(output.includes(marker), false);
   };
   await look("before");
-  assert.match(readFileSync(join(cluster.scratch, "before.jsonl"), "utf8"), /"sealed":/);
+  assert.match(readFileSync(join(cluster.directory, "before.jsonl"), "utf8"), /"sealed":/);
 
   // Rotates the key under load. The members detect it automatically.
   await ask("encryption", "new-key", "second", "--file", keys);
@@ -139,7 +138,7 @@ test("no file ever contains the plaintext of an encrypted value", { timeout: 240
   ];
   const other = join(dir, "other-keys");
   await runCommand(["encryption", "new-key", "stranger", "--file", other]);
-  const dataDir = join(cluster.scratch, "m4");
+  const dataDir = join(cluster.directory, "m4");
   for (const wrong of [[], ["--encryption-keys-file", other]]) {
     const refused = quorate(context, [...joins, "--data-dir", dataDir, ...wrong]);
     assert.notEqual((await refused.ended).code, 0);
@@ -156,9 +155,9 @@ test("no file ever contains the plaintext of an encrypted value", { timeout: 240
   await Promise.all(load);
 
   // Restarts without the required key, then with it.
-  const [member] = cluster.members;
+  const [member] = cluster.machines;
   assert.ok(member);
-  await cluster.signal(member, "SIGTERM");
+  await member.stop("gracefully");
   const { name, clientUrl, peerUrl } = member;
   const keyless = quorate(context, [
     ...["serve", "--name", name, "--data-dir", member.dataDir, "--initial-cluster", cluster.initialCluster],
@@ -171,9 +170,9 @@ test("no file ever contains the plaintext of an encrypted value", { timeout: 240
     keyless.stderr.join("\n"),
     /encrypted with the key \\?"second\\?", which this member does not have/,
   );
-  await cluster.startMember(member);
+  await member.serve();
   assert.match(await ask("get", "/secrets/cas"), new RegExp(`${marker} b`));
-  assert.deepEqual(filesWith(cluster.scratch), []);
+  assert.deepEqual(filesWith(cluster.directory), []);
 });
 
 test("an encrypted export can be imported only with the key", { timeout: 120_000 }, async (context) => {

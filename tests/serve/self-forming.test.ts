@@ -10,9 +10,9 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { ClientError, connect } from "@quorate/client";
 import type { AutopilotView } from "@quorate/operations/operator-requests";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
+import { quorate, run } from "@quorate/testkit/fixtures/processes";
 import { Shell } from "../support/command-cluster-fixture.ts";
-import { type QuorateProcess, quorate, run, scratch } from "../support/serve-process.ts";
 
 const names = "abcde".split("");
 const ready = /"event":"ready"/;
@@ -37,10 +37,10 @@ async function machinesFor(context: TestContext) {
   const [clientPorts, firstPorts, secondPorts] = [await freePorts(5), await freePorts(5), await freePorts(5)];
   const secretFile = join(dir, "secret");
   writeFileSync(secretFile, "a secret that all of these nodes share\n");
-  const processes = new Map<string, QuorateProcess>();
+  const processes = new Map<string, Subprocess>();
   const clientUrls = clientPorts.map((port) => `http://127.0.0.1:${port}`);
   let peerPorts = firstPorts;
-  const start = (name: string, env: Readonly<Record<string, string>> = {}): QuorateProcess => {
+  const start = (name: string, env: Readonly<Record<string, string>> = {}): Subprocess => {
     const at = names.indexOf(name);
     const args = ["serve", "--bootstrap-expect", "3", "--election-timeout", "1000"];
     const started = quorate(
@@ -65,7 +65,7 @@ async function machinesFor(context: TestContext) {
     return started;
   };
   const kill = async (name: string): Promise<void> => {
-    processes.get(name)?.child.kill("SIGKILL");
+    processes.get(name)?.signal("SIGKILL");
     await processes.get(name)?.ended;
   };
   return { dir, clientUrls, secondPorts, processes, start, kill, move: () => (peerPorts = secondPorts) };

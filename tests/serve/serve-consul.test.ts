@@ -2,8 +2,9 @@ import assert from "node:assert/strict";
 import { Resolver } from "node:dns/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
+import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
 import { refusal, settings } from "@quorate/testkit/fixtures/server/given";
-import { onlyMember, quorate, run, scratch } from "../support/serve-process.ts";
 
 test("DNS is disabled by default, and its flags have Consul's defaults", () => {
   assert.equal(settings({}).consul, null);
@@ -108,6 +109,5 @@ test("a member serves Consul's clients by HTTP and DNS, and names the flag of a 
       ),
     );
   }
-  member.child.kill("SIGTERM");
-  assert.deepEqual(await member.ended, { code: 0, signal: null });
+  assert.deepEqual(await member.stop("SIGTERM"), { code: 0, signal: null });
 });

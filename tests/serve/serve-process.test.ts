@@ -17,9 +17,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import type { FailureReason } from "@quorate/foundation/log-events";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, type Subprocess, scratch } from "@quorate/testkit";
+import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
-import { onlyMember, type QuorateProcess, quorate, run, scratch } from "../support/serve-process.ts";
 import { breakSyncVariable } from "./serve-broken-disk.ts";
 
 const ready = /ready to serve client requests/;
@@ -42,8 +42,7 @@ test("a member stores a key, stops gracefully, and has the key after a restart",
   assert.match(await first.line(/ETCD_NAME/), /ETCD_NAME has no effect: --name takes precedence/);
   const put = await run(context, ["put", ...endpoints, "greeting", "hello"]);
   assert.deepEqual(put, { code: 0, stdout: ["OK"], stderr: [] });
-  first.child.kill("SIGTERM");
-  assert.deepEqual(await first.ended, { code: 0, signal: null });
+  assert.deepEqual(await first.stop("SIGTERM"), { code: 0, signal: null });
   assert.match(first.stderr.at(-1) ?? "", /"msg":"stopped"/);
   assert.deepEqual(first.stdout, []);
 
@@ -53,9 +52,8 @@ test("a member stores a key, stops gracefully, and has the key after a restart",
   const get = await run(context, ["get", ...endpoints, "greeting"]);
   assert.deepEqual(get.stdout, ["greeting", "hello"]);
   // As npx does with a Ctrl-C that the terminal sent to both.
-  second.child.kill("SIGINT");
-  second.child.kill("SIGINT");
-  assert.deepEqual(await second.ended, { code: 0, signal: null });
+  second.signal("SIGINT");
+  assert.deepEqual(await second.stop("SIGINT"), { code: 0, signal: null });
 });
 
 test("a member runs with tuned memory settings, unless the user has set others", {
@@ -72,8 +70,7 @@ test("a member runs with tuned memory settings, unless the user has set others",
     assert.match(readFileSync(`/proc/${started.child.pid}/cmdline`, "utf8"), expected);
     const environment = readFileSync(`/proc/${started.child.pid}/environ`, "utf8");
     assert.equal(environment.includes("MALLOC_ARENA_MAX=2"), chosen === "");
-    started.child.kill("SIGTERM");
-    await started.ended;
+    await started.stop("SIGTERM");
   }
 });
 
@@ -88,8 +85,7 @@ test("a member that is waiting for its peers exits immediately on a stop signal"
   const { flags, peer } = await onlyMember(scratch(context));
   const alone = quorate(context, ["serve", ...flags, "--initial-cluster", `a=${peer},b=http://127.0.0.1:1`]);
   await alone.line(/"event":"bootstrap-waiting"/);
-  alone.child.kill("SIGTERM");
-  assert.deepEqual(await alone.ended, { code: 0, signal: null });
+  assert.deepEqual(await alone.stop("SIGTERM"), { code: 0, signal: null });
 });
 
 test("a startup failure is reported in one line, with a remedy", async (context) => {
@@ -163,8 +159,7 @@ test("a startup failure is reported in one line, with a remedy", async (context)
       `quorate: ${dir}/a is in use by another running member; stop that one, or choose another --data-dir${because("data-locked")}`,
     ],
   });
-  running.child.kill("SIGTERM");
-  await running.ended;
+  await running.stop("SIGTERM");
   const foreign = await refusal(["--name", "b", "--initial-cluster", `a=${peer},b=http://127.0.0.1:1`]);
   assert.ok(foreign.startsWith(`quorate: ${dir}/a belongs to another member or another cluster: `), foreign);
 });
@@ -206,10 +201,9 @@ test("SIGHUP reopens the log file", async (context) => {
   const member = quorate(context, ["serve", ...flags, "--log-outputs", `${file},stdout`]);
   await member.line(ready);
   renameSync(file, `${file}.1`);
-  member.child.kill("SIGHUP");
+  member.signal("SIGHUP");
   await member.line(/log-reopened/);
-  member.child.kill("SIGTERM");
-  await member.ended;
+  await member.stop("SIGTERM");
   assert.match(readFileSync(`${file}.1`, "utf8"), ready);
   assert.match(readFileSync(file, "utf8"), /"msg":"stopped"/);
 });
@@ -228,7 +222,7 @@ test("SIGHUP before a member is ready reloads its encryption keys", {
   const member = quorate(context, ["serve", ...a.flags, ...shared]);
   await member.line(/"event":"identity"/);
   addKey("second");
-  member.child.kill("SIGHUP");
+  member.signal("SIGHUP");
   await member.line(/log-reopened/);
   quorate(context, ["serve", ...b.flags.with(1, "b"), ...shared]);
   assert.match(await member.line(/encryption-keys-loaded/), /"second"/);
@@ -242,7 +236,7 @@ test("SIGHUP does not kill a member that is starting", {
   const member = quorate(context, ["serve", "--config-file", pipe]);
   // Opening resolves when the member begins to read its configuration.
   await using file = await open(pipe, "w");
-  member.child.kill("SIGHUP");
+  member.signal("SIGHUP");
   await file.write("initial-cluster-state: sideways\n");
   await file.close();
   assert.equal((await member.ended).signal, null);
@@ -283,8 +277,7 @@ test("--initial-cluster is ignored once the member has data", async (context) =>
   assert.equal(refused.code, 2);
   const first = quorate(context, ["serve", ...flags]);
   await first.line(ready);
-  first.child.kill("SIGTERM");
-  await first.ended;
+  await first.stop("SIGTERM");
   const second = quorate(context, ["serve", ...flags, ...wrong]);
   await second.line(ready);
 });
@@ -296,8 +289,7 @@ test("responses carry the stored cluster ID, even after the token changes", asyn
     await member.line(ready);
     const answer = await fetch(`${client}/v3/kv/range`, { method: "POST", body: '{"key":"aw=="}' });
     const { header } = (await answer.json()) as { readonly header: { readonly cluster_id: string } };
-    member.child.kill("SIGTERM");
-    await member.ended;
+    await member.stop("SIGTERM");
     return header.cluster_id;
   };
   const first = await clusterId("one");
@@ -334,8 +326,7 @@ test("a stale Unix socket file is replaced, and one in use is not", async (conte
   const { flags } = await onlyMember(join(dir, "one"));
   const first = quorate(context, ["serve", ...flags, ...socket]);
   await first.line(ready);
-  first.child.kill("SIGKILL");
-  await first.ended;
+  await first.stop("SIGKILL");
   assert.ok(lstatSync(path).isSocket());
   await quorate(context, ["serve", ...flags, ...socket]).line(ready);
 
@@ -376,7 +367,7 @@ test("a member rejoins its cluster after its token changes", async (context) => 
   const dir = scratch(context);
   const members = [await onlyMember(join(dir, "a")), await onlyMember(join(dir, "b"))] as const;
   const cluster = `a=${members[0].peer},b=${members[1].peer}`;
-  const startAll = (tokens: readonly (readonly string[])[]): readonly QuorateProcess[] =>
+  const startAll = (tokens: readonly (readonly string[])[]): readonly Subprocess[] =>
     members.map(({ flags }, at) =>
       quorate(context, [
         ...["serve", ...flags, "--name", at === 0 ? "a" : "b", "--initial-cluster", cluster],

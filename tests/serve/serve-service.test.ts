@@ -3,8 +3,9 @@ import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
+import { type Subprocess, scratch } from "@quorate/testkit";
+import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
-import { onlyMember, type QuorateProcess, quorate, run, scratch } from "../support/serve-process.ts";
 
 const ready = /ready to serve client requests/;
 
@@ -36,11 +37,7 @@ async function listen(context: TestContext, address: string): Promise<AsyncItera
 }
 
 /** Reads messages up to the expected one, and asserts that the given process sent them all. */
-async function until(
-  lines: AsyncIterator<string>,
-  { child }: QuorateProcess,
-  wanted: RegExp,
-): Promise<string[]> {
+async function until(lines: AsyncIterator<string>, { child }: Subprocess, wanted: RegExp): Promise<string[]> {
   const texts: string[] = [];
   for (;;) {
     const next = await lines.next();
@@ -65,10 +62,10 @@ test("the member process notifies systemd that it is ready, alive, reloading and
     assert.ok(before.includes("STATUS=the leader is a"), before.join("\n"));
     await member.line(ready);
     await until(messages, member, /^WATCHDOG=1$/);
-    member.child.kill("SIGHUP");
+    member.signal("SIGHUP");
     await until(messages, member, /^RELOADING=1 MONOTONIC_USEC=\d+$/);
     await until(messages, member, /^READY=1$/);
-    member.child.kill("SIGTERM");
+    member.signal("SIGTERM");
     await until(messages, member, /^STOPPING=1$/);
     assert.deepEqual(await member.ended, { code: 0, signal: null });
   }

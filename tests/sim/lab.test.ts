@@ -10,9 +10,9 @@ import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { connect } from "@quorate/client";
 import type { RunRecord } from "@quorate/sim";
+import { isInstalled } from "@quorate/testkit";
+import { program, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { isDrill, onlyInDrills } from "../support/drill.ts";
-import { isInstalled, ProcessCluster } from "../support/process-cluster.ts";
-import { program } from "../support/program.ts";
 import { runRejected } from "../support/rejected-command.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-lab-test-"));
@@ -60,11 +60,11 @@ for (const line of commandsOf("guide-failure-handling")) {
       assert.equal(ends?.length, line.includes("leader-lost") ? 1 : 0, "only faults show as kills");
       return assert.notDeepEqual(run?.measurement?.outages ?? [], [], "a leader was lost");
     }
-    const cluster = await ProcessCluster.start("quorate");
+    const cluster = await startTestbed("quorate");
     t.after(() => cluster.stop());
-    await using client = await connect({ endpoints: cluster.endpoints.split(",") });
+    await using client = await connect({ endpoints: cluster.hosts.split(",") });
     await client.put("quorate-lab/somebody else's", "stays");
-    await passing(line.replace(/--endpoints \S+/, `--endpoints ${cluster.endpoints}`));
+    await passing(line.replace(/--endpoints \S+/, `--endpoints ${cluster.hosts}`));
     assert.deepEqual(
       (await client.getAll()).map((row) => row.text()),
       ["stays"],

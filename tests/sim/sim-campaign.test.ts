@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { program } from "../support/program.ts";
+import { program } from "@quorate/testkit/fixtures/processes";
 import { runRejected } from "../support/rejected-command.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-campaign-"));

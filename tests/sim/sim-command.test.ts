@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { makeExperiment } from "@quorate/sim";
+import { program } from "@quorate/testkit/fixtures/processes";
 import { loadScenarios } from "../../packages/cli/src/sim/run-scenarios.ts";
-import { program } from "../support/program.ts";
 import { runRejected } from "../support/rejected-command.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-sim-"));

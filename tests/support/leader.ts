@@ -4,7 +4,7 @@
 
 import { credentials, Metadata, makeGenericClientConstructor } from "@grpc/grpc-js";
 import { decode, encode, maintenanceService, StatusRequest, StatusResponse } from "@quorate/etcd-api";
-import type { ProcessCluster } from "./process-cluster.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 
 /** The leader, according to one member. */
 function queryStatus(url: string, token?: string): Promise<StatusResponse> {
@@ -30,12 +30,12 @@ function queryStatus(url: string, token?: string): Promise<StatusResponse> {
 
 /** The client URLs of the leader and of one follower. */
 export async function findLeader(
-  cluster: ProcessCluster,
+  cluster: ProcessTestbed,
   token?: string,
 ): Promise<{ readonly leader: string; readonly follower: string }> {
   let leader = "";
   let follower = "";
-  for (const { clientUrl } of cluster.members) {
+  for (const { clientUrl } of cluster.machines) {
     const { header, leader: lead } = await queryStatus(clientUrl, token);
     if (header?.memberId === lead) leader = clientUrl;
     else follower = clientUrl;

@@ -6,11 +6,10 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { describe, type TestContext, test } from "node:test";
 import { type Client, connect, op } from "@quorate/client";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
+import { cheapPasswords } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
-import { cheapPasswords } from "../support/program.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { scratch } from "../support/serve-process.ts";
 
 /** Starts a cluster in this process, and returns its members and the client URL of the first. */
 async function serve(context: TestContext, count: number, flags: readonly string[] = []) {

@@ -5,12 +5,15 @@ import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
+import {
+  cheapPasswords,
+  type ProcessTestbed,
+  quorate,
+  startTestbed,
+} from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { cheapPasswords } from "../support/program.ts";
 import { serveHere } from "../support/serve-here.ts";
-import { quorate, scratch } from "../support/serve-process.ts";
 
 const timeout = 400_000;
 
@@ -70,15 +73,15 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
   after(() => browser.stop());
 
   describe("of three members", () => {
-    let cluster: ProcessCluster;
+    let cluster: ProcessTestbed;
     before(async () => {
       // Prevents spurious elections on a busy machine.
-      cluster = await ProcessCluster.start("quorate", { flags: ["--election-timeout=1000"] });
+      cluster = await startTestbed("quorate", { args: ["--election-timeout=1000"] });
     });
     after(() => cluster.stop());
 
     test("shows a value with HTML in it as text", async () => {
-      const [member] = cluster.members;
+      const [member] = cluster.machines;
       const value = `<img src=x onerror="document.title='run'"><b>bold</b>`;
       const key = "<img src=x onerror=document.title='run'>";
       await post(member?.clientUrl ?? "", "/v3/kv/put", { key: base64(key), value: base64(value) });
@@ -95,22 +98,22 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     });
 
     test("serves a playground that runs under the member's Content Security Policy", async () => {
-      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard/playground`);
+      await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard/playground`);
       await browser.sees(/becomes the leader in term/, ".story");
     });
 
     test("shows a killed leader, its successor and the reason for the election", async () => {
-      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard`);
       const [, first = ""] =
         /(m\d) is the leader/.exec(
           await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
         ) ?? [];
-      const leader = cluster.members.find(({ name }) => name === first);
-      const witness = cluster.members.find(({ name }) => name !== first);
+      const leader = cluster.machines.find(({ name }) => name === first);
+      const witness = cluster.machines.find(({ name }) => name !== first);
       assert.ok(leader !== undefined && witness !== undefined);
       await browser.open(`${witness.clientUrl}/dashboard`);
       await browser.sees(/tolerates the failure of one/, ".verdict");
-      await cluster.signal(leader, "SIGKILL");
+      await leader.stop("kill");
       const verdict = await browser.sees(
         new RegExp(`^${first} does not respond[^]*m\\d is the leader[^]*was lost`, "m"),
         ".verdict",
@@ -118,20 +121,20 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       assert.match(verdict, /One more failure and writes stop\./);
       assert.match(verdict, new RegExp(`${first} sent no heartbeat within the election timeout`));
       assert.match(await browser.text(".members"), /no response for/);
-      await cluster.startMember(leader);
+      await leader.serve();
       await browser.sees(/tolerates the failure of one/, ".verdict");
     });
 
     test("transfers leadership, unless a follower is unresponsive", async () => {
-      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard`);
       const [, first = ""] =
         /(m\d) is the leader/.exec(
           await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
         ) ?? [];
-      const silent = cluster.members.find(({ name }) => name !== first);
-      const witness = cluster.members.find((member) => member.name !== first && member !== silent);
+      const silent = cluster.machines.find(({ name }) => name !== first);
+      const witness = cluster.machines.find((member) => member.name !== first && member !== silent);
       assert.ok(silent !== undefined && witness !== undefined);
-      await cluster.signal(silent, "SIGKILL");
+      await silent.stop("kill");
       await browser.open(`${witness.clientUrl}/dashboard`);
       await browser.sees(new RegExp(`${silent.name} does not respond`), ".verdict");
       const ask = async (): Promise<void> => {
@@ -143,7 +146,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
       assert.match(refusal, new RegExp(silent.name));
       assert.ok(await browser.evaluate("document.querySelector('dialog [type=submit]').disabled"));
       await browser.press(/^Cancel$/, "dialog");
-      await cluster.startMember(silent);
+      await silent.serve();
       await browser.sees(/tolerates the failure of one/, ".verdict");
       await ask();
       await browser.press(/^Transfer$/, "dialog");
@@ -157,7 +160,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     });
 
     test("isolates and reinstates a member", async () => {
-      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard`);
       const [, leader = ""] =
         /(m\d) is the leader/.exec(
           await browser.sees(/m\d is the leader[^]*tolerates the failure of one/, ".verdict"),
@@ -175,7 +178,7 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     });
 
     test("shows no verdict in the title of a background tab, which does not poll", async () => {
-      await browser.open(`${cluster.members[0]?.clientUrl}/dashboard`);
+      await browser.open(`${cluster.machines[0]?.clientUrl}/dashboard`);
       await browser.sees(/^m1 · Quorate$/, "title");
       await browser.evaluate('void Object.defineProperty(document, "hidden", { value: true })');
       await browser.sees(/^\? m1 · Quorate$/, "title");
@@ -183,17 +186,17 @@ describe("the dashboard", { skip: noChromium, timeout }, () => {
     });
 
     test("reports that its own member is down, and lists the others' addresses", async () => {
-      const [first, second] = cluster.members;
+      const [first, second] = cluster.machines;
       assert.ok(first !== undefined && second !== undefined);
       await browser.open(`${first.clientUrl}/dashboard`);
       await browser.sees(/tolerates the failure of one/, ".verdict");
-      await cluster.signal(first, "SIGKILL");
+      await first.stop("kill");
       await browser.sees(/m1 does not answer\s+No response for/, ".lost");
       assert.doesNotMatch(await browser.text("main"), /All is well|tolerates|finds nothing/);
       await browser.press(/^m2$/, ".lost");
       await browser.sees(/as m2 sees it/, "header");
       await browser.sees(/m1 does not respond/, ".verdict");
-      await cluster.startMember(first);
+      await first.serve();
     });
   });
 

@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { scenarioOfFailure, swarmPlan, writeScenario } from "@quorate/sim";
+import { program } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
-import { program } from "../support/program.ts";
 import { playgroundWithBug } from "./page-with-bug.ts";
 
 describe("the playground", { skip: noChromium }, () => {

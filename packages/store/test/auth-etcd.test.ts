@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { etcdIsAbsent, startEtcd } from "@quorate/testkit/fixtures/etcd";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
@@ -20,7 +22,6 @@ import {
 import { isEmptyRange, keyRange } from "../src/keys/key-range.ts";
 import { authCommand } from "./auth-arbitrary.ts";
 import { AuthDriver } from "./auth-driver.ts";
-import { EtcdGateway, etcdIsAbsent, type GatewayAnswer } from "./etcd-gateway.ts";
 
 type Request =
   | Exclude<AuthCommand, { kind: "auth-authenticate" }>
@@ -94,7 +95,7 @@ test("auth responses match etcd's", {
   skip: etcdIsAbsent,
   timeout: 120_000,
 }, async () => {
-  const etcd = await EtcdGateway.start();
+  const etcd = await startEtcd();
   try {
     const pair = new Pair(etcd);
     for (const command of beginning()) await pair.ask(command, null);
@@ -135,9 +136,9 @@ function beginning(): Request[] {
 class Pair {
   readonly seen = new Set<RejectionCode | "ok">();
   private readonly driver = new AuthDriver();
-  private readonly etcd: EtcdGateway;
+  private readonly etcd: ProcessTestbed;
 
-  constructor(etcd: EtcdGateway) {
+  constructor(etcd: ProcessTestbed) {
     this.etcd = etcd;
   }
 
@@ -148,7 +149,7 @@ class Pair {
       token === null || who === null ? null : { kind: "user", name: who, authRevision };
     const answer = this.ours(one, principal);
     const { path, body } = toGateway(one);
-    const theirs = await this.etcd.post(path, body, token);
+    const theirs = await post(this.etcd, path, body, token);
     assert.equal(answer, described(one, theirs), `${who}: ${path} ${JSON.stringify(body)}`);
   }
 
@@ -157,7 +158,7 @@ class Pair {
     const { auth } = this.driver.store;
     const password = who === null ? null : auth.passwordHash(who);
     if (!auth.enabled || who === null || password === null) return null;
-    const answer = await this.etcd.post("auth/authenticate", { name: who, password: text(password) }, null);
+    const answer = await post(this.etcd, "auth/authenticate", { name: who, password: text(password) }, null);
     assert.equal(typeof answer["token"], "string", `${who} cannot log in: ${JSON.stringify(answer)}`);
     return String(answer["token"]);
   }
@@ -262,4 +263,17 @@ function toGatewayChange(one: Exclude<AuthCommand, { kind: "auth-authenticate" }
 
 function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString("base64");
+}
+
+/** The fields of a response, or `error`. */
+type GatewayAnswer = Readonly<Record<string, unknown>>;
+
+async function post({ hosts }: ProcessTestbed, path: string, body: object, token: string | null) {
+  const headers = token === null ? {} : { Authorization: token };
+  const response = await fetch(`http://${hosts}/v3/${path}`, {
+    method: "POST",
+    body: JSON.stringify(body),
+    headers,
+  });
+  return (await response.json()) as GatewayAnswer;
 }
