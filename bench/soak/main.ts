@@ -140,8 +140,6 @@ const cluster = await startTestbed("quorate", {
   args: ["--auto-compaction-mode", "periodic", "--auto-compaction-retention", "1m"],
 });
 const stopping = new AbortController();
-// Stopping the benchmark stops its members.
-}
 let done = 0;
 const failures = new Map<string, number>();
 const noteFailure = (error: unknown): void => {
