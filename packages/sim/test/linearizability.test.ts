@@ -32,7 +32,7 @@ function verdictOf(history: readonly RegisterOperation[]): string {
   return checkHistory(registerModel, history).verdict;
 }
 
-describe("one register", () => {
+describe("linearizability of one register", () => {
   test("a read that overlaps a write may see it or not", () => {
     assert.equal(verdictOf([write(1, 0, 10, 1), read(2, 5, 6, 1)]), "ok");
     assert.equal(verdictOf([write(1, 0, 10, 1), read(2, 5, 6, null)]), "ok");
@@ -42,18 +42,18 @@ describe("one register", () => {
     assert.equal(verdictOf([write(1, 0, 10, 1), read(2, 11, 12, null)]), "bad");
   });
 
-  test("what one read saw a later one may not take back", () => {
+  test("a read must not return an older value than an earlier read", () => {
     assert.equal(verdictOf([write(1, 0, 10, 1), read(2, 2, 3, 1), read(3, 4, 5, null)]), "bad");
   });
 
-  test("a write without an answer may take effect late, or never", () => {
+  test("a write without a response may take effect late, or never", () => {
     const lost: RegisterOperation = { ...write(1, 0, Number.POSITIVE_INFINITY, 7), output: null };
     assert.equal(verdictOf([lost, read(2, 50, 51, null), read(2, 60, 61, 7)]), "ok");
     assert.equal(verdictOf([lost, read(2, 50, 51, null)]), "ok");
     assert.equal(verdictOf([lost, read(2, 50, 51, 7), read(2, 60, 61, null)]), "bad");
   });
 
-  test("a cas that failed says something about the value", () => {
+  test("a failed compare-and-swap constrains the value", () => {
     const failed: RegisterOperation = {
       ...write(2, 11, 12, 0),
       input: { kind: "cas", expected: 1, value: 2 },
@@ -63,12 +63,12 @@ describe("one register", () => {
     assert.equal(verdictOf([write(1, 0, 10, 3), failed]), "ok");
   });
 
-  test("a search that runs out of steps is undecided, never right", () => {
+  test("a search that runs out of steps returns undecided instead of passing", () => {
     const history = [write(1, 0, 10, 1), read(2, 11, 12, 1)];
     assert.equal(checkHistory(registerModel, history, { stepsMax: 1 }).verdict, "unknown");
   });
 
-  test("the verdict is that of a search through all orders", () => {
+  test("the verdict matches a brute-force search of all orders", () => {
     const operation = fc.record({
       start: fc.nat(6),
       length: fc.nat(4),
@@ -105,7 +105,7 @@ function isExplainable(open: readonly RegisterOperation[], value: number | null)
 describe("recorded histories", () => {
   const files = globSync("{jepsen/*.log,kv/*.txt}", { cwd: recorded });
 
-  test("each has the verdict that its name says", { skip }, () => {
+  test("each gets the verdict in its file name", { skip }, () => {
     assert.ok(files.length >= 50);
     for (const file of files) {
       const history = readHistory(readFileSync(resolve(recorded, file), "utf8"));
@@ -117,7 +117,7 @@ describe("recorded histories", () => {
     }
   });
 
-  test("keys are apart: one that is wrong is found, whatever the others are", () => {
+  test("keys are checked independently, so one bad key is found among good ones", () => {
     const lines = ["a", "b"].flatMap((key) => [
       `{:process 0, :type :invoke, :f :append, :key "${key}", :value "1"}`,
       `{:process 0, :type :ok, :f :append, :key "${key}", :value "1"}`,
@@ -132,7 +132,7 @@ describe("recorded histories", () => {
     assert.equal(report.part, "b");
   });
 
-  test("a file that is no history is refused with the line and what was expected", () => {
+  test("a malformed history file is rejected with the line and the expected input", () => {
     assert.throws(() => readHistory("hello\n"), HistoryFormatError);
     assert.throws(
       () => readHistory("INFO  jepsen.util - 0\t:ok\t:read\tnil\n"),
@@ -142,7 +142,7 @@ describe("recorded histories", () => {
   });
 });
 
-test("the page marks the operation that cannot be explained, and trusts no text", () => {
+test("the HTML report marks the non-linearizable operation and escapes all text", () => {
   const history = [write(1, 0, 10, 1), read(2, 11, 12, null)];
   const report = checkHistory(registerModel, history);
   const page = historyPage("<script>", registerModel, history, report);

@@ -1,4 +1,4 @@
-/** Machines: clocks that drift, processes that stop, disks that lose what the cluster can bear to lose. */
+/** Simulated machines: clock drift, paused processes, and disk losses that the cluster can tolerate. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -29,7 +29,7 @@ test("a fast clock's timers are early in true time, and never early by that cloc
   assert.equal(fired[1]?.us, 150_000 + 110_000);
 });
 
-test("a stopped process takes up timers, arrivals and turns in this order, a dead one nothing", async () => {
+test("a resumed process runs timers, messages, then immediates; a killed one runs nothing", async () => {
   const gate = new ProcessGate();
   const taken: string[] = [];
   gate.pause();
@@ -90,7 +90,7 @@ function sectors(disk: MachineDisk): readonly number[] {
   return Array.from({ length: contents.length / 512 }, (_, sector) => contents[sector * 512] ?? -1);
 }
 
-test("a write that got lost stays so if that can be borne, and never happened otherwise", async () => {
+test("a lost write stays lost only if the cluster can tolerate it", async () => {
   for (const isBorne of [true, false]) {
     const { disk, time } = await makeDisk();
     await settled(time, write(disk, 0, 1));
@@ -108,7 +108,7 @@ test("a write that got lost stays so if that can be borne, and never happened ot
   }
 });
 
-test("while the process lives it reads what it wrote, whatever became of it", async () => {
+test("a running process reads back its writes, even those that the disk lost", async () => {
   for (const kind of ["lost", "misdirected"] as const) {
     const { disk, time } = await makeDisk();
     await settled(time, write(disk, 0, 1));
@@ -124,7 +124,7 @@ test("while the process lives it reads what it wrote, whatever became of it", as
   }
 });
 
-test("a write that went elsewhere is taken back with everything that came after it", async () => {
+test("a misdirected write is rolled back with all later writes", async () => {
   for (const isBorne of [true, false]) {
     const { disk, time } = await makeDisk();
     disk.begin({ what: { kind: "misdirected" }, perMillion: 1_000_000 });
@@ -138,7 +138,7 @@ test("a write that went elsewhere is taken back with everything that came after 
   }
 });
 
-test("a sync that lied costs its data in a power failure, if that can be borne", async () => {
+test("a falsely successful sync loses its data on power failure, if the cluster can tolerate it", async () => {
   for (const isBorne of [true, false]) {
     const { disk, time } = await makeDisk();
     disk.begin({ what: { kind: "lie" }, perMillion: 1_000_000 });
@@ -148,7 +148,7 @@ test("a sync that lied costs its data in a power failure, if that can be borne",
   }
 });
 
-test("a file whose removal a power failure takes back has no loss that cannot be borne", async () => {
+test("a deleted file that reappears after a power failure has only tolerable losses", async () => {
   for (const kind of ["lie", "lost"] as const) {
     const { disk, time } = await makeDisk();
     disk.writingIndex = 1;
@@ -160,7 +160,7 @@ test("a file whose removal a power failure takes back has no loss that cannot be
   }
 });
 
-test("a log is whole when all of it was synced, and not after a sync that failed", async () => {
+test("a log counts as intact when fully synced, but not after a failed sync", async () => {
   const { disk, time } = await makeDisk();
   disk.logOpened();
   const file = await settled(time, disk.attach(new ProcessGate()).open(path, "write"));
@@ -185,7 +185,7 @@ test("a log is whole when all of it was synced, and not after a sync that failed
   assert.ok(disk.isLogWhole, "writing it again does");
 });
 
-test("what a failed write did not bring into the file is not missing from the log", async () => {
+test("bytes that a failed write never stored do not count as lost from the log", async () => {
   const { disk, time } = await makeDisk();
   disk.logOpened();
   const file = await settled(time, disk.attach(new ProcessGate()).open(path, "write"));
@@ -197,7 +197,7 @@ test("what a failed write did not bring into the file is not missing from the lo
   assert.ok(disk.isLogWhole);
 });
 
-test("a power failure takes any of the writes that are out, of whichever file, and any of the names", async () => {
+test("a power failure can drop any unsynced write or directory entry, in any file", async () => {
   const names = ["log/log-0000000000000002", "log/state-a"];
   const left = new Set<string>();
   const { disk, time } = await makeDisk();
@@ -220,7 +220,7 @@ test("a power failure takes any of the writes that are out, of whichever file, a
   assert.deepEqual([...left].sort(), ["000", "001", "010", "011", "100", "101", "110", "111"]);
 });
 
-test("a disk tells of syncs that begin: how many are under way, and which are about a segment's border", async () => {
+test("a disk reports each sync's start, the number in flight, and segment boundaries", async () => {
   const { disk, time } = await makeDisk();
   const process = disk.attach(new ProcessGate());
   const told: string[] = [];
@@ -238,14 +238,14 @@ test("a disk tells of syncs that begin: how many are under way, and which are ab
   assert.equal(told.length, 4);
 });
 
-test("what may rot is known at once, on a slow disk too", async () => {
+test("corruptible files are listed synchronously, even on a slow disk", async () => {
   const { disk } = await makeDisk();
   disk.begin({ what: { kind: "slow", byUs: 5000 }, perMillion: 1_000_000 });
   assert.deepEqual(disk.rotting("log"), [path]);
   assert.deepEqual(disk.rotting("elsewhere"), []);
 });
 
-test("a file is there for good when its content and its name were synced", async () => {
+test("a file is durable once its content and its directory entry are synced", async () => {
   const { disk, time } = await makeDisk();
   disk.logOpened();
   const process = disk.attach(new ProcessGate());
@@ -268,7 +268,7 @@ test("a file is there for good when its content and its name were synced", async
   assert.equal(await isWhole(), true);
 });
 
-test("errors, short writes and stalls hit what they say", async () => {
+test("injected errors, short writes and stalls affect the specified operations", async () => {
   const { disk, time } = await makeDisk();
   const failing = {
     what: { kind: "error", code: "full", methods: ["write"] },

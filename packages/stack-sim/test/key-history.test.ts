@@ -45,7 +45,7 @@ test("a check of calls that exceeds its work budget reports unknown", () => {
   assert.equal(new CallCheck(history, [], 0).check([put(2), put(3), read(3, 3, 3)]), "unknown");
 });
 
-test("calls are checked against the history of their prefix", () => {
+test("key-value responses are checked against the history of their key prefix", () => {
   const verdict = (...calls: Call[]) => new CallCheck(history, []).check(calls)?.[0] ?? "pass";
   assert.equal(verdict(put(2), put("unknown"), put("refused"), read(2, 2, 2)), "pass");
   assert.equal(verdict(put(2), put(3, "lost")), "XK1");

@@ -1,4 +1,4 @@
-/** Holds every watch against the written contract (simulation W1 to W7): what the model says happened, in order, once. */
+/** Checks every watch against invariants W1 to W7: it delivers the model's events, in order, exactly once. */
 
 import assert from "node:assert/strict";
 import { type Change, isInRange, type StoreModel } from "@quorate/testkit/models";
