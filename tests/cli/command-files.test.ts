@@ -157,7 +157,7 @@ test(
 );
 
 test(
-  "exports and snapshots are read however they were saved, and pass through pipes",
+  "exports and snapshots are read in any common encoding, and work through pipes",
   withPipes,
   async (context) => {
     const { client, at } = await filled(context, 3);
@@ -255,42 +255,38 @@ test(
   },
 );
 
-test(
-  "certificates and keys are read however they were saved, and from a pipe",
-  withPipes,
-  async (context) => {
-    const dir = scratch(context);
-    const { flags, client } = await onlyMember(dir);
-    const url = client.replace("http:", "https:");
-    const secure = [...flags, "--listen-client-urls", url, "--advertise-client-urls", url];
-    await (await serveHere(context, [...secure, "--auto-tls"])).stop();
-    const made = (name: string): string => readFileSync(join(dir, "a", "certificates", name), "utf8");
-    const signing = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({
-      type: "pkcs8",
-      format: "pem",
-    });
-    const [certificate, key, jwt] = [join(dir, "CERT.PEM"), join(dir, "KEY.PEM"), join(dir, "JWT.PEM")];
-    const pipe = pipeAt(join(dir, "pipe"));
-    for (const [form, bytes] of savedForms(made("client.crt")).entries()) {
-      if (form === 0 || form === 1) continue;
-      const keyFile = form === 3 ? pipe : key;
-      writeFileSync(certificate, bytes);
-      writeFileSync(jwt, savedForms(String(signing))[form] ?? "");
-      const writing = writeFile(keyFile, savedForms(made("client.key"))[form] ?? "");
-      if (keyFile !== pipe) await writing;
-      const server = await serveHere(context, [
-        ...[...secure, "--cert-file", certificate, "--key-file", keyFile],
-        ...["--auth-token", `jwt,sign-method=ES256,priv-key=${jwt}`],
-      ]);
-      await writing;
-      assert.equal(await succeeds(["put", "k", "v", "--endpoints", url, "--cacert", certificate]), "OK\n");
-      await server.stop();
-    }
-    writeFileSync(certificate, "no certificate");
-    const refused = await runCommand(["get", "k", "--endpoints", url, "--cacert", certificate]);
-    assert.match(refused.stderr, /--cacert \S+CERT\.PEM is not a PEM file/);
-  },
-);
+test("certificates and keys are read in any common encoding, and from a pipe", withPipes, async (context) => {
+  const dir = scratch(context);
+  const { flags, client } = await onlyMember(dir);
+  const url = client.replace("http:", "https:");
+  const secure = [...flags, "--listen-client-urls", url, "--advertise-client-urls", url];
+  await (await serveHere(context, [...secure, "--auto-tls"])).stop();
+  const made = (name: string): string => readFileSync(join(dir, "a", "certificates", name), "utf8");
+  const signing = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({
+    type: "pkcs8",
+    format: "pem",
+  });
+  const [certificate, key, jwt] = [join(dir, "CERT.PEM"), join(dir, "KEY.PEM"), join(dir, "JWT.PEM")];
+  const pipe = pipeAt(join(dir, "pipe"));
+  for (const [form, bytes] of savedForms(made("client.crt")).entries()) {
+    if (form === 0 || form === 1) continue;
+    const keyFile = form === 3 ? pipe : key;
+    writeFileSync(certificate, bytes);
+    writeFileSync(jwt, savedForms(String(signing))[form] ?? "");
+    const writing = writeFile(keyFile, savedForms(made("client.key"))[form] ?? "");
+    if (keyFile !== pipe) await writing;
+    const server = await serveHere(context, [
+      ...[...secure, "--cert-file", certificate, "--key-file", keyFile],
+      ...["--auth-token", `jwt,sign-method=ES256,priv-key=${jwt}`],
+    ]);
+    await writing;
+    assert.equal(await succeeds(["put", "k", "v", "--endpoints", url, "--cacert", certificate]), "OK\n");
+    await server.stop();
+  }
+  writeFileSync(certificate, "no certificate");
+  const refused = await runCommand(["get", "k", "--endpoints", url, "--cacert", certificate]);
+  assert.match(refused.stderr, /--cacert \S+CERT\.PEM is not a PEM file/);
+});
 
 test("--max-request-bytes 256 limits requests, and the member works", limits, async (context) => {
   const { client, at } = await filled(context, 0, "--max-request-bytes", "256");

@@ -283,7 +283,7 @@ describe("systemd", () => {
     spawnSync("systemd-analyze", ["--version"]).error === undefined
       ? false
       : "systemd-analyze is not installed";
-  test("finds nothing wrong with the unit", { skip: noSystemd }, (context) => {
+  test("accepts the unit file", { skip: noSystemd }, (context) => {
     // The command and its user are not on this machine.
     const file = join(scratch(context), "quorate.service");
     const known = unit

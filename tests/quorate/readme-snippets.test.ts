@@ -16,7 +16,7 @@ import { serveHere } from "../support/serve-here.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 
-test("every exported name is still there, as a value or as a type", (context) => {
+test("every released export still exists, as a value or a type", (context) => {
   const names = rows("exports.tsv").filter(([module]) => module?.startsWith("@"));
   assert.ok(names.length > 700);
   const uses = names.map(
@@ -46,12 +46,12 @@ function commandsOf(document: string): string[] {
   return blocks.flatMap((line) => /^(?:npx )?quorate (.*?)(?: {2,}#.*)?$/.exec(line)?.[1]?.trim() ?? []);
 }
 
-/** The words of a command as a shell has them. */
+/** Splits a command into words as a shell does. */
 function words(command: string): string[] {
   return [...command.matchAll(/"([^"]*)"|(\S+)/g)].map(([, quoted, plain]) => quoted ?? plain ?? "");
 }
 
-test("what the first page lets one type works", async (context) => {
+test("the README's commands work", async (context) => {
   const { flags, client } = await onlyMember(scratch(context));
   await serveHere(context, flags);
   const commands = commandsOf("README.md");
@@ -65,7 +65,7 @@ test("what the first page lets one type works", async (context) => {
   assert.deepEqual(printed, ["OK\n", "greeting\nhello\n", "OK\n"]);
 });
 
-test("users are set up by the commands of the page on security", async (context) => {
+test("the commands of the security guide set up users", async (context) => {
   const { flags, client } = await onlyMember(scratch(context));
   await serveHere(context, flags);
   const commands = commandsOf("docs/security.md");

@@ -231,7 +231,7 @@ test("runbook: after two of three disks are lost, all keys return and old member
   await site.finallyWorks("quorate verify");
 });
 
-test("a backup becomes a new cluster", async (context) => {
+test("runbook: a backup is restored as a new cluster", async (context) => {
   const site = await Site.start(context);
   await site.works("quorate put greeting hello");
   const [save, restore = ""] = commandsOf("Restore a backup");

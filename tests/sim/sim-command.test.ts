@@ -111,7 +111,7 @@ test("an invalid argument or file is reported in one line", async () => {
   assert.ok(wrong.stderr.includes('members is "five": write a whole number from 1 to 9'));
 });
 
-test("YAML that is wrong in any way is a usage error on one line", async () => {
+test("any invalid YAML is a one-line usage error", async () => {
   const path = join(folder, "bad.yaml");
   for (const text of [
     "name: [a",
@@ -138,7 +138,7 @@ test("YAML that is wrong in any way is a usage error on one line", async () => {
   assert.match(stderr, /^quorate: .*not valid YAML: .* at line 2, column 1\n$/);
 });
 
-test("a scenario is read however it was saved, and from standard input", async () => {
+test("a scenario is read in any common encoding, and from standard input", async () => {
   const load = (path: string) => loadScenarios(path, makeExperiment());
   const yaml = "name: saved\nmembers: 1\nsafetyMs: 200\n";
   const json = '{\n"name": "saved", "members": 1, "safetyMs": 200\n}\n';
