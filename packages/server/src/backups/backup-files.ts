@@ -2,8 +2,8 @@
  * The file seam of scheduled backups, and its implementation on Node's file system.
  */
 
-import { mkdir, open, readdir, rm, statfs } from "node:fs/promises";
-import { renameFile, syncDirectory } from "@quorate/member/node";
+import { open, readdir, rm, statfs } from "node:fs/promises";
+import { NodeDisk, renameFile, syncDirectory } from "@quorate/member/node";
 import { SnapshotFile } from "@quorate/store-member/node";
 
 /** A backup file that is being written. */
@@ -29,9 +29,7 @@ export type BackupFiles = {
 
 /** Node's file system. Only the owner may read the files. */
 export const nodeBackupFiles: BackupFiles = {
-  async createDirectory(dir) {
-    await mkdir(dir, { recursive: true, mode: 0o700 });
-  },
+  createDirectory: (dir) => new NodeDisk().createDirectory(dir, 0o700),
   list: (dir) => readdir(dir),
   async create(path) {
     const file = await open(path, "w", 0o600);
