@@ -79,21 +79,19 @@ const isLinux = process.platform === "linux";
 test("client connections have TCP keepalive enabled", {
   skip: isLinux ? false : "needs Linux",
 }, async () => {
-  const { url, front } = await serveHttp();
+  const { url } = await serveHttp();
   const port = Number(new URL(url).port);
   const socket = connect(port, "127.0.0.1");
   closeLater(() => void socket.destroy());
-  await until(() => front.connectionCount === 1);
+  await new Promise((connected) => socket.once("connect", connected));
   // https://docs.kernel.org/networking/proc_net_tcp.html: both ends, queues, which timer runs and for how many 1/100 s.
   const ends = [port, socket.localPort ?? 0].map((one) => one.toString(16).toUpperCase().padStart(4, "0"));
-  const row = new RegExp(`:${ends[0]} \\S+:${ends[1]} \\S+ \\S+ (\\d\\d):([0-9A-F]+) `);
-  // Reading the table can take seconds. A synchronous read keeps the server from closing the silent connection meanwhile.
-  // The kernel may omit a row while other sockets close.
-  let found: RegExpExecArray | null = null;
-  for (let attempt = 0; found === null && attempt < 10; attempt++)
-    found = row.exec(readFileSync("/proc/net/tcp", "utf8"));
-  const [, timer, left = ""] = found ?? [];
-  assert.equal(timer, "02", "no keepalive");
+  const row = new RegExp(`:${ends[0]} \\S+:${ends[1]} \\S+ \\S+ 02:([0-9A-F]+) `);
+  // Timer 02 is keepalive. It starts when the server accepts the connection.
+  const [, left = ""] = await until(
+    () => row.exec(readFileSync("/proc/net/tcp", "utf8")),
+    () => "the keepalive timer",
+  );
   assert.ok(Number.parseInt(left, 16) <= 3000);
 });
 
