@@ -1,0 +1,64 @@
+name: Scheduled
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  drills:
+    runs-on: ubuntu-latest
+    timeout-minutes: 300
+    # .ci/run installs etcd, Chromium and other test tools only as root on Debian.
+    container:
+      image: node:24-bookworm
+      # The lab attaches strace to running members.
+      options: --init --cap-add SYS_PTRACE
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade drill installs the last release from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache-dependency-path: tests/**/go.sum
+      # The checkout belongs to the runner's user, and the container runs as root.
+      - run: git config --global --add safe.directory '*'
+      - run: .ci/run npm run test:drills
+
+  campaign:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm ci
+      # The first seed derives from the current time, so each run has a new range.
+      - run: npm run sim -- --minutes 120 --out failures
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failures
+          path: failures
+
+  mutants:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - run: npm ci
+      - run: npm run mutants
