@@ -180,7 +180,7 @@ test(
   },
 );
 
-test("a replacement announces its learner, and the stopped member is rescued", limits, async (t) => {
+test("replaceMember calls onLearnerAdded, and rescue works after it is aborted", limits, async (t) => {
   const [next] = await clusterSettings(["b"]);
   assert.ok(next);
   const interrupt = new AbortController();
