@@ -4,6 +4,7 @@
 
 import { op } from "@quorate/client";
 import { LeaseKeepAliveRequest, leaseService, type Member } from "@quorate/etcd-api";
+import { planStepDown } from "@quorate/operations/operator-requests";
 import type { ServerMachine } from "@quorate/testkit/testbed";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import { memberOn } from "../provisioning.ts";
@@ -95,7 +96,7 @@ async function isRenewalAnswered(
   return outcome.kind === "ok" && outcome.value;
 }
 
-/** With one of three voters down, the running ones would be no quorum after a removal or an addition. */
+/** With one of three voters down, the running ones would be no quorum after a removal or an addition, and a step-down is unsafe. */
 async function expectQuorumKept(
   session: OperatorSession,
   members: readonly Member[],
@@ -118,5 +119,8 @@ async function expectQuorumKept(
     const outcome = await session.attempt<unknown>(what, change());
     if (outcome.kind === "ok") round.fail("XM13", `${what} succeeded while ${down.name} was down`);
   }
+  const plan = await session.attempt("plan a step-down", planStepDown(session.access(leader.machine), ""));
+  if (plan.kind === "ok" && (plan.value.to?.name === down.name || plan.value.reasons.length === 0))
+    round.fail("XM8", `the plan of a step-down for ${plan.value.to?.name} ignores that ${down.name} is down`);
   round.mark("quorum kept");
 }

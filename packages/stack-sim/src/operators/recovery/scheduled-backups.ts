@@ -41,6 +41,14 @@ export async function checkScheduledBackups(
       await checkBackup(round, application, backup, ledger);
     }
     if (!machine.isEnabled || round.isRolledBack) return;
+    if (
+      machine.flags.get("backup-retention") === `${keptCount}` &&
+      backups.length < Math.min(keptCount, checked.size)
+    )
+      round.fail(
+        "XB4",
+        `${machine.name} has kept ${backups.length} of ${checked.size} backups instead of ${keptCount}`,
+      );
     const isCurrent = backups.some(({ revision }) => revision >= ledger.acknowledged);
     if (isCurrent && (!isCounted || backups.length <= keptCount)) return;
     if (round.nowMs > deadlineMs) {

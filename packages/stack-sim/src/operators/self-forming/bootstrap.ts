@@ -9,6 +9,9 @@ import { assignAddresses, joinName, publish } from "./addresses.ts";
 /** Longer than the other nodes wait for a silent one before they start a new ballot. */
 const outageMs = 6500;
 
+/** The default dead-standby time. */
+export const dayMs = 86_400_000;
+
 const disturbances: Readonly<
   Record<string, (round: Round, nodes: readonly ServerMachine[]) => Promise<void>>
 > = {
@@ -55,12 +58,12 @@ function configure({ random, testbed }: Round, expected: number): void {
   const common = {
     join: joinName,
     "bootstrap-expect": String(expected),
-    "autopilot-stable-time": random.pick(["200ms", "1s"]),
-    "autopilot-dead-voter-time": random.pick(["1s", "3s"]),
+    "autopilot-stable-time": random.pick(["200ms", "1000ms", "2000ms"]),
+    "autopilot-dead-voter-time": random.pick(["1000ms", "3000ms"]),
     // Removed standbys come back without data, and with one expected founder they would be a quorum.
-    "autopilot-dead-standby-time": expected > 1 && random.chance(300_000) ? "4s" : "24h",
+    "autopilot-dead-standby-time": expected > 1 && random.chance(300_000) ? "4000ms" : `${dayMs}ms`,
   };
-  const [hasZones, hasPriorities] = [random.chance(300_000), random.chance(300_000)];
+  const [hasZones, hasPriorities] = [random.chance(500_000), random.chance(400_000)];
   for (const { flags } of testbed.machines) {
     flags.delete("initial-cluster");
     flags.delete("initial-advertise-peer-urls");

@@ -5,6 +5,7 @@
 import type { ConfigVersion } from "@quorate/member";
 import { infrastructureOf, type ServerMachine } from "@quorate/testkit/testbed";
 import type { Round } from "../../run/round.ts";
+import { checkChange } from "./decisions.ts";
 
 export class HistoryCheck {
   private readonly round: Round;
@@ -49,7 +50,11 @@ export class HistoryCheck {
   private checkVoters({ flags }: ServerMachine, history: readonly ConfigVersion[]): void {
     let wanted = Number(flags.get("bootstrap-expect"));
     let before = wanted;
-    for (const { version, config, by } of history) {
+    let isPaused = false;
+    for (const [at, after] of history.entries()) {
+      const { version, config, by } = after;
+      checkChange(this.round, history[at - 1] ?? after, after, { wanted, isPaused });
+      if (/(?:paused|resumed) by/.test(by)) isPaused = by.includes("paused by");
       wanted = Number(/set to (\d) voters/.exec(by)?.[1] ?? wanted);
       const voters = config.voters.length;
       if (voters < Math.min(wanted, before))

@@ -11,9 +11,18 @@ import { untilHealed } from "../../run/until-healed.ts";
 import { OperatorSession } from "../operator-session.ts";
 import { memberOn, removedExit, wipe } from "../provisioning.ts";
 import { assignAddresses, peerUrlOf, publish } from "./addresses.ts";
-import { bootstrap } from "./bootstrap.ts";
+import { bootstrap, dayMs } from "./bootstrap.ts";
 import { type CrashCause, crashUntilDemoted } from "./crash-loop.ts";
+import { configuredMs, untilBalanced } from "./decisions.ts";
 import { HistoryCheck } from "./history-check.ts";
+import {
+  type Outage,
+  runOutage,
+  standbysDie,
+  voterDies,
+  voterStops,
+  voterStopsWhilePaused,
+} from "./outages.ts";
 import { settle } from "./settling.ts";
 
 /** A task begins in a settled cluster. It returns false if it does not apply there. */
@@ -73,8 +82,7 @@ const tasks: Readonly<Record<string, Task>> = {
       if (lost === undefined) return null;
       if (!lost.isLearner) return `the lost member ${machine.name} still votes`;
       // By default, the autopilot would wait for a day.
-      if (machine.flags.get("autopilot-dead-standby-time") === "24h")
-        await round.attempt(client.cluster.remove(lost.id));
+      if (configuredMs(round, "dead-standby") === dayMs) await round.attempt(client.cluster.remove(lost.id));
       return `the lost standby ${machine.name} is still listed`;
     });
     return true;
@@ -82,6 +90,10 @@ const tasks: Readonly<Record<string, Task>> = {
   "crash loop, killed": (session, members) => crashLoop(session, members, "killed"),
   "crash loop, full disk": (session, members) => crashLoop(session, members, "full"),
   "crash loop, stalled disk": (session, members) => crashLoop(session, members, "stalled"),
+  "a voter dies": outageTask(voterDies),
+  "a voter and the standbys die": outageTask(standbysDie),
+  "a voter stops": outageTask(voterStops),
+  "a voter stops while the autopilot is paused": outageTask(voterStopsWhilePaused),
   async "change the number of voters"(session, members) {
     if (members.length < 3) return false;
     // Never fewer than three: the request may arrive after a disk was wiped.
@@ -99,9 +111,14 @@ export const selfFormingOperator: Workload = {
   invariants: {
     XS1: "the nodes form one cluster",
     XS2: "a wiped node returns under a new ID",
-    XS3: "the voters never become fewer than wanted",
+    XS3: "the voters never become fewer or more than wanted",
     XS4: "the member list follows the machines",
     XS5: "a voter in a crash loop loses its vote",
+    XS6: "a paused autopilot changes nothing",
+    XS7: "only a failed member is demoted or removed, after its configured time",
+    XS8: "votes and leadership follow zones and priorities",
+    XS9: "only a stable standby gets a vote",
+    XS10: "a stopping voter hands over its vote",
   },
   async prepare({ testbed }) {
     for (const { expectedExits } of testbed.machines) expectedExits.add(removedExit);
@@ -126,7 +143,10 @@ export const selfFormingOperator: Workload = {
     };
     await Promise.all([round.operate(operate), observe()]);
     await round.healed;
-    await locked(async (session) => void (await settle(session)));
+    await locked(async (session) => {
+      await settle(session);
+      await untilBalanced(round);
+    });
     histories.poll();
   },
 };
@@ -149,14 +169,27 @@ async function crashLoop(
   cause: CrashCause,
 ): Promise<boolean> {
   const { round } = session;
-  if (!toleratesLoss(members)) return false;
-  if (!members.some(({ isLearner }) => isLearner)) {
-    if (!mayGrow(round)) return false;
-    await startNodes(round, [spareMachine(round)]);
-  }
+  if (!(await provideStandby(round, members))) return false;
   const settled = await settle(session);
   const voters = round.enabledMachines.filter((one) => memberOn(one, settled)?.isLearner === false);
   await crashUntilDemoted(session, round.random.pick(voters), cause);
+  return true;
+}
+
+function outageTask(outage: Outage): Task {
+  return async (session, members) => {
+    if (!(await provideStandby(session.round, members))) return false;
+    await runOutage(session, outage);
+    return true;
+  };
+}
+
+/** Starts a standby unless there is one. Returns false if the cluster cannot lose a voter, or has no room. */
+async function provideStandby(round: Round, members: readonly Member[]): Promise<boolean> {
+  if (!toleratesLoss(members)) return false;
+  if (members.some(({ isLearner }) => isLearner)) return true;
+  if (!mayGrow(round)) return false;
+  await startNodes(round, [spareMachine(round)]);
   return true;
 }
 
