@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { connect, createClient } from "@quorate/client";
 import { authService, kvService, Permission, PermissionType, registryService } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
-import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
+import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 
 const auth = authService.methods;
 const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as const;

@@ -8,8 +8,8 @@ import { connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { ClientError } from "@quorate/client";
 import { freePort, until } from "@quorate/testkit";
+import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import type { Registry, Service } from "../src/index.ts";
-import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 /** A server of this test; gives its port. */
 async function listen(context: TestContext, handler: RequestListener): Promise<number> {

@@ -18,7 +18,7 @@ import {
 } from "@quorate/etcd-api";
 import { roleKey } from "@quorate/registry";
 import { until } from "@quorate/testkit";
-import { makeConsistent, open, startMembers, urlsOf } from "./registry-fixture.ts";
+import { makeConsistent, open, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 
 const { methods } = registryService;
 

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { until } from "@quorate/testkit";
-import { offered, open, ownPort, scratch, startMembers, urlsOf } from "./registry-fixture.ts";
+import { scratch, until } from "@quorate/testkit";
+import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 
 const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as const;
 

@@ -8,7 +8,8 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
-import { scratch, startMembers, urlsOf } from "./registry-fixture.ts";
+import { scratch } from "@quorate/testkit";
+import { startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 
 test("Fastify and gRPC services call each other by name, and shut down gracefully", async (context) => {
   const endpoints = urlsOf(await startMembers(1));

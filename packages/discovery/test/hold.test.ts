@@ -3,7 +3,7 @@ import { type TestContext, test } from "node:test";
 import type { Client, Hold } from "@quorate/client";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
-import { makeConsistent, open, startMembers, urlsOf } from "./registry-fixture.ts";
+import { makeConsistent, open, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 
 const web = { service: "web", address: "127.0.0.1", port: 1, ttlMs: 60_000 };
 

@@ -7,7 +7,7 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { freePort } from "@quorate/testkit";
-import { startMembers, urlsOf } from "./registry-fixture.ts";
+import { startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 
 const program = `
 const [library, up, down] = process.argv.slice(1);

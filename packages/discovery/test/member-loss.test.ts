@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
-import { open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 /** A thousand where time does not matter. */
 const many = process.env["QUORATE_LONG_TESTS"] === undefined ? 200 : 1000;

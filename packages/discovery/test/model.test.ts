@@ -22,13 +22,13 @@ import {
 } from "@quorate/etcd-api";
 import { type Health, instanceKey, readEndpoint, rolesPrefix } from "@quorate/registry";
 import { until } from "@quorate/testkit";
-import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { makeConsistent, startMembers, type TestMember, urlsOf } from "@quorate/testkit/fixtures/discovery";
+import { noEtcd, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import fc from "fast-check";
 import type { Application, Backend, Incarnation as LiveIncarnation } from "../src/backends/backend.ts";
 import { openBackend } from "../src/backends/open-backend.ts";
 import { fromRecord, fromWire, type ServiceInstance } from "../src/instance.ts";
 import { makeContext } from "../src/settings.ts";
-import { makeConsistent, startMembers, type TestMember, urlsOf } from "./registry-fixture.ts";
 import {
   type Description,
   type Incarnation,
@@ -309,10 +309,13 @@ function sorted(instances: readonly Visible[]): Visible[] {
 
 describe("a namespace behaves like the model", { concurrency: true }, () => {
   let members: readonly TestMember[];
-  let etcd: EtcdCluster | undefined;
+  let etcd: ProcessTestbed | undefined;
   let namespaces = 0;
   before(async () => {
-    [members, etcd] = await Promise.all([startMembers(1), hasEtcd ? startEtcd() : undefined]);
+    [members, etcd] = await Promise.all([
+      startMembers(1),
+      noEtcd ? undefined : startTestbed("etcd", { members: 1 }),
+    ]);
   });
   after(() => etcd?.stop());
 

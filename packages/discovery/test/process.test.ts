@@ -9,8 +9,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { before, describe, type TestContext, test } from "node:test";
 import { until } from "@quorate/testkit";
+import { offered, open, startMembers, type TestMember, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import type { ServiceInstance } from "../src/index.ts";
-import { offered, open, startMembers, type TestMember, urlsOf } from "./registry-fixture.ts";
 
 type ProcessOptions = { readonly service: string; readonly id: string; readonly ttlMs?: number };
 

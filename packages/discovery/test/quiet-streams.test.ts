@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
-import { offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes most of a minute: npm run test:drills";
 

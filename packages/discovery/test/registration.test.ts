@@ -7,9 +7,16 @@ import { DeregisterRequest, RegisterRequest, Registration, registryService } fro
 import type { Clock } from "@quorate/foundation";
 import { freePort, until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import {
+  makeConsistent,
+  offered,
+  open,
+  ownPort,
+  startMembers,
+  urlsOf,
+} from "@quorate/testkit/fixtures/discovery";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import type { Registry } from "../src/index.ts";
-import { makeConsistent, offered, open, ownPort, startMembers, urlsOf } from "./registry-fixture.ts";
 
 const [port, otherPort] = await Promise.all([ownPort(), ownPort()]);
 const web = { service: "web", address: "127.0.0.1", port } as const;

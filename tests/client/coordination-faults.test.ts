@@ -3,24 +3,20 @@
  */
 
 import assert from "node:assert/strict";
-import { suite, type TestContext, test } from "node:test";
+import { type TestContext, test } from "node:test";
+import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
 import { until } from "@quorate/testkit";
-import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { Caller } from "../src/calls/caller.ts";
-import { newGrpcConnection } from "../src/calls/grpc-connection.ts";
-import { HistoryLimit } from "../src/coordination/history-limit.ts";
-import { type Client, type ClientOptions, connect, type Hold } from "../src/index.ts";
-import { resolveSettings } from "../src/settings.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { Caller } from "../../packages/client/src/calls/caller.ts";
+import { newGrpcConnection } from "../../packages/client/src/calls/grpc-connection.ts";
+import { HistoryLimit } from "../../packages/client/src/coordination/history-limit.ts";
+import { resolveSettings } from "../../packages/client/src/settings.ts";
+import { onBothServers } from "./both-servers.ts";
 
+let isListening = false;
 const longWindow = { windowMs: 365 * 86_400_000, timeoutMs: 30_000 };
-
-async function etcdFor(context: TestContext): Promise<EtcdCluster> {
-  const etcd = await startEtcd();
-  context.after(() => etcd.stop());
-  return etcd;
-}
 
 async function clientFor(context: TestContext, options: ClientOptions): Promise<Client> {
   const client = await connect(options);
@@ -28,7 +24,7 @@ async function clientFor(context: TestContext, options: ClientOptions): Promise<
   return client;
 }
 
-async function proxyFor(context: TestContext, { endpoints }: EtcdCluster, port = 0): Promise<Proxy> {
+async function proxyFor(context: TestContext, { endpoints }: ProcessTestbed, port = 0): Promise<Proxy> {
   const proxy = new Proxy(endpoints[0] ?? "");
   proxy.port = port;
   await proxy.start();
@@ -36,9 +32,10 @@ async function proxyFor(context: TestContext, { endpoints }: EtcdCluster, port =
   return proxy;
 }
 
-suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 60_000 }, () => {
+onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 }, (start) => {
   test("the primitives need a permission for their prefix only, and name it if it is missing", async (context) => {
-    const { endpoints } = await etcdFor(context);
+    await using cluster = await start();
+    const { endpoints } = cluster;
     const { auth } = await clientFor(context, { endpoints });
     for (const name of ["root", "app"]) {
       await auth.addUser(name, "secret");
@@ -76,7 +73,8 @@ suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 6
   });
 
   test("a map follows a cluster that has replaced the first one, without polling", async (context) => {
-    const [first, second] = await Promise.all([etcdFor(context), etcdFor(context)]);
+    await using first = await start();
+    await using second = await start();
     const proxy = await proxyFor(context, first);
     const clock = new ManualClock();
     const client = await clientFor(context, { endpoints: [proxy.url], clock });
@@ -98,8 +96,8 @@ suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 6
   });
 
   test("a request of a rate limit that queues behind a slow write fails after timeoutMs", async (context) => {
-    const etcd = await etcdFor(context);
-    const proxy = await proxyFor(context, etcd);
+    await using cluster = await start();
+    const proxy = await proxyFor(context, cluster);
     const clock = new ManualClock();
     const client = await clientFor(context, { endpoints: [proxy.url], clock });
     const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 600_000 });
@@ -115,7 +113,8 @@ suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 6
   });
 
   test("an idle rate limit closes its watch, and follows resets again when it is used", async (context) => {
-    const { endpoints } = await etcdFor(context);
+    await using cluster = await start();
+    const { endpoints } = cluster;
     const clock = Object.assign(new ManualClock(), { wallNow: (): number => clock.now() });
     const limiterFor = async () =>
       (await clientFor(context, { endpoints, clock })).rateLimit("api", { limit: 1, windowMs: 5_000 });
@@ -135,12 +134,16 @@ suite("coordination under faults", { skip: noEtcd, concurrency: true, timeout: 6
   });
 
   test("a store that keeps a million revisions causes one warning, and a compacted one none", async (context) => {
-    const { endpoints } = await etcdFor(context);
+    await using cluster = await start();
+    const { endpoints } = cluster;
     const client = await clientFor(context, { endpoints });
     const { revision: compacted } = await client.put("key", "1");
     const { revision: kept } = await client.put("key", "2");
     await client.compact(kept);
     const warnings: string[] = [];
+    // Warnings belong to the process, so the runs on the two servers must not overlap here.
+    await until(() => !isListening && (isListening = true));
+    context.after(() => (isListening = false));
     const listener = (warning: Error & { code?: string }): void => {
       if (warning.code === "QUORATE_HISTORY_GROWS") warnings.push(warning.message);
     };

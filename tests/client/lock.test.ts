@@ -2,27 +2,28 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { after, before, suite, test } from "node:test";
+import { after, before, test } from "node:test";
+import { type Client, compare, connect, type Lock, op } from "@quorate/client";
 import { LockRequest, lockService, UnlockRequest } from "@quorate/etcd-api";
-import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { type Client, compare, connect, type Lock, op } from "../src/index.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { onBothServers } from "./both-servers.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-suite("locks and elections", { skip: noEtcd }, () => {
-  let etcd: EtcdCluster;
+onBothServers("locks and elections", {}, (start) => {
+  let cluster: ProcessTestbed;
   let client: Client;
   let other: Client;
   before(async () => {
-    etcd = await startEtcd();
-    client = await connect({ endpoints: etcd.endpoints });
-    other = await connect({ endpoints: etcd.endpoints });
+    cluster = await start();
+    client = await connect({ endpoints: cluster.endpoints });
+    other = await connect({ endpoints: cluster.endpoints });
   });
   after(async () => {
     await client.close();
     await other.close();
-    await etcd.stop();
+    await cluster.stop();
   });
 
   /** Resolves when so many wait or hold. */
@@ -77,7 +78,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
   });
 
   test("a client that closes leaves the queues in which it waits, and keeps the locks that it holds", async () => {
-    const closing = await connect({ endpoints: etcd.endpoints });
+    const closing = await connect({ endpoints: cluster.endpoints });
     await closing.lock("kept", { ttlSeconds: 3_600 });
     await using ahead = await client.lock("awaited");
     const waits = [
@@ -94,7 +95,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
 
   test("a key left by a failed release under a shared lease is not mistaken for a new acquisition", async () => {
     await using lease = await client.lease({ ttlSeconds: 30 });
-    const third = await connect({ endpoints: etcd.endpoints });
+    const third = await connect({ endpoints: cluster.endpoints });
     const first = await third.lock("left", { lease });
     await third.close();
     await assert.rejects(first.release(), { code: "closed" });
@@ -111,7 +112,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
   });
 
   test("a wait that ends before its lease is granted fails as lock-timeout", async () => {
-    const proxy = new Proxy(etcd.endpoints[0] as string);
+    const proxy = new Proxy(cluster.endpoints[0] as string);
     await proxy.start();
     await using cut = await connect({ endpoints: [proxy.url] });
     await proxy.stop();
@@ -120,7 +121,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
 
   test("a lock whose release failed is freed later, although its shared lease is still alive", async (context) => {
     await using lease = await client.lease({ ttlSeconds: 30 });
-    const proxy = new Proxy(etcd.endpoints[0] as string);
+    const proxy = new Proxy(cluster.endpoints[0] as string);
     await proxy.start();
     context.after(() => proxy.stop());
     await using cut = await connect({ endpoints: [proxy.url], requestTimeoutMs: 1000 });
@@ -134,7 +135,7 @@ suite("locks and elections", { skip: noEtcd }, () => {
 
   test("a key from a request that is applied after its wait failed does not block the queue", async (context) => {
     await using lease = await client.lease({ ttlSeconds: 30 });
-    const proxy = new Proxy(etcd.endpoints[0] as string);
+    const proxy = new Proxy(cluster.endpoints[0] as string);
     await proxy.start();
     context.after(() => proxy.stop());
     await using cut = await connect({ endpoints: [proxy.url] });

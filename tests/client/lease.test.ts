@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { suite, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
+import { type Client, ClientError, type ClientEvent, connect, type Lease } from "@quorate/client";
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
-import { noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
-import { type Client, ClientError, type ClientEvent, connect, type Lease } from "../src/index.ts";
+import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { onBothServers } from "./both-servers.ts";
 
 async function aborted(signal: AbortSignal): Promise<ClientError> {
   if (!signal.aborted) await once(signal, "abort");
@@ -20,19 +21,25 @@ async function deleted(client: Client, key: string, startRevision: number): Prom
     if (event.type === "delete") return;
 }
 
-suite("leases", { skip: noEtcd }, () => {
-  test("a renewed lease outlives its TTL and a server restart; an unrenewed one expires", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
-    await using client = await connect({ endpoints: etcd.endpoints });
+onBothServers("leases", {}, (start) => {
+  test("a renewed lease outlives its TTL and a server restart; an unrenewed one expires", async (context) => {
+    await using cluster = await start();
+    // The client's clock stops during the restart, which can take longer than the TTL on a busy machine.
+    const clock = new ManualClock();
+    let isRestarting = false;
+    const ticker = setInterval(() => isRestarting || clock.advance(20), 20);
+    context.after(() => clearInterval(ticker));
+    await using client = await connect({ endpoints: cluster.endpoints, clock });
     const lease = await client.lease({ ttlSeconds: 2 });
     await client.put("kept", "", { lease });
     const grant = LeaseGrantRequest.create({ ttl: 1 });
     const orphan = await client.rpc(leaseService.methods.leaseGrant, grant);
     const { revision } = await client.put("orphan", "", { lease: orphan.id });
     await deleted(client, "orphan", revision);
-    await etcd.members[0]?.kill();
-    etcd.members[0]?.start();
+    isRestarting = true;
+    await cluster.machines[0]?.stop("kill");
+    await cluster.serve();
+    isRestarting = false;
     const again = await client.rpc(leaseService.methods.leaseGrant, grant, { repeatable: true });
     await client.put("orphan", "", { lease: again.id, repeatable: true });
     await deleted(client, "orphan", revision + 2);
@@ -48,14 +55,13 @@ suite("leases", { skip: noEtcd }, () => {
     assert.deepEqual(await client.leaseIds(), []);
   });
 
-  test("a lease is reported lost while its server is paused, and replaced when it resumes", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
-    const [member] = etcd.members;
+  test("a lease is reported lost while its server is paused, and replaced when it resumes", async () => {
+    await using cluster = await start();
+    const [member] = cluster.machines;
     assert.ok(member !== undefined);
     const events: string[] = [];
     const onEvent = ({ type }: ClientEvent): void => void events.push(type);
-    await using client = await connect({ endpoints: etcd.endpoints, onEvent });
+    await using client = await connect({ endpoints: cluster.endpoints, onEvent });
     const regranted = Promise.withResolvers<Lease>();
     let tries = 0;
     const lease = await client.lease({
@@ -68,11 +74,11 @@ suite("leases", { skip: noEtcd }, () => {
         regranted.resolve(next);
       },
     });
-    member.freeze();
+    member.signal("SIGSTOP");
     const error = await aborted(lease.signal);
     assert.equal(error.code, "lease-lost");
     assert.throws(() => lease.throwIfLost(), { code: "lease-lost" });
-    member.thaw();
+    member.signal("SIGCONT");
     const next = await regranted.promise;
     assert.ok(next.isHeld() && !lease.isHeld());
     assert.ok(events.includes("lease-lost") && events.includes("callback-failed"));
@@ -82,27 +88,25 @@ suite("leases", { skip: noEtcd }, () => {
     assert.equal(await client.get("again"), null);
   });
 
-  test("renewal fails over to another member when the current one stops responding", async (t) => {
-    const etcd = await startEtcd(3);
-    t.after(() => etcd.stop());
-    await using client = await connect({ endpoints: etcd.endpoints, random: () => 0 });
+  test("renewal fails over to another member when the current one stops responding", async () => {
+    await using cluster = await start(3);
+    await using client = await connect({ endpoints: cluster.endpoints, random: () => 0 });
     const lease = await client.lease({ ttlSeconds: 4 });
     await client.put("kept", "", { lease });
-    etcd.members[0]?.freeze();
+    cluster.machines[0]?.signal("SIGSTOP");
     // As long as it would have lasted without a renewal.
     for (let waits = 0; waits < 45; waits += 1) {
       await setTimeout(100);
       assert.ok(lease.isHeld());
     }
-    await using other = await connect({ endpoints: etcd.endpoints.slice(1) });
+    await using other = await connect({ endpoints: cluster.endpoints.slice(1) });
     assert.notEqual(await other.get("kept"), null);
   });
 
-  test("a lease's signal aborts when another client revokes it or its own client closes", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
-    await using client = await connect({ endpoints: etcd.endpoints });
-    const other = await connect({ endpoints: etcd.endpoints });
+  test("a lease's signal aborts when another client revokes it or its own client closes", async () => {
+    await using cluster = await start();
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const other = await connect({ endpoints: cluster.endpoints });
     const lease = await client.lease({ ttlSeconds: 1 });
     await other.revokeLease(lease.id);
     assert.equal((await aborted(lease.signal)).code, "lease-lost");

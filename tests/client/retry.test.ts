@@ -1,25 +1,25 @@
 /** Which calls are retried when a proxy breaks connections, and automatic re-login. */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { after, before, suite, test } from "node:test";
+import { after, before, test } from "node:test";
+import { connect, createClient } from "@quorate/client";
 import { WatchCreateRequest, WatchRequest, watchService } from "@quorate/etcd-api";
-import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { Subprocess } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { connect, createClient } from "../src/index.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { onBothServers } from "./both-servers.ts";
 
-suite("retries", { skip: noEtcd }, () => {
-  let etcd: EtcdCluster;
+onBothServers("retries", {}, (start) => {
+  let cluster: ProcessTestbed;
   let proxy: Proxy;
   before(async () => {
-    etcd = await startEtcd();
-    proxy = new Proxy(etcd.endpoints[0] ?? "");
+    cluster = await start();
+    proxy = new Proxy(cluster.endpoints[0] ?? "");
     await proxy.start();
   });
   after(async () => {
     await proxy.stop();
-    await etcd.stop();
+    await cluster.stop();
   });
 
   test("a write whose response is lost is not retried, and reports an unknown outcome", async () => {
@@ -49,7 +49,7 @@ suite("retries", { skip: noEtcd }, () => {
   });
 
   test("a write that could not be sent yet waits for a connection", async () => {
-    const late = new Proxy(etcd.endpoints[0] ?? "");
+    const late = new Proxy(cluster.endpoints[0] ?? "");
     await late.start();
     await using client = await connect({ endpoints: [late.url] });
     await client.put("late", "1");
@@ -90,13 +90,12 @@ suite("retries", { skip: noEtcd }, () => {
   });
 });
 
-suite("other calls", { skip: noEtcd }, () => {
-  test("cluster and maintenance calls return their results", async (t) => {
-    const etcd = await startEtcd(3);
-    t.after(() => etcd.stop());
-    await using client = await connect({ endpoints: etcd.endpoints });
+onBothServers("other calls", {}, (start) => {
+  test("cluster and maintenance calls return their results", async () => {
+    await using cluster = await start(3);
+    await using client = await connect({ endpoints: cluster.endpoints });
     const members = await client.cluster.members();
-    assert.deepEqual(members.map(({ name }) => name).toSorted(), ["m0", "m1", "m2"]);
+    assert.deepEqual(members.map(({ name }) => name).toSorted(), ["m1", "m2", "m3"]);
     const { leader } = await client.maintenance.status();
     const successor = members.find(({ id }) => id !== leader);
     assert.ok(successor !== undefined);
@@ -110,11 +109,10 @@ suite("other calls", { skip: noEtcd }, () => {
     assert.deepEqual(await client.maintenance.alarms(), []);
   });
 
-  test("the client logs in, and logs in again when its token is invalid", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
+  test("the client logs in, and logs in again when its token is invalid", async () => {
+    await using cluster = await start();
     const root = { username: "root", password: "secret" };
-    await using admin = await connect({ endpoints: etcd.endpoints, credentials: root });
+    await using admin = await connect({ endpoints: cluster.endpoints, credentials: root });
     await admin.auth.addUser("root", "secret");
     await admin.auth.addRole("root");
     await admin.auth.grantRole("root", "root");
@@ -125,18 +123,18 @@ suite("other calls", { skip: noEtcd }, () => {
     await admin.auth.enable();
     await admin.put("r/1", "one");
     const credentials = { username: "reader", password: "r" };
-    await using reader = await connect({ endpoints: etcd.endpoints, credentials });
+    await using reader = await connect({ endpoints: cluster.endpoints, credentials });
     assert.equal((await reader.get("r/1"))?.text(), "one");
     await assert.rejects(reader.put("r/1", "two"), { code: "permission-denied", outcome: "refused" });
     await assert.rejects(reader.get("x"), { code: "permission-denied" });
-    const wrong = { endpoints: etcd.endpoints, credentials: { username: "reader", password: "?" } };
+    const wrong = { endpoints: cluster.endpoints, credentials: { username: "reader", password: "?" } };
     await assert.rejects(connect(wrong), { code: "unauthenticated" });
-    await using nobody = await connect({ endpoints: etcd.endpoints });
+    await using nobody = await connect({ endpoints: cluster.endpoints });
     await assert.rejects(nobody.get("r/1"), { code: "unauthenticated" });
     const watch = reader.watch({ prefix: "r/" });
     await watch.started;
-    await etcd.members[0]?.kill();
-    etcd.members[0]?.start();
+    await cluster.machines[0]?.stop("kill");
+    await cluster.machines[0]?.serve();
     // Tokens were in the memory of the server that is gone.
     await admin.put("r/1", "three", { timeoutMs: 20_000, repeatable: true });
     for await (const { keyValue } of watch.events()) {
@@ -152,13 +150,12 @@ suite("other calls", { skip: noEtcd }, () => {
   });
 });
 
-suite("raw calls and shutdown", { skip: noEtcd }, () => {
-  test("a bidirectional stream yields every response", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
-    await using client = await connect({ endpoints: etcd.endpoints });
+onBothServers("raw calls and shutdown", {}, (start) => {
+  test("a bidirectional stream yields every response", async () => {
+    await using cluster = await start();
+    await using client = await connect({ endpoints: cluster.endpoints });
     const { endpoint, stream } = await client.rpcDuplex(watchService.methods.watch);
-    assert.equal(endpoint, etcd.endpoints[0]);
+    assert.equal(endpoint, cluster.endpoints[0]);
     const key = new TextEncoder().encode("k");
     const value = WatchCreateRequest.create({ key });
     stream.send(WatchRequest.create({ requestUnion: { case: "createRequest", value } }));
@@ -174,12 +171,11 @@ suite("raw calls and shutdown", { skip: noEtcd }, () => {
     ]);
   });
 
-  test("a closed client does not keep the process alive", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
+  test("a closed client does not keep the process alive", async () => {
+    await using cluster = await start();
     const program = `
-      import { connect } from ${JSON.stringify(new URL("../src/index.ts", import.meta.url).href)};
-      const client = await connect({ endpoints: ${JSON.stringify([...etcd.endpoints, "http://127.0.0.1:1"])} });
+      import { connect } from ${JSON.stringify(new URL("../../packages/client/src/index.ts", import.meta.url).href)};
+      const client = await connect({ endpoints: ${JSON.stringify([...cluster.endpoints, "http://127.0.0.1:1"])} });
       const lock = await client.lock("l");
       const watch = client.watch({ prefix: "" });
       const reading = (async () => { for await (const _ of watch); })();
@@ -189,13 +185,7 @@ suite("raw calls and shutdown", { skip: noEtcd }, () => {
       await reading;
       console.log("closed", lock.signal.aborted);
     `;
-    const child = spawn(process.execPath, ["--input-type=module", "-e", program]);
-    const output: string[] = [];
-    for (const stream of [child.stdout, child.stderr]) {
-      stream.setEncoding("utf8");
-      stream.on("data", (text: string) => output.push(text));
-    }
-    const [code] = (await once(child, "close")) as [number | null];
-    assert.deepEqual([code, output.join("")], [0, "closed true\n"]);
+    await using child = new Subprocess([process.execPath, "--input-type=module", "-e", program]);
+    assert.deepEqual([(await child.ended).code, child.output], [0, "closed true"]);
   });
 });

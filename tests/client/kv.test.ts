@@ -1,23 +1,24 @@
 /**
- * Keys and transactions against etcd.
+ * Keys and transactions against Quorate and etcd.
  */
 
 import assert from "node:assert/strict";
-import { after, before, suite, test } from "node:test";
+import { after, before, test } from "node:test";
+import { type Client, ClientError, compare, connect, op } from "@quorate/client";
 import { kvService, RangeRequest } from "@quorate/etcd-api";
-import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
-import { type Client, ClientError, compare, connect, op } from "../src/index.ts";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { onBothServers } from "./both-servers.ts";
 
-suite("keys", { skip: noEtcd }, () => {
+onBothServers("keys", {}, (start) => {
   let client: Client;
-  let etcd: EtcdCluster;
+  let cluster: ProcessTestbed;
   before(async () => {
-    etcd = await startEtcd();
-    client = await connect({ endpoints: etcd.endpoints });
+    cluster = await start();
+    client = await connect({ endpoints: cluster.endpoints });
   });
   after(async () => {
     await client.close();
-    await etcd.stop();
+    await cluster.stop();
   });
 
   test("get returns the value that was put, with its revisions", async () => {
@@ -153,17 +154,18 @@ suite("keys", { skip: noEtcd }, () => {
   });
 });
 
-test("a transaction with only comparisons needs a quorum", { skip: noEtcd, timeout: 60_000 }, async (t) => {
-  const etcd = await startEtcd(2);
-  t.after(() => etcd.stop());
-  const client = await connect({ endpoints: etcd.endpoints.slice(0, 1) });
-  t.after(() => client.destroy());
-  const { revision } = await client.put("holder", "me");
-  const isHeld = client.txn().if(compare.createRevision("holder").equals(revision));
-  assert.deepEqual(await isHeld.commit(), { revision, succeeded: true, results: [] });
-  const isFree = client.txn().if(compare.missing("holder"));
-  assert.deepEqual(await isFree.commit(), { revision, succeeded: false, results: [] });
+onBothServers("keys without a quorum", { timeout: 60_000 }, (start) => {
+  test("a transaction with only comparisons needs a quorum", async (t) => {
+    await using cluster = await start(2);
+    const client = await connect({ endpoints: cluster.endpoints.slice(0, 1) });
+    t.after(() => client.destroy());
+    const { revision } = await client.put("holder", "me");
+    const isHeld = client.txn().if(compare.createRevision("holder").equals(revision));
+    assert.deepEqual(await isHeld.commit(), { revision, succeeded: true, results: [] });
+    const isFree = client.txn().if(compare.missing("holder"));
+    assert.deepEqual(await isFree.commit(), { revision, succeeded: false, results: [] });
 
-  await etcd.members[1]?.kill();
-  await assert.rejects(isHeld.commit({ timeoutMs: 500 }), ClientError);
+    await cluster.machines[1]?.stop("kill");
+    await assert.rejects(isHeld.commit({ timeoutMs: 500 }), ClientError);
+  });
 });

@@ -1,36 +1,47 @@
-/** Discovery against Debian's etcd, which has no registry: consistent namespaces work there through plain keys. */
+/** Discovery in CP namespaces: through the registry of Quorate, and through plain keys on etcd, which has no registry. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { after, before, describe, test } from "node:test";
+import { after, before, test } from "node:test";
+import { connect } from "@quorate/client";
+import { registryService, SetNamespaceRequest } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
-import { type EtcdCluster, hasEtcd, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
-import { offered, open, ownPort } from "./registry-fixture.ts";
+import { offered, open, ownPort } from "@quorate/testkit/fixtures/discovery";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { onBothServers } from "./both-servers.ts";
 
 const [port, otherPort] = await Promise.all([ownPort(), ownPort()]);
 const web = { service: "web", address: "127.0.0.1", port } as const;
 
-describe("discovery on plain etcd", { skip: noEtcd }, () => {
-  let etcd: EtcdCluster;
+onBothServers("discovery in a CP namespace", {}, (start, kind) => {
+  let cluster: ProcessTestbed;
   before(async () => {
-    if (hasEtcd) etcd = await startEtcd();
+    cluster = await start();
+    if (kind === "etcd") return;
+    await using client = await connect({ endpoints: cluster.endpoints });
+    for (const name of ["one", "two", "three", "four", "five"])
+      await client.rpc(
+        registryService.methods.setNamespace,
+        SetNamespaceRequest.create({ name, mode: "cp" }),
+      );
   });
-  after(() => etcd?.stop());
+  after(() => cluster?.stop());
 
-  test("rejects an AP namespace with an explanation", async (context) => {
-    const { registry } = open(context, etcd.endpoints);
-    await assert.rejects(registry.register(web), {
-      code: "failed-precondition",
-      message:
-        /is an etcd without Quorate's registry, where nothing is registered without a quorum: .+ set mode: "cp"/,
+  if (kind === "etcd")
+    test("rejects an AP namespace with an explanation", async (context) => {
+      const { registry } = open(context, cluster.endpoints);
+      await assert.rejects(registry.register(web), {
+        code: "failed-precondition",
+        message:
+          /is an etcd without Quorate's registry, where nothing is registered without a quorum: .+ set mode: "cp"/,
+      });
     });
-  });
 
   test("keeps instances in the layout of gRPC's resolvers, on a lease, with their state", async (context) => {
     const options = { mode: "cp", namespace: "one" } as const;
-    const { registry } = open(context, etcd.endpoints, options);
-    const { registry: other } = open(context, etcd.endpoints, options);
+    const { registry } = open(context, cluster.endpoints, options);
+    const { registry: other } = open(context, cluster.endpoints, options);
     const registration = await registry.register({ ...web, id: "a", tags: ["v1"], zone: "east" });
     await until(() => offered(other) === "a");
     const [found] = other.service("web").instances();
@@ -50,7 +61,7 @@ describe("discovery on plain etcd", { skip: noEtcd }, () => {
     await until(() => other.service("web").instances()[0]?.tags.join() === "v2" && offered(other) === "a b");
 
     const [untold = ""] = await registration.drain();
-    assert.match(untold, /which does not report its watchers/);
+    assert.match(untold, kind === "etcd" ? /which does not report its watchers/ : /^$/);
     await until(() => offered(other) === "b");
     await registration.deregister();
     assert.equal((await registry.client.leaseInfo(key?.lease ?? 0n)).ttl, -1);
@@ -58,35 +69,39 @@ describe("discovery on plain etcd", { skip: noEtcd }, () => {
 
   test("gives a role to one instance, and to the next when that one is gone", async (context) => {
     const options = { mode: "cp", namespace: "two" } as const;
-    const { registry } = open(context, etcd.endpoints, options);
-    const { registry: other } = open(context, etcd.endpoints, options);
+    const { registry } = open(context, cluster.endpoints, options);
+    const { registry: other } = open(context, cluster.endpoints, options);
     const first = await registry.register({ ...web, id: "a", role: "primary" });
     const second = { ...web, id: "b", role: "primary", ttlMs: 1000 };
-    await assert.rejects(other.register(second), { code: "already-exists", message: "a is primary of web" });
+    await assert.rejects(other.register(second), {
+      code: "already-exists",
+      message: `a is primary of web${kind === "etcd" ? "" : ` (${cluster.endpoints[0]})`}`,
+    });
     const waiting = await other.register({ ...second, inBackground: true });
     await first.deregister();
     await until(() => waiting.isRegistered);
     assert.ok(waiting.fence > first.fence);
   });
 
-  test("keeps a primary that registers between the reads of a process with the same ID", async (context) => {
-    const options = { mode: "cp", namespace: "race" } as const;
-    const { registry } = open(context, etcd.endpoints, options);
-    const { registry: twin } = open(context, etcd.endpoints, options);
-    const primary = { ...web, id: "a", role: "primary", stopMs: 900 };
-    // The twin's reads of single keys, which follow its scans, are delayed until the other process holds the role.
-    const get = twin.client.get.bind(twin.client);
-    let holding: ReturnType<typeof registry.register> | undefined;
-    twin.client.get = async (...request) => {
-      await (holding ??= registry.register(primary));
-      return get(...request);
-    };
-    await assert.rejects(twin.register(primary), /a is primary of web in another process/);
-    assert.equal((await registry.client.get("race/web/a"))?.createRevision, (await holding)?.fence);
-  });
+  if (kind === "etcd")
+    test("keeps a primary that registers between the reads of a process with the same ID", async (context) => {
+      const options = { mode: "cp", namespace: "race" } as const;
+      const { registry } = open(context, cluster.endpoints, options);
+      const { registry: twin } = open(context, cluster.endpoints, options);
+      const primary = { ...web, id: "a", role: "primary", stopMs: 900 };
+      // The twin's reads of single keys, which follow its scans, are delayed until the other process holds the role.
+      const get = twin.client.get.bind(twin.client);
+      let holding: ReturnType<typeof registry.register> | undefined;
+      twin.client.get = async (...request) => {
+        await (holding ??= registry.register(primary));
+        return get(...request);
+      };
+      await assert.rejects(twin.register(primary), /a is primary of web in another process/);
+      assert.equal((await registry.client.get("race/web/a"))?.createRevision, (await holding)?.fence);
+    });
 
   test("re-registers an instance after its lease is lost, with a higher fence", async (context) => {
-    const { registry } = open(context, etcd.endpoints, { mode: "cp", namespace: "three" });
+    const { registry } = open(context, cluster.endpoints, { mode: "cp", namespace: "three" });
     const story: string[] = [];
     const registration = await registry.register({
       ...web,
@@ -104,7 +119,7 @@ describe("discovery on plain etcd", { skip: noEtcd }, () => {
   });
 
   test("notifies a primary that its key was deleted, or that its lease is about to expire", async (context) => {
-    const proxy = new Proxy(etcd.endpoints[0] ?? "");
+    const proxy = new Proxy(cluster.endpoints[0] ?? "");
     await proxy.start();
     context.after(() => proxy.stop());
     const { registry } = open(context, [proxy.url], { mode: "cp", namespace: "five" });
@@ -116,7 +131,7 @@ describe("discovery on plain etcd", { skip: noEtcd }, () => {
       stopMs: 900,
     });
     const { fence } = registration;
-    const twin = open(context, etcd.endpoints, { mode: "cp", namespace: "five" }).registry;
+    const twin = open(context, cluster.endpoints, { mode: "cp", namespace: "five" }).registry;
     await assert.rejects(
       twin.register({ ...web, id: "a", role: "primary", stopMs: 900 }),
       /a is primary of web in another process/,
@@ -125,19 +140,22 @@ describe("discovery on plain etcd", { skip: noEtcd }, () => {
     await until(() => registration.fence > fence && registration.isRegistered);
     proxy.isSilent = true;
     await once(registration.signal, "abort");
-    assert.match((registration.signal.reason as Error).message, /a may expire soon/);
+    assert.match(
+      (registration.signal.reason as Error).message,
+      kind === "etcd" ? /a may expire soon/ : /a may be gone from the registry/,
+    );
     await registry.close();
   });
 
   test("keeps the instance list while etcd is down, and reports its age", async (context) => {
-    const { registry } = open(context, etcd.endpoints, { mode: "cp", namespace: "four" });
+    const { registry } = open(context, cluster.endpoints, { mode: "cp", namespace: "four" });
     await registry.register({ ...web, id: "a" });
     await until(() => offered(registry) === "a");
-    const [member] = etcd.members;
-    await member?.kill();
+    const [member] = cluster.machines;
+    await member?.stop("kill");
     await until(() => registry.service("web").ageMs > 0);
     assert.equal(offered(registry), "a");
-    member?.start();
+    await member?.serve();
     await until(() => registry.service("web").ageMs === 0);
   });
 });

@@ -1,9 +1,7 @@
 /** Watches: guarantees about loss, duplicates, slow readers and compaction. */
 
 import assert from "node:assert/strict";
-import { after, before, suite, test } from "node:test";
-import { WatchCreateRequest } from "@quorate/etcd-api";
-import { type EtcdCluster, noEtcd, startEtcd } from "@quorate/testkit/fixtures/client/etcd";
+import { after, before, test } from "node:test";
 import {
   type Client,
   ClientError,
@@ -13,7 +11,10 @@ import {
   createClient,
   op,
   type Watch,
-} from "../src/index.ts";
+} from "@quorate/client";
+import { WatchCreateRequest } from "@quorate/etcd-api";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
+import { onBothServers } from "./both-servers.ts";
 
 /** Events of a watch as `type key value`, until there are `count`. */
 async function take(watch: Watch, count: number): Promise<string[]> {
@@ -39,16 +40,16 @@ async function create(client: Client, key: string): Promise<void> {
   assert.fail(`${key} cannot be written`);
 }
 
-suite("watches", { skip: noEtcd }, () => {
-  let etcd: EtcdCluster;
+onBothServers("watches", {}, (start) => {
+  let cluster: ProcessTestbed;
   let client: Client;
   before(async () => {
-    etcd = await startEtcd();
-    client = await connect({ endpoints: etcd.endpoints });
+    cluster = await start();
+    client = await connect({ endpoints: cluster.endpoints });
   });
   after(async () => {
     await client.close();
-    await etcd.stop();
+    await cluster.stop();
   });
 
   test("raw responses keep their headers, hide the shared stream, and end with a cancellation", {
@@ -125,7 +126,7 @@ suite("watches", { skip: noEtcd }, () => {
 
   test("a watch ends without an error when it is closed or aborted, or the client closes", async () => {
     const stop = new AbortController();
-    const other = await connect({ endpoints: etcd.endpoints });
+    const other = await connect({ endpoints: cluster.endpoints });
     const watches = [
       other.watch({ key: "a" }),
       other.watch({ key: "a", signal: stop.signal }),
@@ -145,7 +146,7 @@ suite("watches", { skip: noEtcd }, () => {
     const onEvent = (event: ClientEvent): void => {
       if (event.type === "watch-parked") parked.push(event.nextRevision);
     };
-    const other = await connect({ endpoints: etcd.endpoints, watchBufferEventsMax: 10, onEvent });
+    const other = await connect({ endpoints: cluster.endpoints, watchBufferEventsMax: 10, onEvent });
     const slow = other.watch({ prefix: "slow/" });
     const fast = other.watch({ prefix: "slow/" });
     await Promise.all([slow.started, fast.started]);
@@ -226,7 +227,7 @@ suite("watches", { skip: noEtcd }, () => {
 
   test("a watch sees the client's later writes even if its start is not awaited", async () => {
     for (let round = 0; round < 20; round += 1) {
-      const other = createClient({ endpoints: etcd.endpoints });
+      const other = createClient({ endpoints: cluster.endpoints });
       const watch = other.watch({ prefix: "after/" });
       const put = other.put("after/put", String(round));
       const removal = put.then(() => other.delete({ prefix: "after/" }));
@@ -240,7 +241,7 @@ suite("watches", { skip: noEtcd }, () => {
   });
 
   test("no change is missed between a watch and a read issued after it", async () => {
-    const writer = await connect({ endpoints: etcd.endpoints });
+    const writer = await connect({ endpoints: cluster.endpoints });
     let isWriting = true;
     let last = 0;
     const writing = (async () => {
@@ -277,13 +278,12 @@ suite("watches", { skip: noEtcd }, () => {
   });
 });
 
-suite("watches under faults", { skip: noEtcd }, () => {
-  test("a watch resumes after a server crash without lost or duplicate events", async (t) => {
-    const etcd = await startEtcd();
-    t.after(() => etcd.stop());
-    const [member] = etcd.members;
+onBothServers("watches under faults", {}, (start) => {
+  test("a watch resumes after a server crash without lost or duplicate events", async () => {
+    await using cluster = await start();
+    const [member] = cluster.machines;
     assert.ok(member !== undefined);
-    await using client = createClient({ endpoints: etcd.endpoints });
+    await using client = createClient({ endpoints: cluster.endpoints });
     const watch = client.watch({ prefix: "k/" });
     await watch.started;
     const written: string[] = [];
@@ -292,42 +292,40 @@ suite("watches under faults", { skip: noEtcd }, () => {
       await create(client, `k/${index}`);
       written.push(`put k/${index}`);
       if (index % 20 !== 9) continue;
-      await member.kill();
-      member.start();
+      await member.stop("kill");
+      await member.serve();
     }
     assert.deepEqual(await seen, written);
   });
 
-  test("a watch fails over from a member that is down or has no leader", async (t) => {
-    const etcd = await startEtcd(3);
-    t.after(() => etcd.stop());
+  test("a watch fails over from a member that is down or has no leader", async () => {
+    await using cluster = await start(3);
     const interruptions: string[] = [];
     const onEvent = (event: ClientEvent): void => {
       if (event.type === "watch-interrupted") interruptions.push((event.error as ClientError).code);
     };
-    await using client = createClient({ endpoints: etcd.endpoints, onEvent, random: () => 0 });
+    await using client = createClient({ endpoints: cluster.endpoints, onEvent, random: () => 0 });
     const watch = client.watch({ prefix: "k/" });
     await watch.started;
     const seen = take(watch, 2);
-    await etcd.members[0]?.kill();
+    await cluster.machines[0]?.stop("kill");
     await create(client, "k/1");
     // The other one alone has no majority: it knows no leader, says so, and is left for the first, which comes back.
-    await etcd.members[2]?.kill();
-    etcd.members[0]?.start();
+    await cluster.machines[2]?.stop("kill");
+    await cluster.machines[0]?.serve();
     await create(client, "k/2");
     assert.deepEqual(await seen, ["put k/1", "put k/2"]);
     assert.equal(interruptions[0], "unavailable");
   });
 
-  test("a watch fails over from an unresponsive member", async (t) => {
-    const etcd = await startEtcd(3);
-    t.after(() => etcd.stop());
+  test("a watch fails over from an unresponsive member", async () => {
+    await using cluster = await start(3);
     const keepalive = { keepaliveTimeMs: 300, keepaliveTimeoutMs: 300 };
-    await using client = createClient({ endpoints: etcd.endpoints, ...keepalive, random: () => 0 });
+    await using client = createClient({ endpoints: cluster.endpoints, ...keepalive, random: () => 0 });
     const watch = client.watch({ prefix: "k/" });
     await watch.started;
-    etcd.members[0]?.freeze();
-    await using other = createClient({ endpoints: etcd.endpoints.slice(1) });
+    cluster.machines[0]?.signal("SIGSTOP");
+    await using other = createClient({ endpoints: cluster.endpoints.slice(1) });
     await create(other, "k/1");
     assert.deepEqual(await take(watch, 1), ["put k/1"]);
   });
