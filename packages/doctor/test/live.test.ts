@@ -233,7 +233,7 @@ const cases: readonly (readonly [what: string, readings: readonly Reading[], exp
       ["critical different-data: b"],
     ],
     [
-      "the first release's labels for connected peers",
+      "peer metrics with the first release's labels",
       [
         reading("a", listed("a", "b"), 'etcd_network_active_peers{To="b1"} 1'),
         reading("b", {}, 'quorate_peer_last_contact_seconds{direction="in",peer="a1"} 0.1'),

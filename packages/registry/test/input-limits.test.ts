@@ -34,7 +34,7 @@ function assertReadableByOlder({ tags, attributes }: Instance): void {
   assert.ok(values.length <= 32 && values.every((value) => value.length <= 4096 && value.isWellFormed()));
 }
 
-test("large tags survive the journal, a peer message and a key, within the limits of older members", () => {
+test("large tags round-trip through the journal, peer messages and store keys, within old limits", () => {
   for (const tags of [manyTags, ["x".repeat(95_000)], [`a${"🙂".repeat(40_000)}`], ['"'.repeat(47_000)]]) {
     const instance = instanceOf({ ...bare("a"), tags, attributes: { registeredFrom: "10.0.0.1" } });
     const stored = JSON.parse(JSON.stringify(packRecord(instance))) as Instance;

@@ -443,7 +443,7 @@ describe("receiving a snapshot", () => {
   });
 });
 
-test("reading a snapshot verifies the member's identity", async () => {
+test("a snapshot reader's ID names the member", async () => {
   const disk = new MemoryDisk();
   const store = await withLog(disk, 10);
   await takeSnapshot(store, 10, 1);
