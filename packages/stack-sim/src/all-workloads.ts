@@ -9,6 +9,7 @@ import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
+import { writesWorkload } from "./operators/recovery/writes.ts";
 import { neighboursOperator } from "./operators/self-forming/neighbours.ts";
 import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
 import { runInvariants } from "./run/cluster-run.ts";
@@ -45,6 +46,7 @@ export const allWorkloads: readonly Workload[] = [
   selfFormingOperator,
   neighboursOperator,
   damageOperator,
+  writesWorkload,
 ];
 
 /** Titles by invariant ID. */

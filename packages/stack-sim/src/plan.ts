@@ -16,7 +16,7 @@ import {
 } from "@quorate/sim";
 import { allWorkloads } from "./all-workloads.ts";
 import type { FeatureMode, Features, Workload } from "./run/round.ts";
-import { mixedRun, runKinds } from "./run-kinds.ts";
+import { companions, mixedRun, runKinds } from "./run-kinds.ts";
 
 /** Options of {@link stackPlan}. */
 export type StackPlanOptions = {
@@ -36,6 +36,7 @@ const flagValues: Readonly<Record<string, readonly (string | number | boolean)[]
   "auto-compaction-retention": ["1s", "3s"],
   "watch-progress-notify-interval": ["200ms", "1s"],
   "enable-lease-checkpoint": [true],
+  "prompt-lease-expiry": [true],
   "max-txn-ops": [300],
   "max-request-bytes": [256 * 1024],
   "corrupt-check-time": ["500ms", "2s"],
@@ -89,7 +90,7 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const { members, hasFaults = true } = options;
   const streams = new RandomStreams(seed);
   const random = streams.stream("stack");
-  const kind = options.workloads === undefined ? pickInRotation(seed, runKinds) : mixedRun;
+  const kind = options.workloads === undefined ? pickInRotation(seed, runKinds).choice : mixedRun;
   const safetyMs = (kind.activeMs / 100) * random.between(70, 130);
   const minUs = random.pick([100, 200, 1000, 5000]);
   const drawnMembers = random.pick(kind.members);
@@ -101,14 +102,17 @@ export function stackPlan(seed: number, options: StackPlanOptions = {}): Plan {
   const drawn: string[] = [];
   for (const { name, percent, excludedBy = [] } of allWorkloads)
     if (isDrawn(name, percent) && !excludedBy.some((other) => drawn.includes(other))) drawn.push(name);
-  const workloads = options.workloads ?? kind.workloads ?? drawn;
+  const companion = isDrawn("companion", 15) ? [pick("companion", companions)] : [];
+  const workloads = options.workloads ?? kind.workloads?.concat(companion) ?? drawn;
   // Only the feature's own operator can enable it later.
   const modeOf = (feature: string, percent: number): FeatureMode => {
     if (kind === mixedRun) return pick(feature, featureModes);
     if (workloads.includes(feature)) return pick(feature, ["on", "later"] as const);
     return isDrawn(`${feature} on`, percent) ? "on" : "off";
   };
-  const flags = Object.entries(flagValues).filter(([flag]) => isDrawn(flag, 33));
+  const flags = Object.entries(flagValues).filter(([flag]) =>
+    isDrawn(flag, kind.flags?.includes(flag) === true ? 70 : 33),
+  );
   return {
     format: 1,
     name: `seed ${seed}, stack`,
@@ -157,7 +161,7 @@ export function coordinationPlan(seed: number, options: Omit<StackPlanOptions, "
 /** Like the core's plans, each uses only some kinds of faults (swarm testing, Groce et al. 2012). */
 function drawFaults(random: RandomStream, safetyMs: number): readonly Fault[] {
   const kinds = random.sample(faultKinds, random.between(2, 8));
-  const everyMs = Math.ceil(safetyMs / random.pick([2, 4, 8]));
+  const everyMs = Math.ceil(safetyMs / random.pick([1.5, 3, 6]));
   const faults: Fault[] = [];
   for (
     let atMs = firstFaultMs + random.below(everyMs);

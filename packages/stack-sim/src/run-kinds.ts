@@ -14,6 +14,8 @@ export type RunKind = {
   readonly members: readonly number[];
   /** The share of runs with authentication, for workloads that check permissions. */
   readonly authPercent?: number;
+  /** Flags that matter to its workloads, and are drawn more often. */
+  readonly flags?: readonly string[];
 };
 
 /** For features whose logic is mostly in the client or in one server. */
@@ -22,28 +24,49 @@ const mostlyOne = [1, 1, 3];
 const mostlyThree = [1, 3, 3, 3, 3, 3, 3, 5];
 const three = [3];
 
+/** Users that join some short runs, so that features also meet in pairs. */
+export const companions = ["keys", "keys", "locks", "leases", "registry", "consul-kv"];
+
 export const mixedRun: RunKind = { workloads: null, weight: 1, activeMs: 8000, members: mostlyThree };
 
 export const runKinds: readonly RunKind[] = [
   mixedRun,
-  { workloads: ["keys"], weight: 9, activeMs: 1500, members: oneOrThree },
-  { workloads: ["bulk-keys"], weight: 4, activeMs: 800, members: mostlyOne },
-  { workloads: ["restart-reads"], weight: 3, activeMs: 1000, members: three },
+  {
+    workloads: ["keys"],
+    flags: ["auto-compaction-retention"],
+    weight: 9,
+    activeMs: 1500,
+    members: oneOrThree,
+  },
+  { workloads: ["bulk-keys"], weight: 3, activeMs: 800, members: mostlyOne },
+  { workloads: ["restart-reads"], weight: 2, activeMs: 1000, members: three },
   { workloads: ["consul-kv"], weight: 5, activeMs: 1500, members: mostlyOne },
-  { workloads: ["locks"], weight: 8, activeMs: 2500, members: mostlyOne },
-  { workloads: ["leases"], weight: 7, activeMs: 3000, members: oneOrThree },
-  { workloads: ["observer"], authPercent: 70, weight: 5, activeMs: 1000, members: oneOrThree },
+  { workloads: ["locks"], weight: 6, activeMs: 2500, members: mostlyOne },
+  {
+    workloads: ["leases"],
+    flags: ["enable-lease-checkpoint"],
+    weight: 5,
+    activeMs: 4000,
+    members: [1, 3, 3],
+  },
+  { workloads: ["observer"], authPercent: 70, weight: 3, activeMs: 1000, members: oneOrThree },
   { workloads: ["registry"], authPercent: 60, weight: 5, activeMs: 1000, members: oneOrThree },
   { workloads: ["discovery"], weight: 3, activeMs: 2000, members: oneOrThree },
-  { workloads: ["roles"], weight: 6, activeMs: 4000, members: oneOrThree },
-  { workloads: ["coordination"], weight: 8, activeMs: 5000, members: [1, 1, 1, 1, 3] },
+  { workloads: ["roles"], weight: 5, activeMs: 4000, members: oneOrThree },
+  {
+    workloads: ["coordination"],
+    flags: ["prompt-lease-expiry"],
+    weight: 9,
+    activeMs: 5000,
+    members: [1, 1, 1, 1, 3],
+  },
   { workloads: ["auth"], weight: 6, activeMs: 1000, members: mostlyOne },
   { workloads: ["encryption"], weight: 4, activeMs: 1000, members: [1, 3, 3, 3] },
   { workloads: ["backups"], weight: 5, activeMs: 1500, members: mostlyOne },
   { workloads: ["disaster"], weight: 5, activeMs: 1200, members: mostlyThree },
-  { workloads: ["membership"], weight: 5, activeMs: 1500, members: mostlyThree },
-  { workloads: ["maintenance"], weight: 7, activeMs: 1500, members: mostlyThree },
-  { workloads: ["damage"], weight: 5, activeMs: 1500, members: three },
-  { workloads: ["self-forming"], weight: 7, activeMs: 1500, members: [1, 3, 3, 3] },
-  { workloads: ["self-forming", "neighbours"], weight: 3, activeMs: 300, members: three },
+  { workloads: ["membership", "writes"], weight: 5, activeMs: 1500, members: mostlyThree },
+  { workloads: ["maintenance", "writes"], weight: 6, activeMs: 1500, members: mostlyThree },
+  { workloads: ["damage", "writes"], weight: 5, activeMs: 1500, members: three },
+  { workloads: ["self-forming", "writes"], weight: 7, activeMs: 1500, members: [1, 3, 3, 3] },
+  { workloads: ["self-forming", "neighbours"], weight: 4, activeMs: 300, members: three },
 ];

@@ -11,8 +11,7 @@ test(
   async () => {
     const marks = new Set<string>();
     let lastHash: unknown;
-    // Seed 13 has a lease that expires before its map entry is written, and in seed 32 a read overtakes a map's watch.
-    for (const seed of [13, 32, 3]) {
+    for (const seed of [1, 2, 4, 5, 6, 3]) {
       const { verdict, coverage, hash } = await new StackSimulation(coordinationPlan(seed)).run();
       assert.deepEqual(verdict, { kind: "pass" }, `seed ${seed}`);
       for (const mark of coverage.keys()) marks.add(mark);
@@ -23,6 +22,8 @@ test(
       "frequent slot started",
       "permit granted",
       "map stale",
+      "slow watches",
+      "lease expires before its entry is written",
       "error lost",
       "pause",
     ])

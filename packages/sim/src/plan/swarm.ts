@@ -119,7 +119,7 @@ const lastingMs: Readonly<Record<string, number>> = {
 };
 
 /** The weight of plans without a flavour. */
-const undirected = { weight: 10 };
+const undirected = { weight: 5 };
 
 /** Flavours whose runs may be longer are about what only time brings about. */
 const longMs = 30_000;
@@ -161,7 +161,7 @@ function drawFlavour(
 ): Flavour | null {
   if (!hasFaults || flavour === null) return null;
   if (flavour !== undefined) return flavourNamed(flavour);
-  const picked = pickInRotation<Flavour | typeof undirected>(seed, [
+  const { choice: picked } = pickInRotation<Flavour | typeof undirected>(seed, [
     undirected,
     ...(drawsRegistry ? allFlavours : storeFlavours),
   ]);

@@ -41,6 +41,8 @@ export type RunContext = {
   readonly features: Features;
   readonly streams: RandomStreams;
   readonly recorder: Recorder;
+  /** In [0, 1); see {@link Round.nextOf}. */
+  readonly phase?: number;
   /** See {@link Round.remember}. */
   readonly memory: Map<string, unknown>;
 };
@@ -265,6 +267,15 @@ export class Round {
     const { memory } = this.context;
     if (!memory.has(name)) memory.set(name, make());
     return memory.get(name) as Value;
+  }
+
+  /** Takes the choices in turn. The runs of one kind start at evenly spread positions, so that a few runs try every choice. */
+  nextOf<Choice>(name: string, choices: readonly Choice[]): Choice {
+    const { phase = this.random.next() / 2 ** 32 } = this.context;
+    const cursor = this.remember(`next ${this.name} ${name}`, () => ({
+      at: Math.floor(phase * choices.length),
+    }));
+    return choices[cursor.at++ % choices.length] as Choice;
   }
 
   /** Reports a violation. */

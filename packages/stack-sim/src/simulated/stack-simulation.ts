@@ -3,11 +3,12 @@
  */
 
 import type { ListenToProcess, Plan, RunReport, RunVerdict } from "@quorate/sim";
-import { FaultDriver, type World } from "@quorate/sim";
+import { FaultDriver, pickInRotation, type World } from "@quorate/sim";
 import { encryptionOperator } from "../operators/encryption/encryption.ts";
 import { featuresOf, workloadsOf } from "../plan.ts";
 import { ClusterRun, RunAborted } from "../run/cluster-run.ts";
 import { type Recorder, undecidedMark } from "../run/round.ts";
+import { runKinds } from "../run-kinds.ts";
 import { applicationFaults } from "./application-faults.ts";
 import { SimulatedTestbed } from "./simulated-testbed.ts";
 
@@ -107,6 +108,7 @@ export class StackSimulation {
       features: featuresOf(plan),
       streams: world.streams,
       memory: new Map(),
+      phase: pickInRotation(plan.seed, runKinds).phase,
     };
     const workloads = workloadsOf(plan);
     if (!workloads.includes(encryptionOperator)) await encryptionOperator.prepare?.(context);

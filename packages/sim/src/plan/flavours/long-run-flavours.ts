@@ -43,7 +43,7 @@ function drowsy(random: RandomStream): {
  */
 export const deepSleepers: Flavour = {
   name: "deep-sleepers",
-  lengthMs: [60_000, 200_000],
+  lengthMs: [40_000, 80_000],
   direct: (plan, random) => {
     const { electionMinMs, settings } = drowsy(random);
     const faults = moments(plan, random, 3000, 8000).map(
@@ -76,18 +76,18 @@ export const deepSleepers: Flavour = {
 };
 
 /**
- * Disks that are slow for minutes, so that members adapt their timeouts, and then suddenly recover. If the leader is lost
+ * Disks that are slow for a long time, so that members adapt their timeouts, and then suddenly recover. If the leader is lost
  * then, every member uses a different timeout.
  */
 export const wearyDisks: Flavour = {
   name: "weary-disks",
-  lengthMs: [90_000, 180_000],
+  lengthMs: [50_000, 90_000],
   direct: (plan, random) => {
     const members = random.pick([3, 3, 5]);
     const names = ["a", "b", "c", "d", "e"].slice(0, members);
     const faults: Timed[] = [];
     for (let atMs = 1000 + random.below(5000); atMs < plan.safetyMs; ) {
-      const lastsMs = random.between(15_000, 70_000);
+      const lastsMs = random.between(10_000, 35_000);
       const selector = random.pick<Selector>([
         { mode: "all" },
         { mode: "x-names", value: random.sample(names, random.between(1, members - 1)) },
@@ -196,7 +196,7 @@ export const longLife: Flavour = {
     // The cluster is active for only a few minutes, which determine the cost of the run.
     const days = random.between(2, 5);
     const dayMs = Math.floor(plan.safetyMs / days);
-    const awakeMs = Math.floor(Math.min(dayMs / 2, (random.between(6, 12) * minuteMs) / days));
+    const awakeMs = Math.floor(Math.min(dayMs / 2, (random.between(2, 6) * minuteMs) / days));
     for (let day = 0; day < days; day++) {
       const eveningMs = day * dayMs + awakeMs;
       faults.push({

@@ -180,7 +180,7 @@ const eventsMax = 8;
 export const rarePairs: Flavour = {
   name: "pairs",
   lengthMs: [6000, 12_000],
-  weight: 6,
+  weight: 3,
   direct(plan, random) {
     const state = random.pick(memberStates);
     const events = possiblePairs.filter((pair) => pair[0] === state).map((pair) => pair[1]);

@@ -7,7 +7,7 @@ import { Administrator } from "./administrator.ts";
 import { Prober } from "./prober.ts";
 import { checkTokens } from "./tokens.ts";
 
-/** The most changes in a round. */
+/** The changes in a round. */
 const changesPerRound = 10;
 
 export const authOperator: Workload = {
@@ -22,7 +22,7 @@ export const authOperator: Workload = {
     XA6: "the client renews an expired token",
   },
   async prepare({ features, streams, testbed }) {
-    if (features.auth === "off" || !streams.stream("auth setup").chance(333_000)) return;
+    if (features.auth === "off" || !streams.stream("auth setup").chance(500_000)) return;
     for (const { flags } of testbed.machines) flags.set("auth-token-ttl", testbed.isSimulated ? "2" : "10");
   },
   async run(round) {
@@ -43,7 +43,7 @@ export const authOperator: Workload = {
     const isCertain = !administrator.history.enabled
       .during({ fromMs: round.nowMs, toMs: Infinity })
       .includes(false);
-    if (isCertain && !round.isRolledBack && round.random.chance(600_000)) {
+    if (isCertain && !round.isRolledBack) {
       await administrator.demote();
       const intruder = new Prober(round, administrator);
       try {
@@ -62,13 +62,12 @@ export const authOperator: Workload = {
 
 async function administer(round: Round, administrator: Administrator, prober: Prober): Promise<void> {
   const { random } = round;
-  const watchedCell = random.below(2);
   const pauseMs = round.activeMs / changesPerRound;
   await administrator.setUp();
   const change = async (): Promise<void> => {
     const enablingStep = random.below(changesPerRound / 2);
     const disablingStep = enablingStep + random.between(2, changesPerRound);
-    for (let step = 0; step < changesPerRound && round.isActive; step++) {
+    for (let step = 0; step < changesPerRound; step++) {
       const isLater = round.features.auth === "later";
       const switches = isLater && [enablingStep, disablingStep, disablingStep + 1].includes(step);
       // One request races with the change, and the next ones follow its response at once.
@@ -76,12 +75,19 @@ async function administer(round: Round, administrator: Administrator, prober: Pr
         switches ? administrator.setEnabled(step !== disablingStep) : administrator.changeSomething(),
         prober.probe(1),
       ]);
-      const put = administrator.client.put(`${administrator.key(watchedCell)}/watched`, String(round.nowMs));
-      await Promise.all([prober.probe(3), round.attempt(put)]);
+      const puts = [0, 1].map((cell) =>
+        round.attempt(administrator.client.put(`${administrator.key(cell)}/watched`, String(round.nowMs))),
+      );
+      await Promise.all([prober.probe(3), ...puts]);
       if (random.chance(100_000)) await administrator.checkListings();
       await round.think(random.below(1.5 * pauseMs));
     }
     await administrator.setEnabled(true);
   };
-  await Promise.all([change(), prober.watch(watchedCell)]);
+  const changed = new AbortController();
+  await Promise.all([
+    change().finally(() => changed.abort()),
+    prober.watch(0, changed.signal),
+    prober.watch(1, changed.signal),
+  ]);
 }

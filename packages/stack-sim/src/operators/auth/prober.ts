@@ -85,19 +85,19 @@ export class Prober {
     );
   }
 
-  /** Watches a cell until the active phase ends. An event must not arrive if its put began after the permission was lost. */
-  async watch(cell: number): Promise<void> {
+  /** Watches a cell until the signal is aborted. An event must not arrive if its put began after the permission was lost. */
+  async watch(cell: number, signal: AbortSignal): Promise<void> {
     const { round, administrator } = this;
     const { history } = administrator;
     const key = `${administrator.key(cell)}/watched`;
     const need = { read: [cell] };
-    while (round.isActive) {
+    while (!signal.aborted) {
       const login = administrator.logins[0] ?? null;
       const [machine] = [...round.enabledMachines, ...round.testbed.machines];
       if (machine === undefined) return;
       const fromMs = round.nowMs;
       try {
-        const watch = this.clientOf(machine, login).watch({ key, signal: round.signal });
+        const watch = this.clientOf(machine, login).watch({ key, signal });
         for await (const { keyValue } of watch.events()) {
           const when = { fromMs: Number(keyValue.text()), toMs: round.nowMs };
           round.mark("event received");
@@ -112,7 +112,7 @@ export class Prober {
         };
         this.judgeRejection(`a watch of ${cell} at ${machine.name}`, login, need, when, error);
       }
-      await round.think(round.activeMs / 8);
+      await round.sleep(round.activeMs / 16);
     }
   }
 

@@ -33,7 +33,7 @@ export const damageOperator: Workload = {
     const isLogShort = streams.stream("damage setup").chance(700_000);
     for (const { flags } of testbed.machines) {
       flags.set("scrub-interval", "1s");
-      if (isLogShort && !flags.has("snapshot-count")) flags.set("snapshot-count", "60");
+      if (isLogShort && !flags.has("snapshot-count")) flags.set("snapshot-count", "20");
       if (isLogShort && !flags.has("snapshot-catchup-entries")) flags.set("snapshot-catchup-entries", "10");
     }
   },
@@ -43,14 +43,13 @@ export const damageOperator: Workload = {
     const ends = round.testbed.machines.map((machine) => followRepairs(round, machine, scrubs));
     await round.operate(async () => {
       await round.think(50 + round.random.below(round.activeMs / 2));
-      while (round.isActive) {
+      for (let count = 0; round.isActive || count < 2; count++) {
         await round.exclusively("membership", () =>
           OperatorSession.run(round, application, (session) => damageAndWait(session, scrubs)),
         );
         await round.think(50 + round.random.below(round.activeMs / 2));
       }
-      if (round.random.chance(700_000))
-        await round.exclusively("membership", () => OperatorSession.run(round, application, loseTailOfOne));
+      await round.exclusively("membership", () => OperatorSession.run(round, application, loseTailOfOne));
     });
     await round.healed;
     for (const end of ends) end();
@@ -95,7 +94,7 @@ async function damageAndWait(
   const hasBudget = (one: ServerMachine): boolean =>
     infrastructure.damageCount(one) + 2 <= damagesPerMachineMax;
   const candidates = random.shuffle(round.enabledMachines.filter(hasBudget));
-  if (!round.isActive || candidates.length === 0) return;
+  if (candidates.length === 0) return;
   const leader = random.chance(200_000) ? (await session.leader())?.machine : undefined;
   const victims =
     leader !== undefined && hasBudget(leader) ? [leader] : candidates.slice(0, random.pick([1, 2, 5, 5]));

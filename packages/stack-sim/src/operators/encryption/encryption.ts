@@ -80,9 +80,9 @@ async function operate(round: Round, files: KeyFiles, secrets: Secrets, client: 
     rotations++
   ) {
     await round.think(random.below(round.activeMs / 8));
-    await operator.addKey(random.chance(750_000));
+    await operator.addKey(random.chance(900_000));
     await racing(() => operator.untilReencrypted());
-    if (round.isActive && random.chance(400_000)) await operator.breakKeyFile();
+    if (random.chance(400_000)) await operator.breakKeyFile();
     // Sometimes the next rotation begins before this one has ended.
     if (rotations === 0 && random.chance(750_000)) break;
   }

@@ -182,14 +182,14 @@ export class KeyOperator {
       }
     };
     // Members check their keys once a second, and wait two seconds for a response.
-    const hasOtherBytes = round.random.chance(500_000);
+    const hasOtherBytes = round.nextOf("other bytes", [true, false, true, false]);
     if (hasOtherBytes) {
       await files.write(victim, [{ ...key, secret: randomSecret(round.random) }, ...old]);
       await withhold(others, "has other bytes", 1200);
     } else {
       await withhold(others.slice(0, round.random.between(1, others.length)), "lacks it", 1200);
     }
-    const goesDown = round.random.chance(600_000);
+    const goesDown = !hasOtherBytes || round.random.chance(300_000);
     // A running server does not accept other bytes under a name that it has seen.
     if (goesDown || hasOtherBytes) await victim.stop("kill");
     if (goesDown) await withhold(others, "lacks it and is down", 3200);

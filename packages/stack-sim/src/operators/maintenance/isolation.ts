@@ -62,7 +62,7 @@ export async function isolateAndReinstate(session: OperatorSession, late: LateEf
 async function expectIsolated(session: OperatorSession, machine: ServerMachine): Promise<void> {
   const { round, client } = session;
   await round.sleep(leavingMs);
-  if (round.random.chance(400_000)) {
+  if (round.random.chance(700_000)) {
     round.mark("isolated member restarted");
     await machine.stop(round.random.pick(["gracefully", "kill"] as const));
     machine.start();

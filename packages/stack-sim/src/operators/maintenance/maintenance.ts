@@ -16,9 +16,12 @@ type Task = (session: OperatorSession, late: LateEffects) => Promise<void>;
 
 /** Tasks that take members or writes out of service. They wait for other operators' changes to the members. */
 const disruptiveTasks: readonly Task[] = [
-  ...[isolateAndReinstate, isolateAndReinstate, isolateAndReinstate],
-  ...[raiseAndDisarm, raiseAndDisarm, raiseAndDisarm],
-  ...[exceedQuota, rollingRestart],
+  isolateAndReinstate,
+  raiseAndDisarm,
+  exceedQuota,
+  isolateAndReinstate,
+  raiseAndDisarm,
+  rollingRestart,
 ];
 
 const routineTasks: readonly Task[] = [
@@ -51,23 +54,21 @@ export const maintenanceOperator: Workload = {
     const late: LateEffects = new Map();
     const run = (task: Task): Promise<void> =>
       OperatorSession.run(round, application, (session) => task(session, late));
-    const repeat = async (pauseMsMax: number, step: () => Promise<void>): Promise<void> => {
-      for (;;) {
-        await round.think(round.random.below(pauseMsMax));
-        if (!round.isActive) return;
+    const repeat = async (countMin: number, step: () => Promise<void>): Promise<void> => {
+      for (let count = 0; round.isActive || count < countMin; count++) {
+        await round.think(round.random.below(round.activeMs / countMin));
         await step();
       }
     };
-    const disrupt = async (): Promise<void> => {
-      if (round.isActive) await run(round.random.pick(disruptiveTasks));
-    };
     await round.operate(async () => {
       const tasks = Promise.all([
-        repeat(round.activeMs * 0.6, () => round.exclusively("membership", disrupt)),
-        repeat(round.activeMs * 0.4, () => run(round.random.pick(routineTasks))),
+        repeat(2, () =>
+          round.exclusively("membership", () => run(round.nextOf("disruption", disruptiveTasks))),
+        ),
+        repeat(5, () => run(round.nextOf("routine", routineTasks))),
       ]);
       await Promise.all([tasks, undoLateEffects(round, application, late, tasks)]);
-      if (round.random.chance(600_000)) await round.exclusively("membership", () => run(stopLeader));
+      await round.exclusively("membership", () => run(stopLeader));
     });
     await round.healed;
     await run(expectNoCorruption);

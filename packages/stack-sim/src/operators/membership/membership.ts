@@ -109,7 +109,7 @@ export const membershipOperator: Workload = {
       round.exclusively("membership", () => OperatorSession.run(round, application, task));
     await round.operate(async () => {
       await round.pace(3000);
-      while (round.isActive) {
+      for (let count = 0; round.isActive || count < 2; count++) {
         await locked((session) => runTask(session, moved));
         await round.think(50 + round.random.below(round.activeMs / 2));
       }
@@ -122,7 +122,6 @@ export const membershipOperator: Workload = {
 
 async function runTask(session: OperatorSession, moved: Set<bigint>): Promise<void> {
   const { round, client } = session;
-  if (!round.isActive) return;
   await removeStrays(session);
   await round.insist(() => client.put(operatorKey, "value"));
   const before = await placedMembers(session);
@@ -139,7 +138,7 @@ async function runTask(session: OperatorSession, moved: Set<bigint>): Promise<vo
   if (first === undefined) return;
   const site: Site = { session, voters: before, spares: [first, ...free], moved };
   await makeMistakes(site);
-  const [name, task] = round.random.pick(Object.entries(tasks));
+  const [name, task] = round.nextOf("task", Object.entries(tasks));
   round.note(`task: ${name}`);
   await task(site);
   round.mark(name);

@@ -74,8 +74,8 @@ async function saveRepeatedly(round: Round, application: Application, ledger: Wr
         `a snapshot of revision ${revision} was saved without a warning, after revision ${acknowledged} was acknowledged`,
       );
     await checkSnapshot(round, application, path, contents, ledger);
-    if (random.below(2) === 0) await checkConversion(round, application, path, contents);
-    else await checkDamageIsFound(round, application, `${path}.damaged`, bytes);
+    await checkConversion(round, application, path, contents);
+    await checkDamageIsFound(round, application, `${path}.damaged`, bytes);
     await host.disk.removeTree(directory);
   }
 }

@@ -49,7 +49,7 @@ async function loseAndRecover(
   stopWriting: () => Promise<void>,
 ): Promise<void> {
   const { random } = round;
-  const way = random.pick(["rescue", "rescue", "rescue-several", "force", "restore", "restore"] as const);
+  const way = round.nextOf("way", ["rescue", "restore", "rescue-several", "force", "restore"] as const);
   const bump = random.pick([0, 100_000, 1_000_000_000, 1_000_000_000]);
   const application = round.startApplication("operator");
   const oldMachines = round.enabledMachines;
@@ -68,7 +68,7 @@ async function loseAndRecover(
   round.declareRollback({ reissuesRevisions: bump === 0 });
   await provideAllKeys(round);
   const backup = way === "restore" ? await takeBackup(round, application) : null;
-  await round.think(random.below(1000));
+  await round.pace(1000);
   round.note(`losing the cluster; then ${way} with a bump of ${bump} and the token ${names.token}`);
   round.mark(way);
   await lose(round, survivor, others);

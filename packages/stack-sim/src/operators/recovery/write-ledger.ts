@@ -88,7 +88,7 @@ export async function writeKeys(round: Round, ledger: WriteLedger, signal: Abort
       if (removal.kind === "ok" && removal.value.deleted === 1)
         ledger.noteDelete(doomed, removal.value.revision);
     }
-    await round.sleep(random.below(500));
+    await (round.isActive ? round.pace(500) : round.sleep(random.below(1000)));
   }
 }
 

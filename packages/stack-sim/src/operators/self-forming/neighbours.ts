@@ -109,7 +109,7 @@ async function runTask(session: OperatorSession): Promise<void> {
   const spares = round.testbed.machines.filter(({ isEnabled }) => !isEnabled).slice(0, 3);
   if (round.enabledMachines.length < 3 || spares.length < 2) return;
   await settle(session);
-  const [name, task] = round.random.pick(Object.entries(tasks));
+  const [name, task] = round.nextOf("task", Object.entries(tasks));
   round.note(`task: ${name}`);
   await task(session, spares);
   await settle(session);

@@ -32,7 +32,7 @@ export const consulKvWorkload: Workload = {
       await Promise.all([
         ...["1", "2", "3"].map((name) => new KeyUser(round, history, name).run()),
         followKeys(round, history),
-        round.random.chance(200_000) ? checkExpiry(round) : null,
+        round.random.chance(400_000) ? checkExpiry(round) : null,
         round.healed,
       ]);
       await perform(round, (stage) => finishHistory(stage, history));

@@ -1,5 +1,5 @@
 /**
- * The replicas of an application that uses all coordination primitives. Replicas are paused, disconnected, closed and killed, and
+ * The replicas of an application that uses the coordination primitives. Replicas are paused, disconnected, closed and killed, and
  * their clocks drift and jump. A replica that has ended is replaced.
  */
 
@@ -44,15 +44,18 @@ export const coordinationWorkload: Workload = {
       originMs: calendar.focusMs - random.between(1000, Math.max(1000, round.activeMs - 1000)) - round.nowMs,
       skewMsMax: random.pick([0, 0, 5, 5, 100, 100, 700, 700, 3000, 14_000]),
     };
-    const primitives: readonly PrimitiveUsers[] = [
+    const holds: readonly PrimitiveUsers[] = [
       new SingletonUsers(round),
       new ScheduleUsers(round, "frequent", calendar.frequent),
       new ScheduleUsers(round, "daily", calendar.daily),
       new SemaphoreUsers(round),
+    ];
+    const data: readonly PrimitiveUsers[] = [
       new MapUsers(round),
       new CounterUsers(round),
       new RateLimitUsers(round, wall),
     ];
+    const primitives = round.nextOf("primitives", [holds, data, holds, data, [...holds, ...data]]);
     const live = new Set<Replica>();
     const checked = Promise.withResolvers<void>();
     let started = 0;

@@ -40,7 +40,7 @@ export class CounterUsers implements PrimitiveUsers {
       numbers.set(value, replica.name);
       latest = value;
     };
-    return replica.repeat(2500, () =>
+    return replica.repeat(800, () =>
       Promise.all(Array.from({ length: random.between(1, 4) }, random.pick([add, next]))),
     );
   }

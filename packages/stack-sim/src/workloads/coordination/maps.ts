@@ -70,8 +70,8 @@ export class MapUsers implements PrimitiveUsers {
     const write = (): Promise<void> => this.write(replica, map);
     const incrementTwice = (): Promise<unknown> => Promise.all([increment(), increment()]);
     await Promise.all([
-      replica.repeat(2500, () => round.random.pick([increment, incrementTwice, write, write])()),
-      replica.repeat(2000, sync),
+      replica.repeat(1000, () => round.random.pick([increment, incrementTwice, write, write])()),
+      replica.repeat(700, sync),
       replica.repeat(300, async () => inspect()),
     ]);
   }
@@ -145,7 +145,10 @@ export class MapUsers implements PrimitiveUsers {
     const endangeredMs = hasTtl ? round.nowMs + certainShare * ttlSeconds * 1000 : never;
     const entry: Entry = { presentMs: never, endangeredMs, absentMs: never, hasTtl };
     entries.set(key, entry);
-    if (hasTtl && round.random.chance(200_000)) replica.connections.nextGrantDelayMs = 1500 * ttlSeconds;
+    if (hasTtl && round.random.chance(200_000)) {
+      round.mark("lease expires before its entry is written");
+      replica.connections.nextGrantDelayMs = 1500 * ttlSeconds;
+    }
     const written = await replica.attempt("map set", map.set(key, 1, hasTtl ? { ttlSeconds } : {}));
     if (written.kind === "refused") entry.absentMs = 0;
     if (written.kind !== "ok") return;

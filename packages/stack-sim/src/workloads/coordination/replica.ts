@@ -170,9 +170,9 @@ export class Replica {
         return () => undefined;
       },
     };
-    for (await round.think(random.below(4000)); round.isActive; await round.think(random.below(3000))) {
+    for (await round.think(random.below(2000)); round.isActive; await round.think(random.below(2000))) {
       if (random.chance(200_000)) return false;
-      const [name, begin] = random.pick(Object.entries(faults));
+      const [name, begin] = round.nextOf("fault", Object.entries(faults));
       this.note(`${name} begins`);
       round.mark(name);
       const undo = begin();

@@ -39,10 +39,10 @@ export class SingletonUsers implements PrimitiveUsers {
     this.singletons.set(replica, singleton);
   }
 
-  /** A replica must hold the role, and at times another must take it over from a holder that is disconnected. */
+  /** A replica must hold the role, and another must take it over from a holder that is disconnected. */
   async checkHealed(replicas: readonly Replica[]): Promise<void> {
     const holder = await this.untilActive(replicas);
-    if (holder === undefined || !this.round.random.chance(300_000)) return;
+    if (holder === undefined) return;
     const reconnect = holder.disconnectWithSlowClock();
     await this.untilActive(replicas.filter((replica) => replica !== holder));
     reconnect();

@@ -75,7 +75,7 @@ async function withLedger(round: Round, start: (ledger: Ledger) => Tasks): Promi
 async function keepCalling(round: Round, user: KeyUser): Promise<void> {
   while (round.isActive) {
     await Promise.all(Array.from({ length: round.random.between(1, 3) }, () => user.act()));
-    await round.pace(700, user.application);
+    await round.pace(500, user.application);
   }
 }
 
@@ -111,6 +111,7 @@ async function useManyKeys({ round, known }: Ledger, user: KeyUser): Promise<voi
     () => user.readStream(past),
     () => user.read(past),
   ])();
+  await Promise.all([user.readSimply(rangeRequest(bulk), 12 * batches), user.putMany("k:0/", 100)]);
   const conditions = [compare({ ...bulk, target: 0, result: 1, number: random.below(2) })];
   const first = { ...user.grammar.read(), ...bulk, limit: 5 };
   await user.call(txnRequest({ compare: conditions, success: [first], failure: [first] }));

@@ -40,7 +40,7 @@ export class Contender {
     const task = async (): Promise<void> => {
       const { round } = this;
       for (let thinkMs = 500; ; thinkMs = 2500) {
-        await round.think(round.random.below(thinkMs), this.application);
+        await round.pace(thinkMs, this.application);
         if (!round.isActive) return;
         await this.contend();
       }
@@ -160,7 +160,7 @@ export class Contender {
       this.kill();
       return never();
     }
-    if (mishap < 15 && round.isActive) {
+    if (mishap < 20 && round.isActive) {
       const pauseMs = random.pick([random.below(2000), held.lease.ttlSeconds * 1000 + 900]);
       round.note(`${who} pauses for ${pauseMs} ms`);
       round.mark("holder paused");

@@ -72,7 +72,7 @@ export const observerWorkload: Workload = {
 };
 
 function pause(round: Round): Promise<void> {
-  return round.think(200 + round.random.below(600));
+  return round.think(round.activeMs / 40 + round.random.below(round.activeMs / 12));
 }
 
 /** Runs a probe on a random server, and returns whether it completed. */

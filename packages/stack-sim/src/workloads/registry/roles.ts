@@ -114,7 +114,7 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
     },
   });
   await pause(round.testbed.clock, round.activeMs, AbortSignal.any([elected.signal, round.signal]));
-  await round.think(random.below(1500));
+  await round.pace(1500);
   const ending = round.isActive ? plannedEnding : "resign";
   round.note(`${name}: ${ending}`);
   if (ending === "update") await round.attempt(registration.update({ tags: ["updated"] }));
@@ -138,7 +138,7 @@ async function contend({ round, namespace, holders, leadTimes }: Contest, name: 
         Math.max(0, endMs + driftMs - clock.now()),
       );
     }
-    await round.think(2.5 * ttlMs);
+    await Promise.all([round.think(2.5 * ttlMs), round.sleep(ttlMs + 2 * driftMs)]);
   }
   isResigning = true;
   if (ending !== "kill" && ending !== "partition") await registry[Symbol.asyncDispose]();
