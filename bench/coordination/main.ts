@@ -13,6 +13,7 @@ import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
 import { isInstalled } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
+import { UsageError } from "../command-line.ts";
 import { type LoadResult, loads } from "./loads.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup } from "./replica-group.ts";
@@ -211,10 +212,11 @@ async function measureCost(scratch: string): Promise<void> {
 const parts = Object.entries({ start: measureStart, failover: measureFailover, cost: measureCost }).filter(
   ([name]) => name === (values.only ?? name),
 );
-if (parts.length === 0) throw new Error(`--only must be start, failover or cost, not "${values.only}"`);
+if (parts.length === 0) throw new UsageError(`--only must be start, failover or cost, not "${values.only}"`);
 if (![rounds, ttlSeconds].every((value) => Number.isInteger(value) && value >= 1 && value <= 1_000))
-  throw new Error("--rounds and --ttl-seconds must be integers from 1 to 1000");
-if (!existsSync(entry)) throw new Error("this benchmark measures the built package; run npm run build first");
+  throw new UsageError("--rounds and --ttl-seconds must be integers from 1 to 1000");
+if (!existsSync(entry))
+  throw new UsageError("this benchmark measures the built package; run npm run build first");
 const scratch = mkdtempSync(join(tmpdir(), "quorate-coordination-"));
 try {
   for (const [, measure] of parts) await measure(scratch);

@@ -63,7 +63,7 @@ for (const released of releases) {
   });
 }
 
-test("an application written against 557648e runs unchanged on the data that it left", async (context) => {
+test("an application written against 0.3.0 runs unchanged on the data that it left", async (context) => {
   const dir = scratch(context);
   const released = join(import.meta.dirname, "releases/557648e");
   extract(released, "embedded.tar", dir);

@@ -40,6 +40,7 @@ async function passing(line: string): Promise<readonly RunRecord[]> {
   assert.ok(code === 0 || code === 6, said);
   assert.match(said, / [0-9a-f]{8}$/m);
   assert.match(said, /^no acknowledged write is lost \(S12\) +(\d+ )?passed$/m);
+  assert.doesNotMatch(readFileSync(join(folder, "report/report.html"), "utf8"), / in 0 terms/);
   const { runs } = JSON.parse(readFileSync(join(folder, "report/report.json"), "utf8")) as {
     runs: RunRecord[];
   };
