@@ -112,7 +112,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     await assert.rejects(queued, { code: "no-quorum", message: /600000 ms/ });
   });
 
-  test("an idle rate limit closes its watch, and follows resets again when it is used", async (context) => {
+  test("an idle rate limit closes its watch, and sees resets again once it is used", async (context) => {
     await using cluster = await start();
     const { endpoints } = cluster;
     const clock = Object.assign(new ManualClock(), { wallNow: (): number => clock.now() });

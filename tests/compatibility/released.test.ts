@@ -17,10 +17,10 @@ import { runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 import { releases, rows, unpack } from "./released.ts";
 
-test("every flag of every command is still taken", () => {
+test("every released flag of every command is still accepted", () => {
   const program = makeWholeProgram();
   const isTaken = (path: string, flag: string): boolean => {
-    // The last one stands for any flag in the help.
+    // `--flag` is a placeholder in the help.
     if (["--help", "--version", "--flag"].includes(flag)) return true;
     if (path === "serve") return findFlag(flag.replace(/^-+/, "")) !== undefined;
     let command: Command | undefined = program;
@@ -130,7 +130,7 @@ async function openCluster(context: TestContext, released: string): Promise<void
   const hasRegistry = existsSync(join(released, "instances.txt"));
   const keys = writeKeys(dir);
   extract(released, "cluster.tar", dir);
-  // Members know each other by the ports that they had.
+  // Members must use their recorded peer ports.
   const peers = { n1: 26_011, n2: 26_021, n3: 26_031 };
   const ports = await freePorts(3);
   const members = Object.entries(peers).map(([name, peerPort], at) => {
