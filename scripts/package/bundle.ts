@@ -23,6 +23,9 @@ const buildModule = join(root, "packages/cli/src/packaged-build.ts");
 const playgroundModule = join(root, "packages/playground/src/built-page.ts");
 const pageModules = new Set([join(root, "packages/dashboard/src/built-page.ts"), playgroundModule]);
 
+/** Each page is built once, for all bundles. */
+const pages = new Map<string, Promise<string>>();
+
 /** The entry of `quorate serve`. */
 const serveModule = join(root, "packages/cli/src/serve/run-serve.ts");
 
@@ -47,24 +50,31 @@ const urlPattern = /new URL\("([^"]+(?:\.ts|\/))", import\.meta\.url\)/g;
 /**
  * Programs beside the code become entries of their own, and folders are copied; either is then found next to every built
  * file, for all of them are in one folder.
+ * @param isScan only collect `programs` and `folders`. Each program is then imported, so that one pass also finds those that it starts.
  */
-function placeUrls(programs: Map<string, string>, folders: Set<string>): Plugin {
+function placeUrls(programs: Map<string, string>, folders: Set<string>, isScan: boolean): Plugin {
   const load = async ({ path }: OnLoadArgs): Promise<OnLoadResult | undefined> => {
     if (path === buildModule) return { contents: buildFacts(), loader: "ts" };
-    if (pageModules.has(path)) return { contents: await builtPage(path), loader: "ts" };
+    if (pageModules.has(path)) {
+      const page = pages.get(path) ?? builtPage(path);
+      pages.set(path, page);
+      return { contents: await page, loader: "ts" };
+    }
     const text = readFileSync(path, "utf8");
     if (!text.includes("import.meta.")) return undefined;
+    let imports = "";
     const contents = text.replaceAll(urlPattern, (_, url: string) => {
       const there = resolve(dirname(path), url);
       if (url.endsWith("/")) folders.add(there);
       else programs.set(basename(there, ".ts"), there);
+      if (isScan && !url.endsWith("/")) imports += `import(${JSON.stringify(there)});`;
       return `new URL("./${basename(there, ".ts")}${url.endsWith("/") ? "/" : ".js"}", import.meta.url)`;
     });
     if (/import\.meta\.(?:dirname|filename)/.test(contents)) {
       const text = `${relative(root, path)} looks for files by import.meta.dirname, which the package cannot follow`;
       return { errors: [{ text, notes: [{ text: 'write new URL("…", import.meta.url)' }] }] };
     }
-    return { contents, loader: "ts" };
+    return { contents: contents + imports, loader: "ts" };
   };
   return {
     name: "urls",
@@ -88,7 +98,8 @@ async function builtPage(pageModule: string): Promise<string> {
   return `export const readPage = async () => ${JSON.stringify(await readPage())};`;
 }
 
-function readCommit(): string | null {
+/** The checked-out commit, or null outside a Git checkout. */
+export function readCommit(): string | null {
   try {
     return execFileSync("git", ["rev-parse", "--short=12", "HEAD"], { cwd: root, encoding: "utf8" }).trim();
   } catch {
@@ -121,28 +132,32 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     chunkNames: "shared-[hash]",
     logLevel: "warning",
   };
-  const urls = placeUrls(programs, folders);
-  // What runs beside is known only when everything has been read once.
-  let known = 0;
-  while (known !== programs.size) {
-    known = programs.size;
-    rmSync(outputDir, { recursive: true, force: true });
-    await Promise.all([
-      build({
-        ...options,
-        entryPoints: { ...entries, ...Object.fromEntries(programs) },
-        plugins: [urls, linkServe],
-      }),
-      build({
-        ...options,
-        entryPoints: { serve: serveModule, "serve-member": memberModule },
-        chunkNames: "serve-[hash]",
-        // Node decodes and hashes the whole text at each start. Names stay, for stack traces and profiles.
-        minifyWhitespace: true,
-        lineLimit: 120,
-        plugins: [urls, lazyImports(["bcryptjs", "lmdb"])],
-      }),
-    ]);
-  }
+  const sources = [...Object.values(entries), ...programs.values(), serveModule, memberModule];
+  await build({
+    ...options,
+    stdin: { contents: sources.map((path) => `import(${JSON.stringify(path)});`).join(""), resolveDir: root },
+    splitting: false,
+    sourcemap: false,
+    write: false,
+    plugins: [placeUrls(programs, folders, true)],
+  });
+  const urls = placeUrls(programs, folders, false);
+  rmSync(outputDir, { recursive: true, force: true });
+  await Promise.all([
+    build({
+      ...options,
+      entryPoints: { ...entries, ...Object.fromEntries(programs) },
+      plugins: [urls, linkServe],
+    }),
+    build({
+      ...options,
+      entryPoints: { serve: serveModule, "serve-member": memberModule },
+      chunkNames: "serve-[hash]",
+      // Node decodes and hashes the whole text at each start. Names stay, for stack traces and profiles.
+      minifyWhitespace: true,
+      lineLimit: 120,
+      plugins: [urls, lazyImports(["bcryptjs", "lmdb"])],
+    }),
+  ]);
   for (const folder of folders) cpSync(folder, join(outputDir, basename(folder)), { recursive: true });
 }

@@ -1,12 +1,12 @@
 /**
- * The command for tests that start it as a process: bundled as in the published package, for it then starts in half the time
- * that it takes from hundreds of sources.
+ * The command for tests that start it as a process. It is bundled as in the published package, which halves its start-up time.
  */
 
 import { createHash } from "node:crypto";
 import {
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -17,7 +17,7 @@ import {
   utimesSync,
 } from "node:fs";
 import { join, resolve } from "node:path";
-import { bundle } from "./bundle.ts";
+import { bundle, readCommit } from "./bundle.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 /** Where programs find the dependencies, and nobody minds files. */
@@ -26,20 +26,26 @@ const launchers = "packages/cli/bin";
 /** Former programs are kept for so long. */
 const keptMs = 24 * 60 * 60 * 1000;
 
-/**
- * Bundles the sources as they are; gives the program's path. The same sources have the same path, so what Node has compiled of them
- * is found again, and runs side by side do not disturb each other.
- */
-export async function bundleTestedProgram(): Promise<string> {
+/** Covers everything that the bundle can depend on, but not the tests. */
+function hashSources(): string {
+  const hash = createHash("sha256").update(`${process.version} ${readCommit()}`);
+  const files = globSync(["{packages,api,docs,examples,scripts/package}/**", "*.json"], {
+    cwd: root,
+    exclude: ["**/node_modules", "packages/*/test"],
+  });
+  for (const file of files.toSorted())
+    if (statSync(join(root, file)).isFile()) hash.update(file).update(readFileSync(join(root, file)));
+  return hash.digest("hex").slice(0, 16);
+}
+
+async function buildInto(kept: string): Promise<void> {
   mkdirSync(place, { recursive: true });
   const made = mkdtempSync(join(place, "new-"));
   await bundle(join(made, "dist"), {});
   cpSync(join(root, launchers), join(made, launchers), { recursive: true });
   cpSync(join(root, "package.json"), join(made, "package.json"));
-  const hash = createHash("sha256");
-  for (const file of readdirSync(made, { recursive: true, encoding: "utf8" }).toSorted())
-    if (statSync(join(made, file)).isFile()) hash.update(file).update(readFileSync(join(made, file)));
-  const kept = join(place, hash.digest("hex").slice(0, 16));
+  if (join(place, hashSources()) !== kept)
+    throw new Error("the sources changed while they were bundled; run the tests again");
   try {
     renameSync(made, kept);
   } catch (error) {
@@ -47,6 +53,12 @@ export async function bundleTestedProgram(): Promise<string> {
     if (!existsSync(kept)) throw error;
     rmSync(made, { recursive: true });
   }
+}
+
+/** Returns the path of the bundled program. It is built only if these sources have not been bundled before. */
+export async function bundleTestedProgram(): Promise<string> {
+  const kept = join(place, hashSources());
+  if (!existsSync(kept)) await buildInto(kept);
   // Update the timestamp, so that the bundle is kept for another day.
   utimesSync(kept, new Date(), new Date());
   for (const name of readdirSync(place))
