@@ -16,6 +16,13 @@ function isOwn(fullName: string): boolean {
 
 type Facts = { fields: string[]; enums: string[]; methods: string[] };
 
+/**
+ * Reads the reference. Below a heading "## proto package `NAME`" it has these sections:
+ *
+ * - "### service NAME", with rows "| rpc | request | response | gateway paths |"
+ * - "### enum NAME", with one line "FIRST = 0, SECOND = 1"
+ * - "### MESSAGE", with rows "| number | field | type | oneof |"
+ */
 function readFacts(text: string): Facts {
   const facts: Facts = { fields: [], enums: [], methods: [] };
   let [packageName, section] = ["", ""];
