@@ -4,6 +4,7 @@
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
+import { type ReplicaProcess, startReplica } from "./replica-group.ts";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,7 +18,6 @@ import { UsageError } from "../command-line.ts";
 import { type LoadResult, loads } from "./loads.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup } from "./replica-group.ts";
-import { ReplicaProcess } from "./replica-process.ts";
 
 const { values } = parseArgs({
   options: {
@@ -142,7 +142,7 @@ async function measureFailover(scratch: string): Promise<void> {
 type Side = {
   readonly title: string;
   readonly caller: ReplicaProcess;
-  readonly processes: readonly { readonly pid?: number | null | undefined }[];
+  readonly processes: readonly { readonly pid: number | null }[];
 };
 
 function cpuUs({ processes }: Side): number {
@@ -153,18 +153,18 @@ function cpuUs({ processes }: Side): number {
 }
 
 async function startSides(scratch: string, stack: AsyncDisposableStack): Promise<Side[]> {
-  const newCaller = (): ReplicaProcess => stack.adopt(new ReplicaProcess(), (one) => one.kill());
+  const newCaller = (): ReplicaProcess => stack.adopt(startReplica(), (one) => one.kill());
   const group = stack.use(await ReplicaGroup.embedded(scratch));
   const [follower] = (await group.ordered("last")) as [ReplicaProcess];
   const cluster = stack.adopt(await startTestbed("quorate"), (one) => one.stop());
   const client = newCaller();
   await client.call("open", { endpoints: cluster.endpoints });
   const sides: Side[] = [
-    { title: "`join()`", caller: follower, processes: group.replicas.map(({ child }) => child) },
+    { title: "`join()`", caller: follower, processes: group.replicas.map(({ process }) => process) },
     {
       title: "separate cluster",
       caller: client,
-      processes: [client.child, ...cluster.machines],
+      processes: [client.process, ...cluster.machines],
     },
   ];
   if (!isInstalled("redis-server")) {
@@ -179,7 +179,7 @@ async function startSides(scratch: string, stack: AsyncDisposableStack): Promise
     const { port, child } = stack.use(await startRedis(scratch, flags));
     const caller = newCaller();
     await caller.call("open", { redisPort: port, packagesDir: scratch });
-    sides.push({ title, caller, processes: [caller.child, child] });
+    sides.push({ title, caller, processes: [caller.process, child] });
   }
   return sides;
 }

@@ -2,11 +2,10 @@
  * A local Redis server, and its client libraries in a temporary folder.
  */
 
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { Subprocess } from "@quorate/testkit";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { freePort } from "@quorate/testkit";
 
 const packages = ["ioredis@6", "redlock@4", "rate-limit-redis@6", "express-rate-limit@8"];
@@ -24,7 +23,7 @@ export function installRedisPackages(folder: string): string {
   return [`Redis ${server}`, ...versions].join(", ");
 }
 
-export type RedisServer = AsyncDisposable & { readonly port: number; readonly child: ChildProcess };
+export type RedisServer = AsyncDisposable & { readonly port: number; readonly child: Subprocess };
 
 /** Starts a server with its data below `folder`. */
 export async function startRedis(folder: string, flags: readonly string[]): Promise<RedisServer> {
@@ -38,16 +37,7 @@ export async function startRedis(folder: string, flags: readonly string[]): Prom
     mkdtempSync(join(folder, "redis-")),
     ...flags,
   ];
-  const child = spawn("redis-server", args, { stdio: ["ignore", "pipe", "inherit"] });
-  const exited = once(child, "exit");
-  const stop = async (): Promise<void> => {
-    child.kill("SIGKILL");
-    await exited;
-  };
-  for await (const line of createInterface({ input: child.stdout })) {
-    if (!line.includes("Ready to accept connections")) continue;
-    child.stdout.resume();
-    return { port, child, [Symbol.asyncDispose]: stop };
-  }
-  throw new Error(`redis-server ${args.join(" ")} exited before it was ready`);
+  const child = new Subprocess(["redis-server", ...args]);
+await child.line("Ready to accept connections");
+return { port, child, [Symbol.asyncDispose]: () => child[Symbol.asyncDispose]() };
 }

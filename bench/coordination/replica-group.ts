@@ -2,10 +2,11 @@
  * Three replicas, which embed their cluster or are clients of a separate one.
  */
 
+import type { Commands } from "./replica.ts";
+import { RemoteProcess } from "../remote-process.ts";
 import { join } from "node:path";
 import { freePorts, until } from "@quorate/testkit";
 import type { Backend } from "./replica.ts";
-import { ReplicaProcess } from "./replica-process.ts";
 
 export class ReplicaGroup {
   readonly replicas: ReplicaProcess[];
@@ -13,7 +14,7 @@ export class ReplicaGroup {
 
   private constructor(backends: readonly Backend[]) {
     this.backends = backends;
-    this.replicas = backends.map(() => new ReplicaProcess());
+    this.replicas = backends.map(() => startReplica());
   }
 
   /** With a secret, as in production, so that the links between the members are encrypted. */
@@ -51,7 +52,7 @@ export class ReplicaGroup {
   async replace(replica: ReplicaProcess): Promise<void> {
     await replica.kill();
     const index = this.replicas.indexOf(replica);
-    const successor = new ReplicaProcess();
+    const successor = startReplica();
     this.replicas[index] = successor;
     await successor.call("open", this.backends[index] as Backend);
   }
@@ -59,4 +60,10 @@ export class ReplicaGroup {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.replicas.map((replica) => replica.kill()));
   }
+}
+
+export type ReplicaProcess = RemoteProcess<Commands>;
+
+export function startReplica(): ReplicaProcess {
+return new RemoteProcess(new URL("./replica.ts", import.meta.url));
 }

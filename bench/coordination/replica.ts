@@ -2,6 +2,7 @@
  * The program of one replica in the benchmark. It loads the built package, and executes its parent's commands.
  */
 
+import { serveCalls } from "../remote-process.ts";
 import { createRequire } from "node:module";
 import type { Client, Singleton } from "@quorate/client";
 import type * as Quorate from "@quorate/quorate";
@@ -65,10 +66,4 @@ const commands = {
   load: (name: string, durationMs: number) => measureLoad(contender, name, durationMs),
 };
 
-process.on("message", ([id, name, args]: [number, keyof Commands, unknown[]]) => {
-  (Reflect.apply(commands[name], commands, args) as Promise<unknown>).then(
-    (result) => process.send?.({ id, result }),
-    (error: unknown) => process.send?.({ id, error: String(error) }),
-  );
-});
-process.on("disconnect", () => process.exit());
+serveCalls(commands);

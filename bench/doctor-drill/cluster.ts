@@ -3,11 +3,12 @@
  * own. It mounts file systems and never unmounts them, so it must run inside the sandbox that record.ts creates.
  */
 
+import { orNull } from "@quorate/lab";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, ClientError, createClient } from "@quorate/client";
+import { type Client, createClient } from "@quorate/client";
 import { Namespaces } from "@quorate/lab";
 import { SupervisedProcess } from "@quorate/testkit";
 import { type Issued, TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
@@ -270,16 +271,6 @@ export class DrillCluster {
         await orNull(member.client.put(`load/${member.name}/${count % 50}`, "x".repeat(200), call));
       await sleep(writeEveryMs);
     }
-  }
-}
-
-/** The result of a call, or null if the cluster rejects it or does not respond. */
-export async function orNull<Result>(result: Promise<Result>): Promise<Result | null> {
-  try {
-    return await result;
-  } catch (error) {
-    if (error instanceof ClientError) return null;
-    throw error;
   }
 }
 

@@ -130,13 +130,14 @@ async function killLeader(cluster: Cluster, payloadBytes: number): Promise<Failo
   await new Promise((resolve) => setTimeout(resolve, Math.random() * phaseMsMax));
   const { leader, followers, term } = await cluster.settle();
   const victim = cluster.member(leader);
-  const killedAtNs = victim.kill();
+  const killedAtNs = process.hrtime.bigint();
+const killed = victim.kill();
   const search = { afterTerm: term, payloadBytes };
   const writes = await Promise.all(followers.map((name) => cluster.member(name).call("seek", search)));
   const first = writes.reduce((one, other) =>
     BigInt(one.acceptedAtNs) <= BigInt(other.acceptedAtNs) ? one : other,
   );
-  await victim.gone();
+  await killed;
   await cluster.startMember(leader);
   const sinceKillMs = (atNs: string): number => Number(BigInt(atNs) - killedAtNs) / 1e6;
   const led = writes.filter(({ ledAtNs }) => ledAtNs !== "").map(({ ledAtNs }) => sinceKillMs(ledAtNs));

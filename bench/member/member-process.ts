@@ -2,14 +2,14 @@
  * A process with one member, which the benchmark controls over the IPC channel. It exits with its parent.
  */
 
-import { errorMessage } from "@quorate/foundation";
+import { serveCalls } from "../remote-process.ts";
 import type { Member } from "@quorate/member";
 import { startMember } from "@quorate/member/node";
 import { type SelfTime, startProfile } from "../profile.ts";
 import { CountingMachine } from "./counting-machine.ts";
 import { runLoad, seekFirstWrite } from "./load.ts";
 import { Observer } from "./observer.ts";
-import type { Answer, AnswerOf, ArgumentOf, Call, Placing, Procedure, View } from "./protocol.ts";
+import type { AnswerOf, ArgumentOf, Placing, Procedure, View } from "./protocol.ts";
 
 const machine = new CountingMachine();
 const observer = new Observer();
@@ -58,16 +58,4 @@ const handlers: Handlers = {
   },
 };
 
-async function answer({ id, procedure, argument }: Call): Promise<void> {
-  const handle = handlers[procedure] as (argument: unknown) => unknown;
-  let reply: Answer;
-  try {
-    reply = { id, value: await handle(argument), error: null };
-  } catch (error) {
-    reply = { id, value: null, error: errorMessage(error) };
-  }
-  process.send?.(reply);
-}
-
-process.on("message", (message) => void answer(message as Call));
-process.on("disconnect", () => process.exit(0));
+serveCalls(handlers);

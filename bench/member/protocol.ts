@@ -74,8 +74,3 @@ export type Procedures = {
 export type Procedure = keyof Procedures;
 export type ArgumentOf<Name extends Procedure> = Parameters<Procedures[Name]>[0];
 export type AnswerOf<Name extends Procedure> = ReturnType<Procedures[Name]>;
-
-/** From parent to child. */
-export type Call = { readonly id: number; readonly procedure: Procedure; readonly argument: unknown };
-/** From child to parent. */
-export type Answer = { readonly id: number; readonly value: unknown; readonly error: string | null };

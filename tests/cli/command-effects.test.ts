@@ -3,6 +3,7 @@
  * command-failures.test.ts.
  */
 
+import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -20,7 +21,6 @@ import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { freePort, isInstalled, scratch } from "@quorate/testkit";
-import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 import { quorate } from "@quorate/testkit/fixtures/processes";
 import { startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { summarize } from "../../packages/cli/src/client-commands/members/profile-command.ts";
@@ -144,7 +144,7 @@ describe("commands on a cluster of three", () => {
         await shell.ok(`lease keep-alive ${id} --once`);
         return (await remaining()) >= 599 ? true : null;
       };
-      await untilSeen("the lease to be renewed", renew, () => id);
+      await until(renew, () => `the lease to be renewed\n${id}`);
       await shell.ok(`lease revoke ${id}`);
       assert.equal(await valueOf("leased"), "");
       await shell.fails(`lease revoke ${id}`, /lease not found/);
@@ -325,7 +325,7 @@ describe("commands on a dedicated member", () => {
       const fill = async (): Promise<true | null> =>
         (await shell.run("put big", { stdin: randomBytes(300_000) })).stderr.includes("space exceeded") ||
         null;
-      await untilSeen("the quota to be exceeded", fill, () => "");
+      await until(fill, () => "the quota to be exceeded");
       const alarm = `memberID:${BigInt(`0x${members[0].id}`)} alarm:NOSPACE \n`;
       assert.equal((await shell.eventually("alarm list", /NOSPACE/)).stdout, alarm);
       assert.match(

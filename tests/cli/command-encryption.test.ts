@@ -1,5 +1,6 @@
 /** `quorate encryption new-key` and `status`: their effects and their errors. */
 
+import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import {
   chmodSync,
@@ -15,7 +16,6 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { readKeyFileText } from "@quorate/server";
 import { freePorts, scratch } from "@quorate/testkit";
-import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 import { type CommandResult, runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 
@@ -127,14 +127,10 @@ test(
     const status = (...args: readonly string[]) =>
       runCommand(["encryption", "status", ...args, "--endpoints", urlOf(0), "--dial-timeout", "500ms"]);
     const statusWith = (pattern: RegExp, ...args: readonly string[]): Promise<CommandResult> =>
-      untilSeen(
-        `a status with ${pattern}`,
-        async () => {
+      until(async () => {
           const result = await status(...args);
           return pattern.test(result.stdout) ? result : null;
-        },
-        () => "",
-      );
+        }, () => `a status with ${pattern}`);
     assert.equal((await runCommand(["put", "/s/a", "secret", "--endpoints", urlOf(0)])).code, 0);
     assert.equal((await status("surplus")).code, 128);
 

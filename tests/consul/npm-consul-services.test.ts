@@ -3,30 +3,25 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
-import { clusterSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import Consul from "consul";
-import { type MemberProcess, startMember } from "./member-process.ts";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 type Entry = {
   readonly Service: { readonly ID: string };
   readonly Checks: readonly { readonly Output: string }[];
 };
 
-let members: readonly MemberProcess[] = [];
+let cluster: ProcessTestbed;
 let clients: readonly Consul[] = [];
 
 before(async () => {
-  members = await Promise.all((await clusterSettings(["a", "b", "c"])).map(startMember));
-  clients = members.map(({ port }) => new Consul({ host: "127.0.0.1", port }));
+  cluster = await startTestbed("quorate", { names: ["a", "b", "c"], hasConsul: true });
+  clients = cluster.machines.map(({ consulUrl }) => new Consul({ host: "127.0.0.1", port: Number(new URL(consulUrl).port) }));
 });
 
 after(async () => {
   for (const client of clients) client.destroy();
-  for (const { child } of members) {
-    if (child.exitCode !== null || child.signalCode !== null) continue;
-    child.kill("SIGKILL");
-    await once(child, "exit");
-  }
+  await cluster.stop();
 });
 
 /** What a watch sees: IDs of the instances that pass. */
@@ -119,9 +114,7 @@ describe("npm consul", () => {
     const sight = new Sight(two, "api");
     await sight.until("api-1");
     sight.end();
-    const [{ child }] = members as [MemberProcess];
-    child.kill("SIGKILL");
-    await once(child, "exit");
+    await cluster.machines[0]?.stop("kill");
     const found = (await two.health.service({ service: "api", passing: true })) as readonly Entry[];
     assert.deepEqual(
       found.map(({ Service }) => Service.ID),

@@ -1,20 +1,18 @@
 /** The unmodified npm package `consul`, against three members whose leader is killed. */
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
-import { clusterSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import Consul from "consul";
-import { type MemberProcess, startMember } from "./member-process.ts";
+import { type ProcessMachine, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 type Entry = { readonly Value: string; readonly Session?: string; readonly LockIndex: number };
 
 const clients: Consul[] = [];
-let members: readonly MemberProcess[] = [];
+let cluster: ProcessTestbed;
 
 /** A client of a member. */
-function clientOf({ port }: MemberProcess): Consul {
-  const client = new Consul({ host: "127.0.0.1", port });
+function clientOf({ consulUrl }: ProcessMachine): Consul {
+  const client = new Consul({ host: "127.0.0.1", port: Number(new URL(consulUrl).port) });
   clients.push(client);
   return client;
 }
@@ -31,21 +29,17 @@ async function persist<Value>(work: () => Promise<Value>): Promise<Value> {
 }
 
 before(async () => {
-  members = await Promise.all((await clusterSettings(["a", "b", "c"])).map(startMember));
+  cluster = await startTestbed("quorate", { names: ["a", "b", "c"], hasConsul: true });
 });
 
 after(async () => {
   for (const client of clients) client.destroy();
-  for (const { child } of members) {
-    if (child.exitCode !== null || child.signalCode !== null) continue;
-    child.kill("SIGKILL");
-    await once(child, "exit");
-  }
+  await cluster.stop();
 });
 
 describe("npm consul", () => {
   test("puts, reads, lists and deletes", async () => {
-    const [one, two] = members.map(clientOf) as [Consul, Consul, Consul];
+    const [one, two] = cluster.machines.map(clientOf) as [Consul, Consul, Consul];
     assert.equal(await one.kv.set("app/a", "1"), true);
     assert.equal(await one.kv.set({ key: "app/b", value: "2", flags: 5 }), true);
     assert.equal(((await two.kv.get("app/a")) as unknown as Entry).Value, "1");
@@ -56,9 +50,9 @@ describe("npm consul", () => {
   });
 
   test("keeps its session, its lock and its watch when the leader is killed", async (context) => {
-    const place = await clientOf(members[0] as MemberProcess).status.leader();
-    const leader = members.find((member) => member.place === place) as MemberProcess;
-    const [first, second] = members.filter((member) => member !== leader).map(clientOf) as [Consul, Consul];
+    const place = await clientOf(cluster.machines[0] as ProcessMachine).status.leader();
+    const leader = cluster.machines.find((member) => new URL(member.peerUrl).host === place) as ProcessMachine;
+    const [first, second] = cluster.machines.filter((member) => member !== leader).map(clientOf) as [Consul, Consul];
 
     const seen: (string | undefined)[] = [];
     // oxlint-disable-next-line typescript/unbound-method -- the client wants it so, and binds it itself
@@ -83,8 +77,7 @@ describe("npm consul", () => {
     assert.equal(await clientOf(leader).kv.set({ key: "lock", value: "held", acquire: session }), true);
     await held;
 
-    leader.child.kill("SIGKILL");
-    await once(leader.child, "exit");
+    await leader.stop("kill");
     const [renewed] = await persist(() => first.session.renew(session));
     assert.equal(renewed?.ID, session);
     const { ID: other } = await persist(() => second.session.create({ ttl: "30s" }));

@@ -1,7 +1,8 @@
 /** Debian's Prometheus discovers and scrapes services through each supported mechanism. */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { createServer, type Server } from "node:http";
@@ -32,8 +33,7 @@ const skipDns = works("unshare", "-m", "true")
 describe("Prometheus", { skip }, () => {
   const instances: Server[] = [];
   let consul: ConsulServer;
-  let prometheus: ChildProcess;
-  let log = "";
+  let prometheus: Subprocess;
   let api = "";
 
   before(async () => {
@@ -71,16 +71,11 @@ describe("Prometheus", { skip }, () => {
     ];
     const script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"';
     const wrapped = ["unshare", "-m", "sh", "-c", script, join(directory, "resolv.conf"), ...command];
-    const [program = "", ...args] = skipDns === false ? wrapped : command;
-    prometheus = spawn(program, args, { stdio: ["ignore", "ignore", "pipe"] });
-    prometheus.stderr?.on("data", (text) => {
-      log += String(text);
-    });
+    prometheus = new Subprocess(skipDns === false ? wrapped : command);
   });
 
   after(async () => {
-    prometheus.kill();
-    if (prometheus.exitCode === null) await once(prometheus, "exit");
+    await prometheus.stop();
     await consul.stop();
     for (const server of instances) {
       server.closeAllConnections();
@@ -91,7 +86,7 @@ describe("Prometheus", { skip }, () => {
   /** Waits until a job scrapes all instances, and gives the labels that it found them with. */
   async function scraped(job: string): Promise<readonly Readonly<Record<string, string>>[]> {
     for (;;) {
-      if (prometheus.exitCode !== null) throw new Error(log);
+      if (prometheus.pid === null) throw new Error(prometheus.output);
       const answer = await fetch(`http://${api}/api/v1/targets?state=active`).catch(() => null);
       const { data } = (answer?.ok === true ? await answer.json() : { data: { activeTargets: [] } }) as {
         readonly data: {

@@ -1,16 +1,15 @@
+import { until } from "@quorate/testkit";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
+import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { LogReader } from "@quorate/doctor";
 import type { SourcedEvent } from "@quorate/member";
 import { MessageType, Role } from "@quorate/raft";
 import type { Plan } from "@quorate/sim";
-import { freePorts, scratch } from "@quorate/testkit";
+import { scratch } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { logFiles, logMembers } from "../../packages/cli/src/sim/member-logs.ts";
 import { onlyInDrills } from "../support/drill.ts";
@@ -142,42 +141,8 @@ test("simulated members write log files, in one folder per run", (context) => {
   }
 });
 
-/** Three etcds, which write their logs into files. */
-type Etcds = {
-  readonly names: readonly string[];
-  readonly dir: string;
-  readonly processes: readonly ChildProcess[];
-  readonly endpoints: readonly string[];
-};
-
-async function startEtcds(context: TestContext, logger: "capnslog" | "zap"): Promise<Etcds> {
-  const dir = scratch(context);
-  const ports = await freePorts(6);
-  const names = ["n1", "n2", "n3"];
-  const peerUrl = (at: number): string => `http://127.0.0.1:${ports[at]}`;
-  const clientUrl = (at: number): string => `http://127.0.0.1:${ports[at + 3]}`;
-  const initial = names.map((name, at) => `${name}=${peerUrl(at)}`).join(",");
-  const processes = names.map((name, at) => {
-    const log = openSync(join(dir, `${name}.log`), "w");
-    const args = [
-      ...["--name", name, "--data-dir", join(dir, name), "--logger", logger, "--initial-cluster", initial],
-      ...["--listen-peer-urls", peerUrl(at), "--initial-advertise-peer-urls", peerUrl(at)],
-      ...["--listen-client-urls", clientUrl(at), "--advertise-client-urls", clientUrl(at)],
-    ];
-    return spawn("etcd", args, { stdio: ["ignore", log, log] });
-  });
-  context.after(() => Promise.all(processes.map(end)));
-  return { names, dir, processes, endpoints: names.map((_, at) => clientUrl(at).slice("http://".length)) };
-}
-
-async function end(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return;
-  child.kill("SIGKILL");
-  await once(child, "exit");
-}
-
 /** Polls the members until one that is not excluded is the leader, and returns its position. */
-async function leaderOf({ endpoints }: Etcds, leftOut: readonly number[] = []): Promise<number> {
+async function leaderOf({ endpoints }: ProcessTestbed, leftOut: readonly number[] = []): Promise<number> {
   const asked = endpoints.filter((_, at) => !leftOut.includes(at)).join(",");
   for (;;) {
     const { stdout } = await runEtcdctl(asked, ["endpoint", "status"]);
@@ -190,20 +155,21 @@ async function leaderOf({ endpoints }: Etcds, leftOut: readonly number[] = []): 
 for (const logger of ["capnslog", "zap"] as const) {
   test(`the doctor detects a paused and a killed etcd leader (${logger})`, {
     skip: etcdIsAbsent || (logger === "zap" && onlyInDrills("log fixtures cover both formats")),
-  }, async (context) => {
-    const etcds = await startEtcds(context, logger);
-    const { names, processes, dir } = etcds;
+  }, async () => {
+const names = ["n1", "n2", "n3"];
+await using etcds = await startTestbed("etcd", { names, args: ["--logger", logger] });
+const { machines, directory: dir } = etcds;
     const paused = await leaderOf(etcds);
-    processes[paused]?.kill("SIGSTOP");
+    machines[paused]?.signal("SIGSTOP");
     const killed = await leaderOf(etcds, [paused]);
     // The others close a connection after five idle seconds.
-    while (!readFileSync(join(dir, `${names[killed]}.log`), "utf8").includes("became inactive"))
-      await delay(50);
-    processes[paused]?.kill("SIGCONT");
+    await until(() => machines[killed]?.output.includes("became inactive"));
+    machines[paused]?.signal("SIGCONT");
     // It is a follower again once it serves a read.
     await runEtcdctl(etcds.endpoints[paused] ?? "", ["get", "a"]);
-    await end(processes[killed] as ChildProcess);
+    await machines[killed]?.stop("kill");
     await leaderOf(etcds, [killed]);
+for (const { name, output } of machines) writeFileSync(join(dir, `${name}.log`), `${output}\n`);
     const files = names.map((name) => join(dir, `${name}.log`));
     const { stdout } = await runCommand(["doctor", "--logs", ...files, "-w", "json"]);
     const { findings } = JSON.parse(stdout) as { findings: { rule: string; members: string[] }[] };

@@ -3,17 +3,15 @@
  * of etcd 3.4, and drills verify them against it.
  */
 
+import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect, type TlsOptions } from "@quorate/client";
-import { freePorts } from "@quorate/testkit";
 import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
-import { type ProcessTestbed, program, startTestbed } from "@quorate/testkit/fixtures/processes";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { onlyInDrills } from "../support/drill.ts";
 import { findLeader } from "../support/leader.ts";
@@ -168,35 +166,12 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
   });
 
   test("a member of another cluster is rejected with the reason", async () => {
-    const cluster = await startTestbed("quorate", { members: 1 });
-    const [clientPort, peerPort] = await freePorts(2);
-    const [known] = cluster.machines;
-    const dataDir = mkdtempSync(join(tmpdir(), "quorate-other-"));
-    const child = spawn(
-      process.execPath,
-      [
-        ...[program, "serve", "--name", "other", "--data-dir", dataDir],
-        ...["--listen-client-urls", `http://127.0.0.1:${clientPort}`],
-        ...["--advertise-client-urls", `http://127.0.0.1:${clientPort}`],
-        ...["--listen-peer-urls", `http://127.0.0.1:${peerPort}`],
-        ...["--initial-advertise-peer-urls", `http://127.0.0.1:${peerPort}`],
-        ...["--initial-cluster", `m1=${known?.peerUrl},other=http://127.0.0.1:${peerPort}`],
-        ...["--initial-cluster-state", "existing", "--initial-cluster-token", "another cluster"],
-      ],
-      { stdio: ["ignore", "ignore", "pipe"] },
-    );
-    let output = "";
-    child.stderr.on("data", (chunk: Buffer) => {
-      output += chunk.toString();
-    });
-    try {
-      const [code] = (await once(child, "exit")) as [number | null];
-      assert.equal(code, 1, output);
-      assert.match(output, /token|cluster/i);
-    } finally {
-      child.kill("SIGKILL");
-      await cluster.stop();
-      rmSync(dataDir, { recursive: true, force: true });
-    }
+    await using cluster = await startTestbed("quorate", { members: 1 });
+const other = await cluster.addMachine("other");
+other.flags.set("initial-cluster", cluster.initialCluster).set("initial-cluster-state", "existing");
+other.flags.set("initial-cluster-token", "another cluster");
+other.start();
+assert.match(await until(() => other.lastExit), /^exit code 1:/);
+assert.match(other.output, /token|cluster/i);
   });
 });

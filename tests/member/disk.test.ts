@@ -8,7 +8,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { RealCluster, type RealMember } from "@quorate/testkit/fixtures/member/real-process";
+import { RealCluster, type RealMember } from "./counter-cluster.ts";
 import { breakSyncVariable } from "./broken-sync.ts";
 
 const segmentBytes = 1024 * 1024;
@@ -18,7 +18,7 @@ function mountSmall(cluster: RealCluster, directory: string): boolean {
   mkdirSync(directory, { recursive: true });
   const { status } = spawnSync("mount", ["-t", "tmpfs", "-o", "size=4m", "tmpfs", directory]);
   if (status !== 0) return false;
-  cluster.atEnd(() => void spawnSync("umount", ["-l", directory]));
+  cluster.test.after(() => void spawnSync("umount", ["-l", directory]));
   return true;
 }
 

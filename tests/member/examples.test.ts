@@ -3,14 +3,16 @@
  * Ports and directories are replaced to avoid conflicts.
  */
 
+import { until } from "@quorate/testkit";
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { type ChildProcess, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
 import { freePort } from "@quorate/testkit";
-import { type RealStatus, untilSeen } from "@quorate/testkit/fixtures/member/real-process";
+import { type RealStatus } from "./counter-cluster.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 /** Programs that run until they are stopped. */
@@ -75,10 +77,8 @@ class Reader {
 
   private spawn(command: string): ChildProcess {
     // A group of its own, so that what npm and npx start is ended with them.
-    const child = spawn("bash", ["-c", command], { cwd: root, env: environment(), detached: true });
-    for (const stream of [child.stdout, child.stderr])
-      stream.on("data", (bytes: Buffer) => this.printed.push(bytes.toString()));
-    return child;
+    const onLine = (line: string) => this.printed.push(`${line}\n`);
+return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), detached: true, onLine }).child;
   }
 
   private async statuses(): Promise<readonly (RealStatus | null)[]> {
@@ -98,14 +98,10 @@ class Reader {
     what: string,
     isSo: (statuses: readonly (RealStatus | null)[]) => boolean,
   ): Promise<readonly (RealStatus | null)[]> {
-    return untilSeen(
-      what,
-      async () => {
+    return until(async () => {
         const statuses = await this.statuses();
         return isSo(statuses) ? statuses : null;
-      },
-      () => this.printed.join(""),
-    );
+      }, () => `${what}\n${this.printed.join("")}`);
   }
 
   // --- steps
@@ -121,11 +117,7 @@ class Reader {
       all.some((one) => one !== null && one.role === "leader" && one.term > old.term),
     );
     this.portOf.set("PORT", await this.port(this.expected[(position + 1) % 3] ?? ""));
-    await untilSeen(
-      "the command that starts it again",
-      async () => (this.printed.join("").includes("was killed by SIGKILL") ? true : null),
-      () => this.printed.join(""),
-    );
+    await until(async () => (this.printed.join("").includes("was killed by SIGKILL") ? true : null), () => `the command that starts it again\n${this.printed.join("")}`);
     this.running.at(-1)?.child.stdin?.write("r\n");
     await this.untilStatuses("all three again", (all) => all.every((one) => one !== null && one.lead !== 0));
   }
@@ -135,15 +127,11 @@ class Reader {
       ? ` ${this.directory}/single 127.0.0.1:${await freePort()}`
       : "";
     const translated = `${await this.translate(command)}${suffix}`;
-    const { status, stdout, stderr } = await untilSeen(
-      `a response to ${command} other than a refusal`,
-      async () => {
+    const { status, stdout, stderr } = await until(async () => {
         const options = { cwd: root, env: environment(), encoding: "utf8", timeout: 60_000 } as const;
         const result = spawnSync("bash", ["-c", translated], options);
         return isRefusal.test(result.stdout) ? null : result;
-      },
-      () => this.printed.join(""),
-    );
+      }, () => `a response to ${command} other than a refusal\n${this.printed.join("")}`);
     const seen = `${command}\n${stdout}${stderr}\n${this.printed.join("")}`;
     assert.equal(status, 0, seen);
     assert.doesNotMatch(stdout, /"error"/, seen);
@@ -193,7 +181,7 @@ async function stop(child: ChildProcess, command: string, explain: () => string)
   };
   if (isThere()) process.kill(group, "SIGINT");
   try {
-    await untilSeen(`the end of ${command}`, async () => (isThere() ? null : true), explain);
+    await until(() => !isThere(), () => `the exit of ${command}\n${explain()}`);
   } finally {
     if (isThere()) process.kill(group, "SIGKILL");
   }

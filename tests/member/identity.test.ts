@@ -1,16 +1,16 @@
 /** A process that knows only addresses joins over real sockets, with and without TLS, and restarts with its stored ID. */
 
+import { until } from "@quorate/testkit";
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { clusterIdOf, type Member, newMemberId } from "@quorate/member";
 import { readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";
 import { freePort } from "@quorate/testkit";
-import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 import { Tally } from "@quorate/testkit/fixtures/member/tally";
 import type { JoinerOrder, JoinerReport } from "./joiner.ts";
 
@@ -20,34 +20,20 @@ const token = "real-identity";
 
 /** A joining process and what it reported. */
 class Joiner {
-  readonly reports: JoinerReport[] = [];
-  readonly child: ChildProcess;
-  private readonly noise: string[] = [];
-  private readonly ended: Promise<void>;
+readonly process: Subprocess;
 
-  constructor(order: JoinerOrder) {
-    const stdio = ["ignore", "pipe", "pipe", "ipc"] as const;
-    const child = spawn(process.execPath, [joinerMain, JSON.stringify(order)], { stdio: [...stdio] });
-    this.child = child;
-    if (child.stdout !== null) {
-      createInterface({ input: child.stdout }).on("line", (line) =>
-        this.reports.push(JSON.parse(line) as JoinerReport),
-      );
-    }
-    child.stderr?.on("data", (bytes: Buffer) => this.noise.push(bytes.toString()));
-    this.ended = new Promise((settle) => child.once("close", () => settle()));
-  }
+constructor(order: JoinerOrder) {
+this.process = new Subprocess([process.execPath, joinerMain, JSON.stringify(order)]);
+}
+
+get reports(): JoinerReport[] {
+return this.process.stdout.map((line) => JSON.parse(line) as JoinerReport);
+}
 
   /** Waits for a report of this kind. */
   report<Kind extends JoinerReport["kind"]>(kind: Kind): Promise<Extract<JoinerReport, { kind: Kind }>> {
     const isWanted = (one: JoinerReport): one is Extract<JoinerReport, { kind: Kind }> => one.kind === kind;
-    const explain = (): string => `${JSON.stringify(this.reports)}\n${this.noise.join("")}`;
-    return untilSeen(`a report "${kind}"`, async () => this.reports.find(isWanted) ?? null, explain);
-  }
-
-  async kill(): Promise<void> {
-    this.child.kill("SIGKILL");
-    await this.ended;
+return until(() => this.reports.find(isWanted), () => `a report "${kind}"\n${this.process.output}`);
   }
 }
 
@@ -66,14 +52,10 @@ function certificates(directory: string): Record<"ours" | "foreign", (name: stri
 }
 
 async function vote(first: Member<number>, id: number): Promise<void> {
-  await untilSeen(
-    "the vote of the new member, and its name",
-    async () => {
+  await until(async () => {
       const info = first.members().find((member) => member.id === id);
       return first.status().config.voters.includes(id) && info?.name === "b" ? true : null;
-    },
-    () => JSON.stringify(first.status()),
-  );
+    }, () => `the vote of the new member, and its name\n${JSON.stringify(first.status())}`);
 }
 
 for (const withTls of [false, true]) {
@@ -93,7 +75,7 @@ for (const withTls of [false, true]) {
       ...(files === null ? {} : { tls: files.ours("a") }),
     });
     t.after(async () => {
-      for (const joiner of joiners) await joiner.kill();
+      for (const joiner of joiners) await joiner.process.stop();
       await first.stop();
       rmSync(directory, { recursive: true, force: true });
     });
@@ -111,11 +93,7 @@ for (const withTls of [false, true]) {
       joiners.push(joiner);
       return joiner;
     };
-    await untilSeen(
-      "a leader",
-      async () => (first.isLeader ? true : null),
-      () => JSON.stringify(first.status()),
-    );
+    await until(async () => (first.isLeader ? true : null), () => `a leader\n${JSON.stringify(first.status())}`);
 
     assert.equal((await launch().report("failed")).code, "member-not-found");
     const elsewhere = await launch({ token: "another" }).report("failed");
@@ -137,7 +115,7 @@ for (const withTls of [false, true]) {
       "http://b.example:2379",
     ]);
 
-    await second.kill();
+    await second.process.stop();
     const again = launch({ seeds: [] });
     assert.equal((await again.report("running")).id, id);
     assert.ok((await again.report("proposed")).position > position);

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { RealCluster, type RealMember } from "@quorate/testkit/fixtures/member/real-process";
+import { RealCluster, type RealMember } from "./counter-cluster.ts";
 
 /** Asks for a change until it is done: while a leader is being found, any member may say that there is none. */
 async function change(cluster: RealCluster, at: RealMember, path: string): Promise<void> {

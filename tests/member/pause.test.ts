@@ -11,7 +11,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NoReply, RealCluster, type RealMember } from "@quorate/testkit/fixtures/member/real-process";
+import { NoReply, RealCluster, type RealMember } from "./counter-cluster.ts";
 
 const pauseMs = 2_000;
 /** The shortest election timeout of the `wan` profile. */

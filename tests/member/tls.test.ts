@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
-import { RealCluster } from "@quorate/testkit/fixtures/member/real-process";
+import { RealCluster } from "./counter-cluster.ts";
 
 const makeCertificates = resolve(import.meta.dirname, "../../examples/tls/make-certificates.ts");
 

@@ -2,11 +2,9 @@
  * Runs replicas of examples/replicated-app as processes, and records what they print.
  */
 
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
+import { Subprocess } from "@quorate/testkit";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Project } from "./snippets.ts";
 
@@ -25,7 +23,7 @@ export type Replica = {
   readonly url: string;
   readonly dashboardUrl: string;
   readonly env: NodeJS.ProcessEnv;
-  child: ChildProcess | null;
+  child: Subprocess | null;
 };
 
 export const stallMs = 800;
@@ -66,25 +64,16 @@ export class AppReplicas {
   /** Resolves when the replica listens. */
   async start(replica: Replica): Promise<void> {
     const args = [`--import=data:text/javascript,${encodeURIComponent(stallHook)}`, "app.ts"];
-    const child = spawn(process.execPath, args, { cwd: this.folder, env: replica.env });
-    const lineCount = this.lines.length;
-    replica.child = child;
-    child.once("close", () => (replica.child = null));
-    for (const input of [child.stdout, child.stderr])
-      createInterface({ input }).on("line", (line) => this.record(replica, line));
-    await this.until(`${replica.url} listens`, () => {
-      if (replica.child === null) throw new Error(`${replica.url} has exited:\n${this.recentOutput()}`);
-      return this.lines.includes(`${replica.url} listening on ${replica.url}`, lineCount);
-    });
+    const onLine = (line: string): void => this.record(replica, line);
+const child = new Subprocess([process.execPath, ...args], { cwd: this.folder, env: replica.env, onLine });
+replica.child = child;
+void child.ended.then(() => (replica.child = null));
+await child.line(`listening on ${replica.url}`);
   }
 
   /** Resolves to the exit code, which is null after SIGKILL. */
   async stop({ child }: Replica, signal: "SIGTERM" | "SIGKILL"): Promise<number | null> {
-    if (child === null) return null;
-    const closed = once(child, "close");
-    child.kill(signal);
-    await closed;
-    return child.exitCode;
+    return (await child?.stop(signal))?.code ?? null;
   }
 
   async killAll(): Promise<void> {
@@ -98,7 +87,7 @@ export class AppReplicas {
   /** Resolves when the replica's event loop has been blocked for `stallMs`. */
   async stall(replica: Replica): Promise<void> {
     const lineCount = this.lines.length;
-    replica.child?.kill("SIGUSR2");
+    replica.child?.signal("SIGUSR2");
     await this.until("the stall ends", () => this.lines.includes(`${replica.url} stalled`, lineCount));
   }
 

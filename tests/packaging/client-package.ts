@@ -3,12 +3,11 @@
  * package.test.ts, because one build makes both packages.
  */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { execFile, spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { execFile, spawnSync } from "node:child_process";
 import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { build } from "esbuild";
@@ -243,13 +242,7 @@ async function serve(
     ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
     ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
   ];
-  const member = spawn(process.execPath, [join(root, "dist/main.js"), "serve", ...flags], { cwd, env });
-  const closed = once(member, "close");
-  for await (const line of createInterface({ input: member.stderr }))
-    if (line.includes("ready to serve client requests")) break;
-  member.stderr.resume();
-  return async () => {
-    member.kill("SIGKILL");
-    await closed;
-  };
+  const member = new Subprocess([process.execPath, join(root, "dist/main.js"), "serve", ...flags], { cwd, env });
+  await member.line("ready to serve client requests");
+return async () => void (await member.stop());
 }

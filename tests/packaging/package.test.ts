@@ -3,8 +3,9 @@
  * command line and from programs.
  */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { execFile, spawn, spawnSync } from "node:child_process";
+import { execFile, spawnSync } from "node:child_process";
 import {
   chmodSync,
   existsSync,
@@ -19,7 +20,6 @@ import {
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
@@ -157,31 +157,18 @@ async function useCommand(
 ): Promise<void> {
   const { stdout: version } = await exec(server, [...words, "version"], { cwd: folder, env });
   assert.match(version, new RegExp(`^Quorate Version: ${manifest.version}$`, "m"));
-  const cluster = spawn(
-    server,
-    [...words, "cluster", "--members", "3", "--base-port", "0", "--data-dir", "data"],
-    {
-      cwd: folder,
-      env,
-      stdio: ["pipe", "pipe", "inherit"],
-    },
-  );
-  const ended = new Promise((settle) => cluster.once("close", settle));
-  try {
-    const lines = createInterface({ input: cluster.stdout });
-    let endpoints = "";
-    for await (const line of lines) {
-      endpoints = /QUORATE_ENDPOINTS=(\S+)/.exec(line)?.[1] ?? endpoints;
-      if (endpoints !== "") break;
-    }
+  const args = ["cluster", "--members", "3", "--base-port", "0", "--data-dir", "data"];
+const cluster = new Subprocess([server, ...words, ...args], { cwd: folder, env });
+try {
+const endpoints = /QUORATE_ENDPOINTS=(\S+)/.exec(await cluster.line("QUORATE_ENDPOINTS="))?.[1];
     const options = { cwd: folder, env: { ...env, QUORATE_ENDPOINTS: endpoints } };
     await exec(client, [...clientWords, "put", "greeting", "hello"], options);
     const get = [...clientWords, "get", "greeting", "--print-value-only"];
     const { stdout } = await exec(client, get, options);
     assert.equal(stdout, "hello\n");
   } finally {
-    cluster.stdin.end("quit\n");
-    await ended;
+    cluster.child.stdin?.end("quit\n");
+    await cluster.ended;
   }
 }
 

@@ -113,9 +113,9 @@ async function injectFaults(replicas: AppReplicas, context: TestContext): Promis
     await replicas.start(replica);
   };
   const pause = async ({ child }: Replica, durationMs: number): Promise<void> => {
-    child?.kill("SIGSTOP");
+    child?.signal("SIGSTOP");
     await sleep(durationMs);
-    child?.kill("SIGCONT");
+    child?.signal("SIGCONT");
   };
   const targets = {
     "the Raft leader": async () => (await replicas.healthy()).leader,

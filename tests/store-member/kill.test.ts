@@ -4,8 +4,9 @@
  * `QUORATE_SEED` chooses other victims and moments.
  */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -43,7 +44,7 @@ class StoreProcess {
   }
 
   start(): void {
-    const child = spawn(process.execPath, [program, ...this.args], {
+    const { child } = new Subprocess([process.execPath, program, ...this.args], {
       stdio: ["ignore", "inherit", "inherit", "ipc"],
     });
     this.child = child;

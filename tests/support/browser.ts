@@ -1,6 +1,7 @@
 /** Reads, clicks and types in a page in headless Chromium, through the DevTools protocol over a pipe. */
 
-import { type ChildProcess, spawn } from "node:child_process";
+import { Subprocess } from "@quorate/testkit";
+import { type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -65,7 +66,7 @@ export class Browser {
       "--remote-debugging-pipe",
     ];
     const quiet = ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
-    const child = spawn("chromium", [...flags, ...quiet, `--user-data-dir=${profile}`, "about:blank"], {
+    const { child } = new Subprocess(["chromium", ...flags, ...quiet, `--user-data-dir=${profile}`, "about:blank"], {
       stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
     });
     const browser = new Browser(child, profile);

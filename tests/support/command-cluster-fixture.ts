@@ -1,9 +1,9 @@
 /** Clusters in this process for tests of commands, and the program's command tree. */
 
+import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { untilCurrent } from "@quorate/daemon";
 import type { Server, ServerSettings } from "@quorate/server";
-import { untilSeen } from "@quorate/testkit/fixtures/member/real-process";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import type { Command } from "commander";
 import { makeWholeProgram } from "../../packages/cli/src/whole-program.ts";
@@ -77,7 +77,7 @@ export class Shell {
       last = `${result.code}: ${result.stdout}${result.stderr}`;
       return result.code === code && expected.test(result.stdout + result.stderr) ? result : null;
     };
-    return untilSeen(`${String(line)} to print ${expected}`, attempt, () => last);
+    return until(attempt, () => `${String(line)} to print ${expected}\n${last}`);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Service calls fail over to a working instance, and never repeat a non-idempotent request. */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type RequestListener, type Server } from "node:http";
 import { connect } from "node:net";
@@ -27,13 +27,10 @@ async function listen(context: TestContext, handler: RequestListener): Promise<n
 async function fullPort(context: TestContext): Promise<number> {
   const program = `
     const server = require("node:net").createServer().listen({ port: 0, host: "127.0.0.1", backlog: 1 }, () => {
-      require("node:fs").writeSync(1, String(server.address().port));
+      require("node:fs").writeSync(1, server.address().port + "\\n");
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     });`;
-  const child = spawn(process.execPath, ["-e", program], { stdio: ["ignore", "pipe", "inherit"] });
-  context.after(() => child.kill("SIGKILL"));
-  const [text] = (await once(child.stdout, "data")) as [Buffer];
-  const port = Number(text.toString());
+  const port = Number(await new Subprocess([process.execPath, "-e", program], { test: context }).line(/^\d+$/));
   for (let at = 0; at < 2; at++) {
     const socket = connect(port, "127.0.0.1");
     context.after(() => socket.destroy());

@@ -2,11 +2,9 @@
  * The examples of Fastify and gRPC find each other.
  */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
 import { scratch } from "@quorate/testkit";
 import { startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
@@ -21,22 +19,17 @@ test("Fastify and gRPC services call each other by name, and shut down gracefull
     [response.status, await response.text()],
     [200, "Hello Ada, with enough members present."],
   );
-  for (const { child } of [web, greeter]) {
-    const exit = once(child, "exit");
-    child.kill("SIGTERM");
-    assert.deepEqual(await exit, [0, null]);
-  }
+  for (const { child } of [web, greeter]) assert.deepEqual(await child.stop("SIGTERM"), { code: 0, signal: null });
 });
 
 /** Starts an example; resolves with its first line. */
 async function start(context: TestContext, name: string, endpoints: readonly string[]) {
   const program = join(import.meta.dirname, "../../../examples/services", name);
-  const child = spawn(process.execPath, [program, ...endpoints], {
-    stdio: ["ignore", "pipe", "inherit"],
+  const child = new Subprocess([process.execPath, program, ...endpoints], {
+test: context,
+stdio: ["ignore", "pipe", "inherit"],
     // No list of this test in the home of whoever runs it.
     env: { ...process.env, CACHE_DIRECTORY: scratch() },
   });
-  context.after(() => child.kill("SIGKILL"));
-  const [line] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
-  return { child, line };
+  return { child, line: await child.line("") };
 }

@@ -2,11 +2,9 @@
  * Services as real processes: paused, killed, restarted, while others call them.
  */
 
+import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { before, describe, type TestContext, test } from "node:test";
 import { until } from "@quorate/testkit";
 import { offered, open, startMembers, type TestMember, urlsOf } from "@quorate/testkit/fixtures/discovery";
@@ -16,30 +14,22 @@ type ProcessOptions = { readonly service: string; readonly id: string; readonly 
 
 /** A service in a process of its own; see `examples/registry/instance.ts`. */
 class ServiceProcess {
-  readonly child: ChildProcess;
-  readonly lines: string[] = [];
+  readonly child: Subprocess;
 
   constructor(context: TestContext, endpoints: readonly string[], options: ProcessOptions) {
     const program = join(import.meta.dirname, "../../../examples/registry/instance.ts");
-    this.child = spawn(process.execPath, [program, JSON.stringify({ ...options, endpoints })], {
-      stdio: ["ignore", "pipe", "inherit"],
-    });
-    if (this.child.stdout !== null)
-      createInterface({ input: this.child.stdout }).on("line", (line) => this.lines.push(line));
-    context.after(() => this.child.kill("SIGKILL"));
+    this.child = new Subprocess([process.execPath, program, JSON.stringify({ ...options, endpoints })], {
+test: context });
   }
 
   /** Fences of its lives. */
   get fences(): readonly number[] {
-    return this.lines.flatMap((line) => (line.startsWith("registered ") ? [Number(line.split(" ")[1])] : []));
+    return this.child.stdout.flatMap((line) => (line.startsWith("registered ") ? [Number(line.split(" ")[1])] : []));
   }
 
   /** Sends a signal that ends it, and waits for its end; gives the exit code. */
   async end(signal: NodeJS.Signals): Promise<number | null> {
-    const exit = once(this.child, "exit");
-    this.child.kill(signal);
-    const [code] = (await exit) as [number | null];
-    return code;
+    return (await this.child.stop(signal)).code;
   }
 }
 
@@ -55,14 +45,14 @@ describe("a service in a process of its own", () => {
     const service = new ServiceProcess(context, urlsOf(members), { service: "paused", id: "a", ttlMs });
     await until(() => offered(registry, "paused") === "a");
     const pausedAtMs = performance.now();
-    service.child.kill("SIGSTOP");
+    service.child.signal("SIGSTOP");
     await until(() => offered(registry, "paused") === "");
     await until(() => performance.now() - pausedAtMs >= 3 * ttlMs);
-    service.child.kill("SIGCONT");
+    service.child.signal("SIGCONT");
     await until(() => offered(registry, "paused") === "a");
-    await until(() => service.lines.length === 3);
+    await until(() => service.child.stdout.length === 3);
     const [first = 0, second = 0] = service.fences;
-    assert.deepEqual(service.lines, [`registered ${first}`, "lost", `registered ${second}`]);
+    assert.deepEqual(service.child.stdout, [`registered ${first}`, "lost", `registered ${second}`]);
     assert.ok(second > first);
   });
 
@@ -70,7 +60,7 @@ describe("a service in a process of its own", () => {
     const { registry } = open(context, urlsOf(members));
     const ttlMs = 3_600_000;
     const service = new ServiceProcess(context, urlsOf(members), { service: "killed", id: "a", ttlMs });
-    await until(() => offered(registry, "killed") === "a" && service.lines.length === 1);
+    await until(() => offered(registry, "killed") === "a" && service.child.stdout.length === 1);
     await service.end("SIGKILL");
     await until(() => offered(registry, "killed") === "");
   });

@@ -9,3 +9,4 @@ export { type LiveOptions, type LiveRun, runLive } from "./live-run.ts";
 export type { LocalTarget, RemoteTarget, Target } from "./members/target.ts";
 export { findFaketime, WallClock } from "./members/wall-clock.ts";
 export { Namespaces } from "./network/namespaces.ts";
+export { orNull } from "./members/live-member.ts";

@@ -2,7 +2,7 @@
  * The two sides of the differential test: a real Consul agent and a member, each a cluster of one with the same node name.
  */
 
-import { spawn } from "node:child_process";
+import { Subprocess } from "@quorate/testkit";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { Agent, type IncomingMessage, request } from "node:http";
@@ -81,20 +81,13 @@ export async function startConsul(): Promise<Side> {
     log_level: "err",
   };
   await writeFile(file, JSON.stringify(config));
-  const child = spawn(consulProgram, ["agent", "-dev", "-config-file", file], {
+  const child = new Subprocess([consulProgram, "agent", "-dev", "-config-file", file], {
     env: consulEnv,
     stdio: ["ignore", "ignore", "inherit"],
   });
-  const exited = once(child, "exit");
-  const kill = (): void => void child.kill("SIGKILL");
-  process.once("exit", kill);
-  const side = new Side(http, dns, async () => {
-    process.off("exit", kill);
-    kill();
-    await exited;
-  });
+const side = new Side(http, dns, async () => void (await child.stop()));
   await until(async () => {
-    if (child.exitCode !== null) throw new Error(`consul exited with status ${child.exitCode}`);
+    if (child.pid === null) throw new Error(`consul exited with status ${(await child.ended).code}`);
     const found = await side.send("GET", "/v1/health/service/consul").catch(() => null);
     return found?.text.includes("serfHealth") === true && found.text.includes('"wan"');
   });
