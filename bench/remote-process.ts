@@ -13,14 +13,17 @@ export class RemoteProcess<Served extends Functions> {
   private nextId = 0;
 
   constructor(module: URL) {
-    this.process = new Subprocess([process.execPath, fileURLToPath(module)], { stdio: ["ignore", "pipe", "pipe", "ipc"] });
+    this.process = new Subprocess([process.execPath, fileURLToPath(module)], {
+      stdio: ["ignore", "pipe", "pipe", "ipc"],
+    });
     this.process.child.on("message", ({ id, result, error }: Reply) => {
       if (error === undefined) this.pending.get(id)?.resolve(result);
       else this.pending.get(id)?.reject(new Error(error));
       this.pending.delete(id);
     });
     void this.process.ended.then(({ code, signal }) => {
-      for (const { reject } of this.pending.values()) reject(new Error(`a process exited with ${signal ?? code}:\n${this.process.output.slice(-4000)}`));
+      for (const { reject } of this.pending.values())
+        reject(new Error(`a process exited with ${signal ?? code}:\n${this.process.output.slice(-4000)}`));
     });
   }
 

@@ -4,7 +4,6 @@
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
-import { type ReplicaProcess, startReplica } from "./replica-group.ts";
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,7 +16,7 @@ import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { UsageError } from "../command-line.ts";
 import { type LoadResult, loads } from "./loads.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
-import { ReplicaGroup } from "./replica-group.ts";
+import { ReplicaGroup, type ReplicaProcess, startReplica } from "./replica-group.ts";
 
 const { values } = parseArgs({
   options: {

@@ -2,11 +2,10 @@
  * A local Redis server, and its client libraries in a temporary folder.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { freePort } from "@quorate/testkit";
+import { freePort, Subprocess } from "@quorate/testkit";
 
 const packages = ["ioredis@6", "redlock@4", "rate-limit-redis@6", "express-rate-limit@8"];
 
@@ -38,6 +37,6 @@ export async function startRedis(folder: string, flags: readonly string[]): Prom
     ...flags,
   ];
   const child = new Subprocess(["redis-server", ...args]);
-await child.line("Ready to accept connections");
-return { port, child, [Symbol.asyncDispose]: () => child[Symbol.asyncDispose]() };
+  await child.line("Ready to accept connections");
+  return { port, child, [Symbol.asyncDispose]: () => child[Symbol.asyncDispose]() };
 }

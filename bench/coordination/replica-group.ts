@@ -2,11 +2,10 @@
  * Three replicas, which embed their cluster or are clients of a separate one.
  */
 
-import type { Commands } from "./replica.ts";
-import { RemoteProcess } from "../remote-process.ts";
 import { join } from "node:path";
 import { freePorts, until } from "@quorate/testkit";
-import type { Backend } from "./replica.ts";
+import { RemoteProcess } from "../remote-process.ts";
+import type { Backend, Commands } from "./replica.ts";
 
 export class ReplicaGroup {
   readonly replicas: ReplicaProcess[];
@@ -65,5 +64,5 @@ export class ReplicaGroup {
 export type ReplicaProcess = RemoteProcess<Commands>;
 
 export function startReplica(): ReplicaProcess {
-return new RemoteProcess(new URL("./replica.ts", import.meta.url));
+  return new RemoteProcess(new URL("./replica.ts", import.meta.url));
 }

@@ -2,10 +2,10 @@
  * The program of one replica in the benchmark. It loads the built package, and executes its parent's commands.
  */
 
-import { serveCalls } from "../remote-process.ts";
 import { createRequire } from "node:module";
 import type { Client, Singleton } from "@quorate/client";
 import type * as Quorate from "@quorate/quorate";
+import { serveCalls } from "../remote-process.ts";
 import { type Contender, measureLoad, quorateContender, redisContender } from "./loads.ts";
 
 /** What the replica coordinates through. */

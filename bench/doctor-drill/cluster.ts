@@ -3,13 +3,12 @@
  * own. It mounts file systems and never unmounts them, so it must run inside the sandbox that record.ts creates.
  */
 
-import { orNull } from "@quorate/lab";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, createClient } from "@quorate/client";
-import { Namespaces } from "@quorate/lab";
+import { Namespaces, orNull } from "@quorate/lab";
 import { SupervisedProcess } from "@quorate/testkit";
 import { type Issued, TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { Product } from "./products.ts";

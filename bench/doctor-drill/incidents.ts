@@ -2,7 +2,6 @@
  * The incidents that the drill causes.
  */
 
-import { orNull } from "@quorate/lab";
 import { execFileSync, spawnSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
 import {
@@ -17,10 +16,10 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { beginDiskFault, findFaketime, WallClock } from "@quorate/lab";
+import { beginDiskFault, findFaketime, orNull, WallClock } from "@quorate/lab";
 import { SupervisedProcess } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
-import { type DrillCluster, type DrillMember,  required } from "./cluster.ts";
+import { type DrillCluster, type DrillMember, required } from "./cluster.ts";
 import { shiftProbedTimes, usePrivateDns } from "./network-services.ts";
 import type { Scenario } from "./scenario.ts";
 

@@ -2,10 +2,9 @@
  * Three member processes on loopback, as the benchmark's parent process sees them.
  */
 
-import { RemoteProcess } from "../remote-process.ts";
-import { until } from "@quorate/testkit";
 import { join } from "node:path";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, until } from "@quorate/testkit";
+import { RemoteProcess } from "../remote-process.ts";
 import type { Placing, Procedures, View } from "./protocol.ts";
 
 const names = ["a", "b", "c"] as const;
@@ -67,7 +66,7 @@ export class Cluster {
         names.map(async (name) => [name, await this.member(name).call("view", null)] as const),
       );
       return rolesIn(views);
-});
+    });
   }
 
   /** Ends all processes. */

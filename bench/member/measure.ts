@@ -131,7 +131,7 @@ async function killLeader(cluster: Cluster, payloadBytes: number): Promise<Failo
   const { leader, followers, term } = await cluster.settle();
   const victim = cluster.member(leader);
   const killedAtNs = process.hrtime.bigint();
-const killed = victim.kill();
+  const killed = victim.kill();
   const search = { afterTerm: term, payloadBytes };
   const writes = await Promise.all(followers.map((name) => cluster.member(name).call("seek", search)));
   const first = writes.reduce((one, other) =>

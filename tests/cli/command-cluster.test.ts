@@ -1,10 +1,10 @@
 /** Compares the member, endpoint, maintenance and snapshot commands with etcdctl. */
 
 import assert from "node:assert/strict";
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
 import { runCommand } from "../support/run-client-command.ts";
 import { startTwins, type Twins } from "./command-comparison.ts";
@@ -16,7 +16,7 @@ describe("cluster commands match etcdctl", { skip: etcdIsAbsent }, () => {
   let folder: string;
   before(async () => {
     twins = await startTwins();
-    folder = await mkdtemp(join(tmpdir(), "quorate-commands-"));
+    folder = scratch();
     await twins.compare([
       ["put", "a", "1"],
       ["put", "b", "2"],

@@ -3,7 +3,6 @@
  * command-failures.test.ts.
  */
 
-import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -20,7 +19,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { freePort, isInstalled, scratch } from "@quorate/testkit";
+import { freePort, isInstalled, scratch, until } from "@quorate/testkit";
 import { quorate } from "@quorate/testkit/fixtures/processes";
 import { startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { summarize } from "../../packages/cli/src/client-commands/members/profile-command.ts";

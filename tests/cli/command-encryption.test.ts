@@ -1,6 +1,5 @@
 /** `quorate encryption new-key` and `status`: their effects and their errors. */
 
-import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import {
   chmodSync,
@@ -15,7 +14,7 @@ import {
 import { join } from "node:path";
 import { test } from "node:test";
 import { readKeyFileText } from "@quorate/server";
-import { freePorts, scratch } from "@quorate/testkit";
+import { freePorts, scratch, until } from "@quorate/testkit";
 import { type CommandResult, runCommand } from "../support/run-client-command.ts";
 import { serveHere } from "../support/serve-here.ts";
 
@@ -127,10 +126,13 @@ test(
     const status = (...args: readonly string[]) =>
       runCommand(["encryption", "status", ...args, "--endpoints", urlOf(0), "--dial-timeout", "500ms"]);
     const statusWith = (pattern: RegExp, ...args: readonly string[]): Promise<CommandResult> =>
-      until(async () => {
+      until(
+        async () => {
           const result = await status(...args);
           return pattern.test(result.stdout) ? result : null;
-        }, () => `a status with ${pattern}`);
+        },
+        () => `a status with ${pattern}`,
+      );
     assert.equal((await runCommand(["put", "/s/a", "secret", "--endpoints", urlOf(0)])).code, 0);
     assert.equal((await status("surplus")).code, 128);
 

@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Writable } from "node:stream";
 import { test } from "node:test";
 import { prefixEnd } from "@quorate/client";
 import { formatDuration, parseDurationMs } from "@quorate/foundation";
 import { MemoryBackend, putRequest, Store } from "@quorate/store";
+import { scratch } from "@quorate/testkit";
 import {
   flagFromEnvironment,
   parseEndpoints,
@@ -238,7 +238,7 @@ test("the progress bar is drawn only on a terminal, and in colour only if enable
 });
 
 test("a Quorate snapshot is verified, and its keys are counted", async () => {
-  const folder = await mkdtemp(join(tmpdir(), "quorate-snapshot-"));
+  const folder = scratch();
   try {
     const store = new Store({ backend: new MemoryBackend() });
     const keys = ["a", "b", "c"].map((key, index) => ({

@@ -5,12 +5,11 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { before, describe, test } from "node:test";
-import { until } from "@quorate/testkit";
+import { scratch, until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
@@ -84,8 +83,7 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
       test(`is stopped when quorate itself gets ${signal}`, async (context) => {
         const service = signal.toLowerCase();
         // As on a busy machine, listing the processes takes longer than the command's grace period.
-        const slowTools = await mkdtemp(join(tmpdir(), "quorate-role-"));
-        context.after(() => rm(slowTools, { recursive: true }));
+        const slowTools = scratch(context);
         const slowPs = '#!/bin/sh\nsleep 0.5\nPATH=$(echo "$PATH" | cut -d: -f2-) exec ps "$@"\n';
         await writeFile(join(slowTools, "ps"), slowPs, { mode: 0o755 });
         const child = spawn(process.execPath, [main, ...primary(service, "first"), "--", ...stubborn], {

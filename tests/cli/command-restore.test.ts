@@ -3,18 +3,9 @@
  */
 
 import assert from "node:assert/strict";
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, type TestContext, test } from "node:test";
+import { type TestContext, test } from "node:test";
 import type { Server } from "@quorate/server";
 import { freePorts, scratch } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl, startEtcd, twins } from "@quorate/testkit/fixtures/etcd";
@@ -35,8 +26,7 @@ function caller(endpoint: string): Call {
   };
 }
 
-const backups = mkdtempSync(join(tmpdir(), "quorate-backup-"));
-after(() => rmSync(backups, { recursive: true, force: true }));
+const backups = scratch();
 let backup: Promise<string> | null = null;
 
 /** A snapshot of a single member with some history, shared by all tests. */

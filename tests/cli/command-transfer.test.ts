@@ -3,10 +3,10 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl, startEtcd } from "@quorate/testkit/fixtures/etcd";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
@@ -22,7 +22,7 @@ describe("import and export", { skip: etcdIsAbsent }, () => {
       startEtcd(),
       startEtcd({ name: "other", peerUrl: "http://127.0.0.1:2390" }),
     ]);
-    folder = await mkdtemp(join(tmpdir(), "quorate-transfer-"));
+    folder = scratch();
     const puts = Array.from({ length: 300 }, (_unused, index) => `put k/${index} v${index}`);
     for (let at = 0; at < puts.length; at += 100) {
       const stdin = `\n${puts.slice(at, at + 100).join("\n")}\n\n\n`;

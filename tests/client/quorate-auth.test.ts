@@ -4,11 +4,11 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, suite, test } from "node:test";
 import { type Client, connect, type Watch, type WatchEvent } from "@quorate/client";
+import { scratch } from "@quorate/testkit";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 
 const root = { username: "root", password: "pw of root" };
@@ -125,7 +125,7 @@ suite("a client that logs in by signed tokens", () => {
   let endpoints: string[];
   let directory: string;
   before(async () => {
-    directory = mkdtempSync(join(tmpdir(), "quorate-jwt-"));
+    directory = scratch();
     const [secret, audit] = [join(directory, "secret"), join(directory, "audit.log")];
     writeFileSync(secret, randomBytes(64));
     const flags = ["--auth-token", `jwt,sign-method=HS256,priv-key=${secret}`, "--audit-log", audit];

@@ -5,11 +5,11 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
-import { after, before, describe, test } from "node:test";
+import { before, describe, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { buildWithGo, programPath } from "../server/go-client.ts";
 import { hostAgents } from "./go/agent-host.ts";
 
@@ -40,8 +40,7 @@ const reason =
 describe("Consul's own tests", { skip: reason ?? false }, () => {
   /** What each test told, with how it ended. */
   const results = new Map<string, { readonly end: string; readonly lines: readonly string[] }>();
-  const directory = mkdtempSync(join(tmpdir(), "quorate-consul-"));
-  after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = scratch();
 
   before(async () => {
     const host = await hostAgents(directory);

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
-import Consul from "consul";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
+import Consul from "consul";
 
 type Entry = {
   readonly Service: { readonly ID: string };
@@ -16,7 +16,9 @@ let clients: readonly Consul[] = [];
 
 before(async () => {
   cluster = await startTestbed("quorate", { names: ["a", "b", "c"], hasConsul: true });
-  clients = cluster.machines.map(({ consulUrl }) => new Consul({ host: "127.0.0.1", port: Number(new URL(consulUrl).port) }));
+  clients = cluster.machines.map(
+    ({ consulUrl }) => new Consul({ host: "127.0.0.1", port: Number(new URL(consulUrl).port) }),
+  );
 });
 
 after(async () => {

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import Consul from "consul";
 import { type ProcessMachine, type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
+import Consul from "consul";
 
 type Entry = { readonly Value: string; readonly Session?: string; readonly LockIndex: number };
 
@@ -51,8 +51,13 @@ describe("npm consul", () => {
 
   test("keeps its session, its lock and its watch when the leader is killed", async (context) => {
     const place = await clientOf(cluster.machines[0] as ProcessMachine).status.leader();
-    const leader = cluster.machines.find((member) => new URL(member.peerUrl).host === place) as ProcessMachine;
-    const [first, second] = cluster.machines.filter((member) => member !== leader).map(clientOf) as [Consul, Consul];
+    const leader = cluster.machines.find(
+      (member) => new URL(member.peerUrl).host === place,
+    ) as ProcessMachine;
+    const [first, second] = cluster.machines.filter((member) => member !== leader).map(clientOf) as [
+      Consul,
+      Consul,
+    ];
 
     const seen: (string | undefined)[] = [];
     // oxlint-disable-next-line typescript/unbound-method -- the client wants it so, and binds it itself

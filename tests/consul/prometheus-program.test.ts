@@ -1,6 +1,5 @@
 /** Debian's Prometheus discovers and scrapes services through each supported mechanism. */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -10,7 +9,7 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { freePort } from "@quorate/testkit";
+import { freePort, Subprocess } from "@quorate/testkit";
 import {
   singleSettings,
   startTestServer,

@@ -1,5 +1,3 @@
-import { until } from "@quorate/testkit";
-import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,8 +7,9 @@ import { LogReader } from "@quorate/doctor";
 import type { SourcedEvent } from "@quorate/member";
 import { MessageType, Role } from "@quorate/raft";
 import type { Plan } from "@quorate/sim";
-import { scratch } from "@quorate/testkit";
+import { scratch, until } from "@quorate/testkit";
 import { etcdIsAbsent, runEtcdctl } from "@quorate/testkit/fixtures/etcd";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { logFiles, logMembers } from "../../packages/cli/src/sim/member-logs.ts";
 import { onlyInDrills } from "../support/drill.ts";
 import { runCommand } from "../support/run-client-command.ts";
@@ -156,9 +155,9 @@ for (const logger of ["capnslog", "zap"] as const) {
   test(`the doctor detects a paused and a killed etcd leader (${logger})`, {
     skip: etcdIsAbsent || (logger === "zap" && onlyInDrills("log fixtures cover both formats")),
   }, async () => {
-const names = ["n1", "n2", "n3"];
-await using etcds = await startTestbed("etcd", { names, args: ["--logger", logger] });
-const { machines, directory: dir } = etcds;
+    const names = ["n1", "n2", "n3"];
+    await using etcds = await startTestbed("etcd", { names, args: ["--logger", logger] });
+    const { machines, directory: dir } = etcds;
     const paused = await leaderOf(etcds);
     machines[paused]?.signal("SIGSTOP");
     const killed = await leaderOf(etcds, [paused]);
@@ -169,7 +168,7 @@ const { machines, directory: dir } = etcds;
     await runEtcdctl(etcds.endpoints[paused] ?? "", ["get", "a"]);
     await machines[killed]?.stop("kill");
     await leaderOf(etcds, [killed]);
-for (const { name, output } of machines) writeFileSync(join(dir, `${name}.log`), `${output}\n`);
+    for (const { name, output } of machines) writeFileSync(join(dir, `${name}.log`), `${output}\n`);
     const files = names.map((name) => join(dir, `${name}.log`));
     const { stdout } = await runCommand(["doctor", "--logs", ...files, "-w", "json"]);
     const { findings } = JSON.parse(stdout) as { findings: { rule: string; members: string[] }[] };

@@ -3,13 +3,12 @@
  * of etcd 3.4, and drills verify them against it.
  */
 
-import { until } from "@quorate/testkit";
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect, type TlsOptions } from "@quorate/client";
+import { scratch, until } from "@quorate/testkit";
 import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
@@ -124,7 +123,7 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
   });
 
   test("invalid certificates are rejected, and valid ones accepted", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "quorate-tls-"));
+    const directory = scratch();
     const authority = new TestAuthority("quorate test");
     const stranger = new TestAuthority("stranger");
     const issue = (from: TestAuthority, name: string): { cert: string; key: string } =>
@@ -167,11 +166,11 @@ describe("bad inputs to quorate's quota, certificates and cluster", { timeout: 1
 
   test("a member of another cluster is rejected with the reason", async () => {
     await using cluster = await startTestbed("quorate", { members: 1 });
-const other = await cluster.addMachine("other");
-other.flags.set("initial-cluster", cluster.initialCluster).set("initial-cluster-state", "existing");
-other.flags.set("initial-cluster-token", "another cluster");
-other.start();
-assert.match(await until(() => other.lastExit), /^exit code 1:/);
-assert.match(other.output, /token|cluster/i);
+    const other = await cluster.addMachine("other");
+    other.flags.set("initial-cluster", cluster.initialCluster).set("initial-cluster-state", "existing");
+    other.flags.set("initial-cluster-token", "another cluster");
+    other.start();
+    assert.match(await until(() => other.lastExit), /^exit code 1:/);
+    assert.match(other.output, /token|cluster/i);
   });
 });

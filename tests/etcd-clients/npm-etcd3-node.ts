@@ -4,10 +4,10 @@
  */
 
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { etcdIsAbsent } from "@quorate/testkit/fixtures/etcd";
 import {
   type ProcessMachine,
@@ -37,7 +37,7 @@ export class TlsNode {
   }
 
   static async start(kind: ServerKind): Promise<TlsNode> {
-    const certificates = mkdtempSync(join(tmpdir(), "quorate-npm-etcd3-"));
+    const certificates = scratch();
     const authority = new TestAuthority("npm-etcd3");
     const { cert, key } = authority.issue({ commonName: "node", addresses: ["127.0.0.1"] });
     const [certFile, keyFile] = [join(certificates, "node.crt"), join(certificates, "node.key")];

@@ -8,8 +8,8 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { RealCluster, type RealMember } from "./counter-cluster.ts";
 import { breakSyncVariable } from "./broken-sync.ts";
+import { RealCluster, type RealMember } from "./counter-cluster.ts";
 
 const segmentBytes = 1024 * 1024;
 

@@ -3,15 +3,12 @@
  * Ports and directories are replaced to avoid conflicts.
  */
 
-import { until } from "@quorate/testkit";
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { type ChildProcess, spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync } from "node:fs";
 import { delimiter, join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePort } from "@quorate/testkit";
+import { freePort, Subprocess, scratch, until } from "@quorate/testkit";
 import { type RealStatus } from "./counter-cluster.ts";
 
 const root = resolve(import.meta.dirname, "../..");
@@ -35,7 +32,7 @@ function stepsOf(readme: string): readonly Step[] {
 
 /** Runs steps; see the module. */
 class Reader {
-  private readonly directory = mkdtempSync(join(tmpdir(), "quorate-readme-"));
+  private readonly directory = scratch();
   private readonly portOf = new Map<string, number>();
   private running: { readonly child: ChildProcess; readonly command: string }[] = [];
   private readonly printed: string[] = [];
@@ -78,7 +75,8 @@ class Reader {
   private spawn(command: string): ChildProcess {
     // A group of its own, so that what npm and npx start is ended with them.
     const onLine = (line: string) => this.printed.push(`${line}\n`);
-return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), detached: true, onLine }).child;
+    return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), detached: true, onLine })
+      .child;
   }
 
   private async statuses(): Promise<readonly (RealStatus | null)[]> {
@@ -98,10 +96,13 @@ return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), 
     what: string,
     isSo: (statuses: readonly (RealStatus | null)[]) => boolean,
   ): Promise<readonly (RealStatus | null)[]> {
-    return until(async () => {
+    return until(
+      async () => {
         const statuses = await this.statuses();
         return isSo(statuses) ? statuses : null;
-      }, () => `${what}\n${this.printed.join("")}`);
+      },
+      () => `${what}\n${this.printed.join("")}`,
+    );
   }
 
   // --- steps
@@ -117,7 +118,10 @@ return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), 
       all.some((one) => one !== null && one.role === "leader" && one.term > old.term),
     );
     this.portOf.set("PORT", await this.port(this.expected[(position + 1) % 3] ?? ""));
-    await until(async () => (this.printed.join("").includes("was killed by SIGKILL") ? true : null), () => `the command that starts it again\n${this.printed.join("")}`);
+    await until(
+      async () => (this.printed.join("").includes("was killed by SIGKILL") ? true : null),
+      () => `the command that starts it again\n${this.printed.join("")}`,
+    );
     this.running.at(-1)?.child.stdin?.write("r\n");
     await this.untilStatuses("all three again", (all) => all.every((one) => one !== null && one.lead !== 0));
   }
@@ -127,11 +131,14 @@ return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), 
       ? ` ${this.directory}/single 127.0.0.1:${await freePort()}`
       : "";
     const translated = `${await this.translate(command)}${suffix}`;
-    const { status, stdout, stderr } = await until(async () => {
+    const { status, stdout, stderr } = await until(
+      async () => {
         const options = { cwd: root, env: environment(), encoding: "utf8", timeout: 60_000 } as const;
         const result = spawnSync("bash", ["-c", translated], options);
         return isRefusal.test(result.stdout) ? null : result;
-      }, () => `a response to ${command} other than a refusal\n${this.printed.join("")}`);
+      },
+      () => `a response to ${command} other than a refusal\n${this.printed.join("")}`,
+    );
     const seen = `${command}\n${stdout}${stderr}\n${this.printed.join("")}`;
     assert.equal(status, 0, seen);
     assert.doesNotMatch(stdout, /"error"/, seen);
@@ -181,7 +188,10 @@ async function stop(child: ChildProcess, command: string, explain: () => string)
   };
   if (isThere()) process.kill(group, "SIGINT");
   try {
-    await until(() => !isThere(), () => `the exit of ${command}\n${explain()}`);
+    await until(
+      () => !isThere(),
+      () => `the exit of ${command}\n${explain()}`,
+    );
   } finally {
     if (isThere()) process.kill(group, "SIGKILL");
   }

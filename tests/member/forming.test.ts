@@ -1,18 +1,17 @@
 /** `startMember` with names to join, on real sockets and disks, and the limits of a start. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Member } from "@quorate/member";
 import { type StartSettings, startMember } from "@quorate/member/node";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, scratch } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 
 async function nodesFor(context: TestContext) {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-forming-"));
+  const folder = scratch();
   const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const running: Member<number>[] = [];
   context.after(async () => {

@@ -1,16 +1,13 @@
 /** A process that knows only addresses joins over real sockets, with and without TLS, and restarts with its stored ID. */
 
-import { until } from "@quorate/testkit";
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { clusterIdOf, type Member, newMemberId } from "@quorate/member";
 import { readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";
-import { freePort } from "@quorate/testkit";
+import { freePort, Subprocess, scratch, until } from "@quorate/testkit";
 import { Tally } from "@quorate/testkit/fixtures/member/tally";
 import type { JoinerOrder, JoinerReport } from "./joiner.ts";
 
@@ -20,20 +17,23 @@ const token = "real-identity";
 
 /** A joining process and what it reported. */
 class Joiner {
-readonly process: Subprocess;
+  readonly process: Subprocess;
 
-constructor(order: JoinerOrder) {
-this.process = new Subprocess([process.execPath, joinerMain, JSON.stringify(order)]);
-}
+  constructor(order: JoinerOrder) {
+    this.process = new Subprocess([process.execPath, joinerMain, JSON.stringify(order)]);
+  }
 
-get reports(): JoinerReport[] {
-return this.process.stdout.map((line) => JSON.parse(line) as JoinerReport);
-}
+  get reports(): JoinerReport[] {
+    return this.process.stdout.map((line) => JSON.parse(line) as JoinerReport);
+  }
 
   /** Waits for a report of this kind. */
   report<Kind extends JoinerReport["kind"]>(kind: Kind): Promise<Extract<JoinerReport, { kind: Kind }>> {
     const isWanted = (one: JoinerReport): one is Extract<JoinerReport, { kind: Kind }> => one.kind === kind;
-return until(() => this.reports.find(isWanted), () => `a report "${kind}"\n${this.process.output}`);
+    return until(
+      () => this.reports.find(isWanted),
+      () => `a report "${kind}"\n${this.process.output}`,
+    );
   }
 }
 
@@ -52,15 +52,18 @@ function certificates(directory: string): Record<"ours" | "foreign", (name: stri
 }
 
 async function vote(first: Member<number>, id: number): Promise<void> {
-  await until(async () => {
+  await until(
+    async () => {
       const info = first.members().find((member) => member.id === id);
       return first.status().config.voters.includes(id) && info?.name === "b" ? true : null;
-    }, () => `the vote of the new member, and its name\n${JSON.stringify(first.status())}`);
+    },
+    () => `the vote of the new member, and its name\n${JSON.stringify(first.status())}`,
+  );
 }
 
 for (const withTls of [false, true]) {
   test(`a process joins by ID lookup and restarts with its stored ID${withTls ? ", with TLS" : ""}`, async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), "quorate-identity-"));
+    const directory = scratch();
     const [addressA, addressB] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
     const files = withTls ? certificates(directory) : null;
     const joiners: Joiner[] = [];
@@ -93,7 +96,10 @@ for (const withTls of [false, true]) {
       joiners.push(joiner);
       return joiner;
     };
-    await until(async () => (first.isLeader ? true : null), () => `a leader\n${JSON.stringify(first.status())}`);
+    await until(
+      async () => (first.isLeader ? true : null),
+      () => `a leader\n${JSON.stringify(first.status())}`,
+    );
 
     assert.equal((await launch().report("failed")).code, "member-not-found");
     const elsewhere = await launch({ token: "another" }).report("failed");
@@ -124,8 +130,7 @@ for (const withTls of [false, true]) {
 }
 
 test("the member ID is read from the data directory, and another member's directory is rejected", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "quorate-identity-"));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = scratch(t);
   const [addressA, addressB] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const dataDir = join(directory, "a");
   const common = { token, dataDir, segmentBytes: 1024 * 1024, exitOnFailure: false } as const;

@@ -61,7 +61,6 @@ async function run(order: JoinerOrder): Promise<void> {
   }
 }
 
-process.once("disconnect", () => process.exit(0));
 run(JSON.parse(process.argv[2] ?? "{}") as JoinerOrder).catch((error: unknown) => {
   const { code, message } = error as { readonly code?: string; readonly message?: string };
   say({ kind: "failed", code: code ?? "", message: message ?? String(error) });

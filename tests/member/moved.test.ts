@@ -1,19 +1,18 @@
 /** Members that are started at another address than the others know, and members that were removed while they were away. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Member, MemberError, type SourcedEvent } from "@quorate/member";
 import { startMember } from "@quorate/member/node";
-import { freePort, until } from "@quorate/testkit";
+import { freePort, scratch, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 
 /** Starts members in this process, under a folder that goes with the test. */
 class Members {
   readonly told = new Map<string, string[]>();
-  private readonly folder = mkdtempSync(join(tmpdir(), "quorate-moved-"));
+  private readonly folder = scratch();
   private readonly running = new Set<Member<number>>();
 
   constructor(context: TestContext) {

@@ -1,17 +1,15 @@
 /** What operators do to members that run in an embedder's process, on real disks and sockets. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { rescueMember, startMember } from "@quorate/member/node";
-import { freePort } from "@quorate/testkit";
+import { freePort, scratch } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 
 test("a member starts from the rescued directory with all that the survivor had", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-rescue-"));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = scratch(t);
   const [dataDir, newDataDir] = [join(folder, "old"), join(folder, "new")];
   const address = `127.0.0.1:${await freePort()}`;
   const common = { name: "a", peers: { a: address } };
@@ -34,7 +32,7 @@ test("a member starts from the rescued directory with all that the survivor had"
 });
 
 test("isolating an already isolated member via a peer succeeds", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-isolation-"));
+  const folder = scratch();
   const peers: Record<string, string> = {};
   for (const name of ["a", "b", "c"]) peers[name] = `127.0.0.1:${await freePort()}`;
   const members = await Promise.all(

@@ -1,17 +1,16 @@
 /** An embedded member whose state is kept in snapshots repairs its files at its start. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { Member } from "@quorate/member";
 import { startMember } from "@quorate/member/node";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, scratch, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 
 test("a member that has lost its snapshots, and with them its cluster's incarnation, follows the leader", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-repair-"));
+  const folder = scratch();
   const ports = await freePorts(3);
   const peers = Object.fromEntries(["a", "b", "c"].map((name, at) => [name, `127.0.0.1:${ports[at]}`]));
   const members = new Map<string, Member<number>>();

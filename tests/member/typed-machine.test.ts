@@ -1,13 +1,12 @@
 /** Typed machines on real members: calls, rolling deploys and rollbacks. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type CallOptions, defineMachine, type Machine, type Member } from "@quorate/member";
 import { makeNodeHost, startMember } from "@quorate/member/node";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, scratch, until } from "@quorate/testkit";
 import { CommandGate } from "../../packages/member/src/machine/command-gate.ts";
 
 const version1 = defineMachine({
@@ -48,7 +47,7 @@ function untilObstacle(
 async function makeCluster(context: TestContext, names: readonly string[]) {
   const ports = await freePorts(names.length);
   const peers = Object.fromEntries(names.map((name, at) => [name, `127.0.0.1:${ports[at]}`]));
-  const directory = mkdtempSync(join(tmpdir(), "quorate-typed-"));
+  const directory = scratch();
   const running = new Map<string, { stop(): Promise<void>; readonly member: Member<unknown> }>();
   context.after(async () => {
     await Promise.all([...running.values()].map((one) => one.stop()));

@@ -2,10 +2,10 @@
  * Runs replicas of examples/replicated-app as processes, and records what they print.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Subprocess } from "@quorate/testkit";
 import type { Project } from "./snippets.ts";
 
 /** A line of examples/replicated-app/jobs.ts. Times are milliseconds since 1970; a missing field is 0 or NaN. */
@@ -65,10 +65,10 @@ export class AppReplicas {
   async start(replica: Replica): Promise<void> {
     const args = [`--import=data:text/javascript,${encodeURIComponent(stallHook)}`, "app.ts"];
     const onLine = (line: string): void => this.record(replica, line);
-const child = new Subprocess([process.execPath, ...args], { cwd: this.folder, env: replica.env, onLine });
-replica.child = child;
-void child.ended.then(() => (replica.child = null));
-await child.line(`listening on ${replica.url}`);
+    const child = new Subprocess([process.execPath, ...args], { cwd: this.folder, env: replica.env, onLine });
+    replica.child = child;
+    void child.ended.then(() => (replica.child = null));
+    await child.line(`listening on ${replica.url}`);
   }
 
   /** Resolves to the exit code, which is null after SIGKILL. */

@@ -3,13 +3,13 @@
  * package.test.ts, because one build makes both packages.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { cpSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
+import { Subprocess } from "@quorate/testkit";
 import { build } from "esbuild";
 import { readApiList } from "../../scripts/package/api-list.ts";
 import { clientPackageName, clientSubpaths } from "../../scripts/package/client-package.ts";
@@ -242,7 +242,10 @@ async function serve(
     ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
     ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`],
   ];
-  const member = new Subprocess([process.execPath, join(root, "dist/main.js"), "serve", ...flags], { cwd, env });
+  const member = new Subprocess([process.execPath, join(root, "dist/main.js"), "serve", ...flags], {
+    cwd,
+    env,
+  });
   await member.line("ready to serve client requests");
-return async () => void (await member.stop());
+  return async () => void (await member.stop());
 }

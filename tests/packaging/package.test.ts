@@ -3,7 +3,6 @@
  * command line and from programs.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import {
@@ -18,11 +17,11 @@ import {
   writeFileSync,
 } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
+import { Subprocess, scratch } from "@quorate/testkit";
 import { readApiList } from "../../scripts/package/api-list.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
 import { rows } from "../compatibility/released.ts";
@@ -36,7 +35,7 @@ const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as
   readonly version: string;
 };
 /** Everything of one run; outside of the checkout, so that nothing is found there by accident. */
-const place = realpathSync(mkdtempSync(join(tmpdir(), "quorate-package-")));
+const place = realpathSync(scratch());
 /** Somebody else's machine: none of the checkout's tools on the path. */
 const env = {
   ...Object.fromEntries(
@@ -158,9 +157,9 @@ async function useCommand(
   const { stdout: version } = await exec(server, [...words, "version"], { cwd: folder, env });
   assert.match(version, new RegExp(`^Quorate Version: ${manifest.version}$`, "m"));
   const args = ["cluster", "--members", "3", "--base-port", "0", "--data-dir", "data"];
-const cluster = new Subprocess([server, ...words, ...args], { cwd: folder, env });
-try {
-const endpoints = /QUORATE_ENDPOINTS=(\S+)/.exec(await cluster.line("QUORATE_ENDPOINTS="))?.[1];
+  const cluster = new Subprocess([server, ...words, ...args], { cwd: folder, env });
+  try {
+    const endpoints = /QUORATE_ENDPOINTS=(\S+)/.exec(await cluster.line("QUORATE_ENDPOINTS="))?.[1];
     const options = { cwd: folder, env: { ...env, QUORATE_ENDPOINTS: endpoints } };
     await exec(client, [...clientWords, "put", "greeting", "hello"], options);
     const get = [...clientWords, "get", "greeting", "--print-value-only"];

@@ -2,12 +2,12 @@
  * The documents' TypeScript snippets and the examples, tried in a project that has installed the packed package.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { promisify } from "node:util";
+import { Subprocess } from "@quorate/testkit";
 
 const root = resolve(import.meta.dirname, "../..");
 const exec = promisify(execFile);
@@ -152,10 +152,13 @@ export async function runSnippets({ folder, env }: Project, ports: readonly numb
     ...[`--listen-client-urls=${memberUrl}`, `--advertise-client-urls=${memberUrl}`],
     ...[`--listen-peer-urls=${memberPeerUrl}`, `--initial-advertise-peer-urls=${memberPeerUrl}`],
   ];
-  await using member = new Subprocess([join(folder, "node_modules/.bin/quorate"), "serve", ...flags], { cwd: place, env });
-await member.line("ready to serve client requests");
-const args = ["run.js", ...whole.map(({ file }) => file)];
-const { stdout } = await exec(process.execPath, args, { cwd: place, env, timeout: 60_000 });
+  await using member = new Subprocess([join(folder, "node_modules/.bin/quorate"), "serve", ...flags], {
+    cwd: place,
+    env,
+  });
+  await member.line("ready to serve client requests");
+  const args = ["run.js", ...whole.map(({ file }) => file)];
+  const { stdout } = await exec(process.execPath, args, { cwd: place, env, timeout: 60_000 });
   const printed = new Map(
     stdout.split("\0").map((part) => [part.slice(0, part.indexOf("\n")), part] as const),
   );

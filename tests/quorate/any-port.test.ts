@@ -4,17 +4,14 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import type { Member, StateMachine } from "@quorate/member";
 import { startMember, startServer, startStoreMember } from "@quorate/quorate";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, scratch, until } from "@quorate/testkit";
 
-const root = mkdtempSync(join(tmpdir(), "quorate-any-port-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = scratch();
 
 const anyPort = "127.0.0.1:0";
 const fixed = `127.0.0.1:${(await freePorts(1))[0]}`;

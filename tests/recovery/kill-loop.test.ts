@@ -25,8 +25,16 @@ const writes: Workload = {
   async run(round) {
     const ledger = new Ledger(round);
     await ledger.open();
-    const request = { ...ledger.everything, startRevision: ledger.known.revision + 1, noPut: false, noDelete: false, prevKv: false };
-    const watchers = ["w1", "w2", "w3"].map((name) => new Watcher(ledger, name).watch(request, Number.POSITIVE_INFINITY));
+    const request = {
+      ...ledger.everything,
+      startRevision: ledger.known.revision + 1,
+      noPut: false,
+      noDelete: false,
+      prevKv: false,
+    };
+    const watchers = ["w1", "w2", "w3"].map((name) =>
+      new Watcher(ledger, name).watch(request, Number.POSITIVE_INFINITY),
+    );
     const writers = ["a", "b", "c", "d", "e", "f"].map(async (name) => {
       const user = new KeyUser(ledger, name);
       for (let serial = 0; round.isActive; serial++) await user.put(`${name}/${serial}`, 0);
@@ -35,7 +43,9 @@ const writes: Workload = {
   },
 };
 
-test("leaders are killed under load, and nothing acknowledged or watched is lost", { timeout: 600_000 }, async (t) => {
+test("leaders are killed under load, and nothing acknowledged or watched is lost", {
+  timeout: 600_000,
+}, async (t) => {
   const violations: string[] = [];
   const calls = { ok: 0, refused: 0, unknown: 0 };
   const recorder: Recorder = {
@@ -54,7 +64,10 @@ test("leaders are killed under load, and nothing acknowledged or watched is lost
     await progress();
   };
   const features = { auth: "off", encryption: "off" } as const;
-  const run = new ClusterRun({ testbed, recorder, features, streams: new RandomStreams(1), memory: new Map() }, [writes]);
+  const run = new ClusterRun(
+    { testbed, recorder, features, streams: new RandomStreams(1), memory: new Map() },
+    [writes],
+  );
   for (let round = 0; round < rounds; round++)
     await run.round(0, { begin: ignore, end: killLeader }).finally(() => assert.deepEqual(violations, []));
   t.diagnostic(JSON.stringify(calls));

@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:http2";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
@@ -26,6 +25,7 @@ import {
   StatusResponse,
 } from "@quorate/etcd-api";
 import { RpcCode, RpcError } from "@quorate/rpc";
+import { scratch } from "@quorate/testkit";
 import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { toyRouter } from "@quorate/testkit/fixtures/rpc/toy-router";
@@ -156,7 +156,7 @@ const kv = {
 
 test("h2load's requests all succeed", { skip: missing("h2load") }, async () => {
   const { url } = await serve({ range: async () => RangeResponse.create({ count: 1 }) });
-  const directory = mkdtempSync(join(tmpdir(), "quorate-h2load-"));
+  const directory = scratch();
   try {
     const file = join(directory, "body");
     writeFileSync(file, frameOf(new Uint8Array(0)));

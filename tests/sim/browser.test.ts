@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { describe, test } from "node:test";
 import { createContext, runInContext } from "node:vm";
 import { MessageChannel } from "node:worker_threads";
+import { scratch } from "@quorate/testkit";
 import { type BuildResult, build, type Plugin } from "esbuild";
 import { type BrowserRun, runSeeds } from "./browser-run.ts";
 
@@ -154,7 +154,7 @@ describe("the simulator in a browser", () => {
     const { server, outcome } = servePage(script);
     server.listen(0, "127.0.0.1");
     await once(server, "listening");
-    const profile = mkdtempSync(join(tmpdir(), "quorate-browser-"));
+    const profile = scratch();
     const { port } = server.address() as AddressInfo;
     const browser = openPage(`http://127.0.0.1:${port}/`, profile);
     const closed = once(browser, "close");

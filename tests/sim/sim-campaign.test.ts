@@ -3,17 +3,16 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
+import { scratch } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
 import { runRejected } from "../support/rejected-command.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "quorate-campaign-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = scratch();
 
 function sim(...args: readonly string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, "sim", ...args], {

@@ -2,17 +2,16 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { makeExperiment } from "@quorate/sim";
+import { scratch } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
 import { loadScenarios } from "../../packages/cli/src/sim/run-scenarios.ts";
 import { runRejected } from "../support/rejected-command.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "quorate-sim-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = scratch();
 
 function sim(...args: readonly string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [program, "sim", ...args], {

@@ -4,19 +4,18 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { scratch } from "@quorate/testkit";
 import { isDrill } from "../support/drill.ts";
 import { runRejected } from "../support/rejected-command.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 const main = fileURLToPath(new URL("../../packages/cli/src/main.ts", import.meta.url));
 const guide = readFileSync(join(root, "docs/guide-simulating-your-machine.md"), "utf8");
-const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = scratch();
 
 function run(args: readonly string[]) {
   const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], {

@@ -4,14 +4,13 @@
  * `QUORATE_SEED` chooses other victims and moments.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { type ChildProcess } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { freePort, until } from "@quorate/testkit";
+import { freePort, Subprocess, until } from "@quorate/testkit";
 import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import type { StoreAnswer, StoreQuestion } from "./member-program.ts";
 

@@ -1,12 +1,11 @@
 /** Reads, clicks and types in a page in headless Chromium, through the DevTools protocol over a pipe. */
 
-import { Subprocess } from "@quorate/testkit";
 import { type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, rmSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import type { Readable, Writable } from "node:stream";
+import { Subprocess, scratch } from "@quorate/testkit";
 
 /** The reason to skip browser tests, or false. */
 export const noChromium: string | false = (process.env["PATH"] ?? "")
@@ -57,7 +56,7 @@ export class Browser {
 
   /** Starts the browser with an empty page. */
   static async start(): Promise<Browser> {
-    const profile = mkdtempSync(join(tmpdir(), "quorate-browser-"));
+    const profile = scratch();
     const flags = [
       "--headless",
       "--no-sandbox",
@@ -66,9 +65,12 @@ export class Browser {
       "--remote-debugging-pipe",
     ];
     const quiet = ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
-    const { child } = new Subprocess(["chromium", ...flags, ...quiet, `--user-data-dir=${profile}`, "about:blank"], {
-      stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
-    });
+    const { child } = new Subprocess(
+      ["chromium", ...flags, ...quiet, `--user-data-dir=${profile}`, "about:blank"],
+      {
+        stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
+      },
+    );
     const browser = new Browser(child, profile);
     const { targetInfos } = (await browser.send("Target.getTargets")) as {
       targetInfos: readonly { readonly targetId: string; readonly type: string }[];

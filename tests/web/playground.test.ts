@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { scenarioOfFailure, swarmPlan, writeScenario } from "@quorate/sim";
+import { scratch } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
 import { Browser, noChromium } from "../support/browser.ts";
 import { playgroundWithBug } from "./page-with-bug.ts";
@@ -17,7 +17,7 @@ describe("the playground", { skip: noChromium }, () => {
   let address = "";
   let browser: Browser;
   before(async () => {
-    folder = mkdtempSync(join(tmpdir(), "quorate-playground-"));
+    folder = scratch();
     address = execFileSync(process.execPath, [program, "sim", "--open", "leader-lost", "--out", folder], {
       encoding: "utf8",
     }).trim();

@@ -2,12 +2,11 @@
  * A real server for one test, and clients of it that stand for replicas.
  */
 
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { rmSync } from "node:fs";
 import type { TestContext } from "node:test";
 import { type Client, type ClientOptions, connect } from "@quorate/client";
 import { startEmbeddedServer } from "@quorate/daemon/embedded";
+import { scratch } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 
 export type TestServer = {
@@ -19,7 +18,7 @@ export type TestServer = {
 
 /** Starts a server that stops with the test. */
 export async function startTestServer(context: TestContext): Promise<TestServer> {
-  const dataDir = mkdtempSync(join(tmpdir(), "quorate-adapters-"));
+  const dataDir = scratch();
   const anyPort = ["http://127.0.0.1:0"];
   const server = await startEmbeddedServer(
     { dataDir, listenClientUrls: anyPort, listenPeerUrls: anyPort },

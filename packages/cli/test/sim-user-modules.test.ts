@@ -1,15 +1,14 @@
 /** `quorate sim` loads what `tsc` accepts. The package's tests do the same with the installed command, in workers. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { loadUserModules } from "../src/sim/user-modules.ts";
 import { writeTypeScriptProject } from "./sim-typescript-project.ts";
 
-const root = mkdtempSync(join(tmpdir(), "quorate-modules-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = scratch();
 
 for (const type of ["module", "commonjs"] as const) {
   test(`a project of type ${type} is loaded, and its modules share what they import`, async () => {

@@ -3,13 +3,11 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { rmSync } from "node:fs";
 import { test } from "node:test";
 import { startServer } from "@quorate/daemon/start-server";
 import type { Server } from "@quorate/server";
-import { freePort, until } from "@quorate/testkit";
+import { freePort, scratch, until } from "@quorate/testkit";
 import { settings } from "@quorate/testkit/fixtures/server/given";
 import { untilCurrent } from "../src/readiness.ts";
 
@@ -37,7 +35,7 @@ test("lease checkpoints are off unless the flag or a feature gate enables them",
 test("with --enable-lease-checkpoint a restart does not renew a lease in full", {
   timeout: 60_000,
 }, async (context) => {
-  const dir = mkdtempSync(join(tmpdir(), "quorate-daemon-"));
+  const dir = scratch();
   const [peer, client] = [`http://127.0.0.1:${await freePort()}`, "http://127.0.0.1:0"];
   const { server: serverSettings } = settings({
     args: `--enable-lease-checkpoint --lease-checkpoint-interval 100ms --listen-peer-urls ${peer} --initial-advertise-peer-urls ${peer} --listen-client-urls ${client} --advertise-client-urls ${client}`,

@@ -1,13 +1,12 @@
 /** Service calls fail over to a working instance, and never repeat a non-idempotent request. */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type RequestListener, type Server } from "node:http";
 import { connect } from "node:net";
 import { before, describe, type TestContext, test } from "node:test";
 import { ClientError } from "@quorate/client";
-import { freePort, until } from "@quorate/testkit";
+import { freePort, Subprocess, until } from "@quorate/testkit";
 import { offered, open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import type { Registry, Service } from "../src/index.ts";
 
@@ -30,7 +29,9 @@ async function fullPort(context: TestContext): Promise<number> {
       require("node:fs").writeSync(1, server.address().port + "\\n");
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
     });`;
-  const port = Number(await new Subprocess([process.execPath, "-e", program], { test: context }).line(/^\d+$/));
+  const port = Number(
+    await new Subprocess([process.execPath, "-e", program], { test: context }).line(/^\d+$/),
+  );
   for (let at = 0; at < 2; at++) {
     const socket = connect(port, "127.0.0.1");
     context.after(() => socket.destroy());

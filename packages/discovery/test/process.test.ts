@@ -2,11 +2,10 @@
  * Services as real processes: paused, killed, restarted, while others call them.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
-import { until } from "@quorate/testkit";
+import { Subprocess, until } from "@quorate/testkit";
 import { offered, open, startMembers, type TestMember, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import type { ServiceInstance } from "../src/index.ts";
 
@@ -19,12 +18,15 @@ class ServiceProcess {
   constructor(context: TestContext, endpoints: readonly string[], options: ProcessOptions) {
     const program = join(import.meta.dirname, "../../../examples/registry/instance.ts");
     this.child = new Subprocess([process.execPath, program, JSON.stringify({ ...options, endpoints })], {
-test: context });
+      test: context,
+    });
   }
 
   /** Fences of its lives. */
   get fences(): readonly number[] {
-    return this.child.stdout.flatMap((line) => (line.startsWith("registered ") ? [Number(line.split(" ")[1])] : []));
+    return this.child.stdout.flatMap((line) =>
+      line.startsWith("registered ") ? [Number(line.split(" ")[1])] : [],
+    );
   }
 
   /** Sends a signal that ends it, and waits for its end; gives the exit code. */

@@ -5,12 +5,12 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { createContext, runInContext } from "node:vm";
+import { scratch } from "@quorate/testkit";
 import { type BuildResult, build } from "esbuild";
 import type { GroupResult } from "./browser-group.ts";
 
@@ -45,7 +45,7 @@ function assertAgreed(result: GroupResult): void {
 
 /** Renders a page in a fresh profile and returns its document as text. */
 function renderPage(browser: string, html: string): string {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-browser-"));
+  const folder = scratch();
   try {
     const page = join(folder, "page.html");
     writeFileSync(page, html);

@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
-import { after, describe, test } from "node:test";
+import { describe, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { classify, findScripts } from "../conformance/discovery.ts";
 import { runFile, runScript } from "../conformance/runner.ts";
 import { parseScript } from "../conformance/script.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "quorate-conformance-"));
-after(() => rmSync(folder, { recursive: true }));
+const folder = scratch();
 
 function file(name: string, text: string): string {
   const path = join(folder, name);

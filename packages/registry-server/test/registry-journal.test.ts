@@ -1,19 +1,18 @@
 import assert from "node:assert/strict";
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { cp, mkdir, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { makeNodeClock } from "@quorate/member/node";
 import { type Instance, keyOf, type RegistryRecord, type Removal } from "@quorate/registry";
 import { type Disk, type DiskOperation, type InjectedFault, MemoryDisk, NodeDisk } from "@quorate/storage";
-import { until } from "@quorate/testkit";
+import { scratch, until } from "@quorate/testkit";
 import { type JournalTiming, type OpenJournal, openJournal } from "../src/journal.ts";
 
 const directories: string[] = [];
 after(() => Promise.all(directories.map((directory) => rm(directory, { recursive: true }))));
 
 async function newDirectory(): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), "quorate-journal-"));
+  const directory = scratch();
   directories.push(directory);
   return directory;
 }

@@ -4,14 +4,14 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { get, type IncomingMessage } from "node:http";
 import { get as getSecurely } from "node:https";
 import { connect, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
+import { scratch } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { Router, RpcCode, RpcError, RpcServer, type TlsSettings } from "../src/index.ts";
 import { EarlyPorts } from "../src/listen/early-ports.ts";
@@ -21,8 +21,7 @@ const authority = new TestAuthority("early");
 const stopped = new RpcError(RpcCode.unavailable, "stopped");
 
 async function tlsSettings(context: TestContext): Promise<TlsSettings> {
-  const directory = await mkdtemp(join(tmpdir(), "quorate-early-"));
-  context.after(() => rm(directory, { recursive: true }));
+  const directory = scratch(context);
   const { cert, key } = authority.issue({ commonName: "server", dnsNames: [], addresses: [host] });
   const [certFile, keyFile] = [join(directory, "cert.pem"), join(directory, "key.pem")];
   await Promise.all([writeFile(certFile, cert), writeFile(keyFile, key)]);

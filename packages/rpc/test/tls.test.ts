@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { type ConnectionOptions, connect as tlsConnect } from "node:tls";
 import { kvService, RangeResponse } from "@quorate/etcd-api";
+import { scratch } from "@quorate/testkit";
 import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater, serve } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import {
@@ -23,7 +23,7 @@ const stranger = new TestAuthority("somebody else");
 let directory = "";
 
 before(async () => {
-  directory = await mkdtemp(join(tmpdir(), "quorate-tls-"));
+  directory = scratch();
   closeLater(() => rm(directory, { recursive: true }));
 });
 

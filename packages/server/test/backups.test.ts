@@ -3,12 +3,12 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { MemoryBackend, putRequest, Store } from "@quorate/store";
 import { SnapshotFile } from "@quorate/store-member/node";
+import { scratch } from "@quorate/testkit";
 import { nodeBackupFiles } from "../src/backups/backup-files.ts";
 import { type BackupEvent, type BackupSettings, Backups } from "../src/backups/backups.ts";
 
@@ -26,8 +26,7 @@ class Kit {
   private wake: () => void = () => undefined;
 
   constructor(context: TestContext) {
-    const root = mkdtempSync(join(tmpdir(), "quorate-backups-"));
-    context.after(() => rmSync(root, { recursive: true, force: true }));
+    const root = scratch(context);
     this.dir = join(root, "backups");
   }
 

@@ -4,14 +4,13 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { rm, writeFile } from "node:fs/promises";
 import { request as httpsRequest } from "node:https";
 import { connect } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { kvService } from "@quorate/etcd-api";
-import { freePort, until } from "@quorate/testkit";
+import { freePort, scratch, until } from "@quorate/testkit";
 import { TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
@@ -22,7 +21,7 @@ const { range } = kvService.methods;
 const authority = new TestAuthority("shared");
 
 async function tlsSettings(): Promise<TlsSettings> {
-  const directory = await mkdtemp(join(tmpdir(), "quorate-shared-"));
+  const directory = scratch();
   closeLater(() => rm(directory, { recursive: true }));
   const { cert, key } = authority.issue({ commonName: "server", dnsNames: [], addresses: ["127.0.0.1"] });
   await writeFile(join(directory, "cert.pem"), cert);

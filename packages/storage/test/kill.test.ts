@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { rm } from "node:fs/promises";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { toError } from "@quorate/foundation";
+import { scratch } from "@quorate/testkit";
 import { LogStore, NodeDisk } from "../src/index.ts";
 import { identity, isError, logOf } from "./fixture.ts";
 
@@ -53,7 +52,7 @@ function runVictim(path: string, appends: number, before: Promised): Promise<Pro
 }
 
 test("the log keeps every acknowledged entry across repeated kills", async () => {
-  const path = await mkdtemp(join(tmpdir(), "quorate-kill-"));
+  const path = scratch();
   const disk = new NodeDisk();
   try {
     await LogStore.initialize(disk, path, { identity, segmentBytes: 64 * 1024 });

@@ -1,15 +1,16 @@
 import assert from "node:assert/strict";
 import fs from "node:fs";
-import { mkdtemp, rm } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { NodeDisk } from "../src/index.ts";
 import { describeDiskContract } from "./disk-contract.ts";
 
 describeDiskContract("NodeDisk", async () => {
-  const directory = await mkdtemp(join(tmpdir(), "quorate-disk-"));
+  const directory = scratch();
   return { disk: new NodeDisk(), directory, dispose: () => rm(directory, { recursive: true }) };
 });
 
@@ -38,7 +39,7 @@ for (const platform of ["linux", "darwin", "win32"] as const) {
   test(`NodeDisk on ${platform} ignores or retries only the errors that Windows causes`, {
     timeout: 30_000,
   }, async (t) => {
-    const directory = await mkdtemp(join(tmpdir(), "quorate-disk-"));
+    const directory = scratch();
     t.after(() => fs.rmSync(directory, { recursive: true }));
     const [from, to] = [join(directory, "from"), join(directory, "to")];
     for (const path of [from, to]) fs.writeFileSync(path, "");

@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
-import { lstat, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { lstat, readdir, readFile, stat, symlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { replaceFile } from "../src/index.ts";
 
 async function directoryWithFile(t: TestContext): Promise<{ directory: string; path: string }> {
-  const directory = await mkdtemp(join(tmpdir(), "quorate-replace-"));
-  t.after(() => rm(directory, { recursive: true }));
+  const directory = scratch(t);
   const path = join(directory, "file");
   await writeFile(path, "old", { mode: 0o644 });
   return { directory, path };

@@ -1,15 +1,14 @@
 /** When the pages of a database are checked before LMDB maps it. */
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { makeNodeStoreHost } from "../src/node.ts";
 
 test("the pages are checked after two unclean exits in a row, and not after one or after a clean exit", async (context) => {
-  const root = mkdtempSync(join(tmpdir(), "quorate-unclosed-"));
-  context.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = scratch(context);
   const { openBackend } = makeNodeStoreHost();
   const [folder, left] = [join(root, "state"), join(root, "left")];
   const path = join(folder, "data.mdb");
@@ -41,8 +40,7 @@ test("the pages are checked after two unclean exits in a row, and not after one 
 });
 
 test("a truncated file and a damaged meta page are found at the first start", async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-truncated-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = scratch(context);
   const { openBackend } = makeNodeStoreHost();
   const path = join(folder, "data.mdb");
   const backend = await openBackend({ path });
@@ -56,8 +54,7 @@ test("a truncated file and a damaged meta page are found at the first start", as
 });
 
 test("a page that LMDB rejects on a read is reported as damage", async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-page-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = scratch(context);
   const { openBackend } = makeNodeStoreHost();
   const path = join(folder, "data.mdb");
   const keyOf = (number: number): Uint8Array => Uint8Array.of(1, number);

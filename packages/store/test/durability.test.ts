@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { scratch } from "@quorate/testkit";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { indexedKeys, storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
@@ -122,7 +122,7 @@ test("compaction keeps exactly the readable versions, for any step size", () => 
 });
 
 test("LMDB: a member that is killed comes back at its durable index or later, and replays to the same digests", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
+  const folder = scratch();
   const path = join(folder, "state");
   try {
     const reported = await runAndKill(path);

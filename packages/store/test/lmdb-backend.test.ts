@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { commit, testBackendContract, walk } from "@quorate/testkit/fixtures/store/backend-contract";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 import { largePageBytes, openLmdb } from "./temp-folder.ts";
@@ -11,7 +11,7 @@ testBackendContract("lmdb", openLmdb);
 testBackendContract("lmdb with pages of 16 KiB", () => openLmdb(largePageBytes));
 
 test("lmdb: committed data, including long keys, survives reopening", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
+  const folder = scratch();
   const path = join(folder, "state");
   const long = (last: number): Uint8Array => {
     const key = new Uint8Array(4000).fill(5);

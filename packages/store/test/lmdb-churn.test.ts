@@ -1,13 +1,11 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { churn, churnAndKill } from "@quorate/testkit/fixtures/store/lmdb-churn";
 
 function fileOf(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-churn-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = scratch(t);
   return join(folder, "state");
 }
 

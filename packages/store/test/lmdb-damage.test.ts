@@ -1,10 +1,10 @@
 /** Damage in real LMDB files: the page check keeps it from killing the process, and states are rebuilt around it. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { pageDamage } from "@quorate/testkit/fixtures/store/lmdb-check";
 import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
@@ -23,8 +23,7 @@ import {
 } from "./damaged-cluster.ts";
 
 const scale = process.env["QUORATE_LONG_TESTS"] === undefined ? 1 : 20;
-const folder = mkdtempSync(join(tmpdir(), "quorate-damage-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = scratch();
 
 function open(name: string, contents?: Uint8Array): LmdbBackend {
   const path = join(folder, name);

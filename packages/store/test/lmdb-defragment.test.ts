@@ -1,11 +1,11 @@
 /** Defragmenting an LMDB file in use: nothing is lost at any step, and it becomes smaller. */
 
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { noBytes } from "@quorate/bytes";
+import { scratch } from "@quorate/testkit";
 import { commit } from "@quorate/testkit/fixtures/store/backend-contract";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { diskOf } from "@quorate/testkit/fixtures/store/file-disk";
@@ -15,8 +15,7 @@ import { Store } from "../src/store.ts";
 import { Driver } from "./driver.ts";
 
 function folderOf(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-defragment-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = scratch(t);
   return folder;
 }
 

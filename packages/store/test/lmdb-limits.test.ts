@@ -1,10 +1,9 @@
 /** LMDB at its limits: a full map, a limited address space, and the table of readers. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { diskOf } from "@quorate/testkit/fixtures/store/file-disk";
 import { changesOf } from "../src/backend/backend.ts";
@@ -26,8 +25,7 @@ const mebibyte = 1024 * 1024;
 const value = new Uint8Array(256 * 1024);
 
 function tempFolder(context: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = scratch(context);
   return folder;
 }
 

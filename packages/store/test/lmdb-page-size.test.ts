@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { pageDamage } from "@quorate/testkit/fixtures/store/lmdb-check";
 import { churn, churnAndKill } from "@quorate/testkit/fixtures/store/lmdb-churn";
@@ -15,8 +15,7 @@ import { MemoryBackend, Store } from "../src/index.ts";
 import { applyHistory, fingerprint, randomHistory, seeded } from "./damaged-cluster.ts";
 import { createLmdbFile, largePageBytes } from "./temp-folder.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "quorate-pages-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = scratch();
 
 const pageBytesOf = (path: string): number => readFileSync(path).readUInt32LE(48);
 

@@ -1,6 +1,6 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { scratch } from "@quorate/testkit";
 import { open } from "lmdb";
 import { LmdbBackend } from "../src/backend/lmdb-backend.ts";
 
@@ -17,7 +17,7 @@ export function openLmdb(pageBytes?: number): {
   readonly backend: LmdbBackend;
   readonly close: () => Promise<void>;
 } {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-store-"));
+  const folder = scratch();
   if (pageBytes !== undefined) createLmdbFile(join(folder, "state"), pageBytes);
   const backend = new LmdbBackend({ path: join(folder, "state"), mapBytes: 256 * 1024 * 1024 });
   return {

@@ -4,10 +4,10 @@
 
 import assert from "node:assert/strict";
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { mkdtemp, rename, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { scratch } from "@quorate/testkit";
 import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import { isForHost } from "../src/certificates/certificate-fields.ts";
 import { CredentialFiles, type Credentials } from "../src/certificates/credential-files.ts";
@@ -93,7 +93,7 @@ describe("credential files", () => {
   type Used = { readonly adopted: Credentials[]; readonly told: string[]; readonly files: CredentialFiles };
 
   async function load(contents: Readonly<Record<string, string | Buffer>>): Promise<[string, Used]> {
-    const directory = await mkdtemp(join(tmpdir(), "quorate-certificates-"));
+    const directory = scratch();
     const path = (name: string): string => join(directory, name);
     for (const [name, content] of Object.entries(contents)) await writeFile(path(name), content);
     const adopted: Credentials[] = [];

@@ -2,7 +2,6 @@
  * The two sides of the differential test: a real Consul agent and a member, each a cluster of one with the same node name.
  */
 
-import { Subprocess } from "@quorate/testkit";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { Agent, type IncomingMessage, request } from "node:http";
@@ -11,7 +10,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { ConsulServer } from "@quorate/consul";
 import { startServer } from "@quorate/daemon/start-server";
-import { freePorts, until } from "@quorate/testkit";
+import { freePorts, Subprocess, until } from "@quorate/testkit";
 import { singleSettings, temporaryDirectory } from "@quorate/testkit/fixtures/server/server-fixture";
 import { type DecodedPacket, decode, type RecordType, streamEncode } from "dns-packet";
 import { consulEnv, consulProgram } from "../real-consul.ts";
@@ -85,7 +84,7 @@ export async function startConsul(): Promise<Side> {
     env: consulEnv,
     stdio: ["ignore", "ignore", "inherit"],
   });
-const side = new Side(http, dns, async () => void (await child.stop()));
+  const side = new Side(http, dns, async () => void (await child.stop()));
   await until(async () => {
     if (child.pid === null) throw new Error(`consul exited with status ${(await child.ended).code}`);
     const found = await side.send("GET", "/v1/health/service/consul").catch(() => null);
