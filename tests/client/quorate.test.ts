@@ -1,4 +1,4 @@
-/** The client's guarantees, against Quorate's server. */
+/** The client against three Quorate members. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

@@ -65,5 +65,4 @@ run(JSON.parse(process.argv[2] ?? "{}") as JoinerOrder).catch((error: unknown) =
   const { code, message } = error as { readonly code?: string; readonly message?: string };
   say({ kind: "failed", code: code ?? "", message: message ?? String(error) });
   process.exitCode = 1;
-  process.disconnect();
 });

@@ -8,7 +8,8 @@ import { realpathSync } from "node:fs";
 import { join } from "node:path";
 import { before, describe, test } from "node:test";
 import { freePorts, Subprocess, scratch } from "@quorate/testkit";
-import { memberStart, program } from "../support/program.ts";
+import { program } from "@quorate/testkit/fixtures/processes";
+import { memberEnvironment, memberNodeFlags } from "../../packages/cli/src/serve/node-settings.ts";
 import { type Call, durableAt, readTrace, skip, straceInto } from "./syscall-trace.ts";
 
 describe("system calls of a server", { skip }, () => {
@@ -19,12 +20,12 @@ describe("system calls of a server", { skip }, () => {
     const [client, peer, consul] = (await freePorts(3)).map((port) => `http://127.0.0.1:${port}`);
     await using server = new Subprocess(
       [
-        ...[...straceInto(join(dir, "trace")), process.execPath, ...memberStart.flags, program, "serve"],
+        ...[...straceInto(join(dir, "trace")), process.execPath, ...memberNodeFlags, program, "serve"],
         ...[`--data-dir=${dir}/data/a`, `--backup-dir=${dir}/backups/a`, `--listen-consul-urls=${consul}`],
         ...[`--listen-client-urls=${client}`, `--advertise-client-urls=${client}`],
         ...[`--listen-peer-urls=${peer}`, `--initial-advertise-peer-urls=${peer}`],
       ],
-      { env: { ...process.env, ...memberStart.environment } },
+      { env: { ...process.env, ...memberEnvironment } },
     );
     await server.line("ready to serve client requests");
     await server.line("backup-saved");
