@@ -13,7 +13,7 @@ const mainSubpaths: ReadonlyMap<string, string> = new Map([
   ["quorate/discovery/grpc", "service discovery for gRPC clients"],
   ["quorate/nestjs", "the NestJS module"],
   ["quorate/node-cron", "node-cron tasks that run on one replica"],
-  ["quorate/express-rate-limit", "a shared store for express-rate-limit"],
+  ["quorate/express-rate-limit", "a cluster-wide store for express-rate-limit"],
   ["quorate/member", "replicating your own state machine"],
   ["quorate/member/node", "starting and rescuing such a member"],
   ["quorate/operations", "snapshots, import, export and repair"],

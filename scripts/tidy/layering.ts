@@ -49,7 +49,7 @@ const libraries = {
   adapters: layer("client", { testImports: ["daemon"] }),
   operations: layer("bytes storage registry store-member etcd-api server client doctor"),
   quorate: layer("member store-member rpc server daemon client"),
-  testkit: layer("store member store-member client"),
+  testkit: layer("raft transport store member store-member client"),
   sim: layer(`${serverStack} client discovery testkit`),
   playground: layer("raft transport dashboard sim"),
   "stack-sim": layer(`${serverStack} dashboard daemon client discovery operations testkit sim`),

@@ -5,6 +5,7 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { errorMessage } from "@quorate/foundation";
 
 /** The root of the repository. */
 export const root = resolve(import.meta.dirname, "../..");
@@ -49,7 +50,7 @@ export function parseMutant(name: string, text: string): Mutant {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new MutantError(`${name}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new MutantError(`${name}: ${errorMessage(error)}`);
   }
   if (!isRecord(value)) throw new MutantError(`${name}: not an object`);
   const { id, expected } = value;

@@ -254,7 +254,7 @@ describe("installed from the packed file", () => {
       ),
     );
     const missing = rows("exports.tsv").filter(([module = "", name, kind]) => {
-      const listed = kinds.get(`${module.replace("@quorate/cli", "quorate").replace("@", "")} ${name}`);
+      const listed = kinds.get(`${module.replace(/^@quorate\/cli$/, "quorate").replace("@", "")} ${name}`);
       return listed !== "value" && listed !== kind;
     });
     assert.deepEqual(missing, []);

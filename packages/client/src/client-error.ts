@@ -1,8 +1,8 @@
 /**
  * ClientError, the only error class of this package.
+ *
+ * The package's root entry loads this file, so it imports nothing.
  */
-
-import { errorMessage } from "@quorate/foundation";
 
 /** The machine-readable cause of an error. */
 export type ClientErrorCode =
@@ -130,7 +130,7 @@ export function closedError(): ClientError {
 /** Converts any thrown value to a ClientError. */
 export function toClientError(cause: unknown): ClientError {
   if (cause instanceof ClientError) return cause;
-  const text = errorMessage(cause);
+  const text = cause instanceof Error ? cause.message : String(cause);
   return new ClientError("internal", text, { outcome: "unknown", cause });
 }
 

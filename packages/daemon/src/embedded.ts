@@ -11,6 +11,13 @@ import { startNodeServer } from "./assembly/node-server.ts";
 import { declaredNames } from "./assembly/setting-names.ts";
 import { defaultServerSettings } from "./settings/settings.ts";
 
+export { failureReasonOf } from "./failure-reason.ts";
+export { EventLog } from "./log/event-log.ts";
+export { RecentLines } from "./log/recent-lines.ts";
+export { untilCurrent } from "./readiness.ts";
+export { RemovalWatch } from "./removal-watch.ts";
+export { prepareDirectories } from "./settings/data-directory.ts";
+
 /** The settings that `startServer` accepts. */
 export type StartServerSettings = Partial<Omit<ServerSettings, "join">> & {
   /**

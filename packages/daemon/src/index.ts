@@ -2,12 +2,10 @@
  * Runs a member as a long-lived service. `./config` and `./embedded` are separate entries because they load faster.
  */
 
-export { failureReasonOf } from "./failure-reason.ts";
 export { EventLog } from "./log/event-log.ts";
 export { type Log, type LogFields, makeLogger, writerFor } from "./log/log.ts";
 export { RecentLines } from "./log/recent-lines.ts";
 export { untilCurrent } from "./readiness.ts";
-export { RemovalWatch } from "./removal-watch.ts";
 export { type DaemonHost, type DaemonOutcome, runDaemon } from "./run-daemon.ts";
 export { hasData, prepareDirectories } from "./settings/data-directory.ts";
 export { readSettings } from "./settings/settings.ts";

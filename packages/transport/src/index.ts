@@ -3,6 +3,7 @@
  */
 
 export { ByteWriter } from "@quorate/bytes";
+export type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
 export {
   formatAddress,
   type HostPort,

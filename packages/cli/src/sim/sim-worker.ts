@@ -5,6 +5,7 @@
  */
 
 import { flushCompileCache } from "node:module";
+import { errorMessage } from "@quorate/foundation";
 import { type CampaignOptions, type CampaignRun, RunRecordStore, recordOf, runSeed } from "@quorate/sim";
 import { loadExperiment, makeCampaignOptions, UnhandledRejections } from "./experiment.ts";
 import type { LineCoverage } from "./line-coverage/source-lines.ts";
@@ -79,7 +80,7 @@ function withoutTimeline(run: CampaignRun): CampaignRun {
 }
 
 function fail(error: unknown): void {
-  send({ kind: "failed", text: error instanceof Error ? error.message : String(error) });
+  send({ kind: "failed", text: errorMessage(error) });
 }
 
 process.on("SIGINT", () => undefined);

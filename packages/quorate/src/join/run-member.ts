@@ -11,9 +11,9 @@ import {
   prepareDirectories,
   RecentLines,
   RemovalWatch,
+  startEmbeddedServer,
   untilCurrent,
-} from "@quorate/daemon";
-import { startEmbeddedServer } from "@quorate/daemon/embedded";
+} from "@quorate/daemon/embedded";
 import { errorMessage } from "@quorate/foundation";
 import { clusterIdOf } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";

@@ -2,6 +2,7 @@
  * One whole-stack run in virtual time, from a plan to a verdict.
  */
 
+import { errorStack } from "@quorate/foundation";
 import type { ListenToProcess, Plan, RunReport, RunVerdict } from "@quorate/sim";
 import { FaultDriver, pickInRotation, type World } from "@quorate/sim";
 import { encryptionOperator } from "../operators/encryption/encryption.ts";
@@ -63,7 +64,7 @@ export class StackSimulation {
         () => (this.verdict ??= { kind: "pass" }),
         (error: unknown) => {
           if (error instanceof RunAborted) return;
-          const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
+          const text = errorStack(error);
           this.verdict ??= { kind: "crash", node: "", atUs: time.nowUs, text };
         },
       );
