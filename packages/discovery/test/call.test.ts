@@ -33,7 +33,8 @@ async function fullPort(context: TestContext): Promise<number> {
     await new Subprocess([process.execPath, "-e", program], { test: context }).line(/^\d+$/),
   );
   for (let at = 0; at < 2; at++) {
-    const socket = connect(port, "127.0.0.1");
+    // Killing the process resets the connection.
+    const socket = connect(port, "127.0.0.1").on("error", () => undefined);
     context.after(() => socket.destroy());
     await once(socket, "connect");
   }
