@@ -16,6 +16,7 @@ import { getCompileCacheDir } from "node:module";
 import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { reporterUrl } from "./test-reporter.ts";
 import {
   batchesOf,
   drillVariables,
@@ -93,7 +94,7 @@ async function run(): Promise<number> {
       // Most objects of a simulation are short-lived, and a larger young generation copies fewer of them.
       "--min-semi-space-size=64",
       "--test",
-      `--test-reporter=${new URL("./test-reporter.ts", import.meta.url).href}`,
+      `--test-reporter=${reporterUrl}`,
       `--test-concurrency=${jobs}`,
       `--test-timeout=${isDrill ? drillTimeoutMs : timeoutMs}`,
       ...(hasCoverage ? prepareCoverage() : []),

@@ -36,7 +36,10 @@ async function* withoutPlaceholders(events: AsyncIterable<TestEvent>): AsyncGene
   }
 }
 
-/** The entry point for `--test-reporter`. */
-export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator<unknown> {
+/** The value for `--test-reporter`. */
+export const reporterUrl: string = import.meta.url;
+
+// oxlint-disable-next-line import/no-default-export -- Node loads a reporter's default export
+export default async function* report(events: AsyncIterable<TestEvent>): AsyncGenerator {
   yield* Readable.from(withoutPlaceholders(events)).compose(new spec());
 }

@@ -73,7 +73,7 @@ const testedHere = new Set<string>();
 /** Defines a test for a comma-separated list of commands. */
 function effect(names: string, what: string, run: (context: TestContext) => Promise<void>): void {
   for (const name of names.split(", ")) testedHere.add(name);
-  test(`${names}: ${what}`, { timeout: 60_000 }, run);
+  test(`${names}: ${what}`, run);
 }
 
 function revisionIn(fields: string): string {
@@ -536,7 +536,7 @@ describe("commands on a dedicated member", () => {
   });
 });
 
-test("every command has a test of its effect", { timeout: 10_000 }, () => {
+test("every command has a test of its effect", () => {
   for (const [file, names] of Object.entries(testedElsewhere)) {
     const source = readFileSync(join(import.meta.dirname, file), "utf8");
     for (const name of names)

@@ -193,7 +193,7 @@ async function exportOf(shell: Shell): Promise<string> {
   return shell.ok("export -");
 }
 
-describe("every command", { timeout: 120_000 }, () => {
+describe("every command", () => {
   test("has a row in one of the tables", () => {
     const rows = [clusterCommands, fileCommands, programCommands].flatMap((table) => Object.keys(table));
     assert.deepEqual(rows.toSorted(), commandNames().toSorted());

@@ -52,9 +52,7 @@ onBothServers("watches", {}, (start) => {
     await cluster.stop();
   });
 
-  test("raw responses keep their headers, hide the shared stream, and end with a cancellation", {
-    timeout: 10_000,
-  }, async () => {
+  test("raw responses keep their headers, hide the shared stream, and end with a cancellation", async () => {
     const other = client.watch({ key: "raw-other" });
     await other.started;
     const { revision } = await client.put("raw", "1");

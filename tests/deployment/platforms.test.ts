@@ -12,7 +12,7 @@ import { runCommand } from "../support/run-client-command.ts";
 import { emulate } from "./emulated-platform.ts";
 
 const root = resolve(import.meta.dirname, "../..");
-const emulation = { timeout: 60_000, skip: process.platform !== "linux" && "the emulation needs /proc" };
+const emulation = { skip: process.platform !== "linux" && "the emulation needs /proc" };
 const ready = /ready to serve client requests/;
 
 /** Arguments of a Node that claims to be another release. */

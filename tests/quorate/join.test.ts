@@ -88,7 +88,7 @@ suite("three replicas", { timeout: 240_000 }, () => {
   });
 });
 
-suite("one replica", { timeout: 120_000 }, () => {
+suite("one replica", () => {
   test("needs no options, opens no client port, and leaves no data behind", async (context) => {
     const temporary = mkdtempSync(joinPath(root, "tmp-"));
     const dataDirs = (): string[] => readdirSync(temporary).filter((name) => name !== "node-compile-cache");

@@ -139,7 +139,7 @@ const safe: Readonly<Record<string, Model>> = {
 };
 
 for (const [title, model] of Object.entries(safe)) {
-  test(`bootstrap never forms two clusters: ${title}`, { timeout: 120_000 }, (context) => {
+  test(`bootstrap never forms two clusters: ${title}`, (context) => {
     const { states, chosen, conflicts } = explore(model);
     context.diagnostic(`${states} states`);
     assert.equal(conflicts, 0);

@@ -257,7 +257,7 @@ describe("a consistent namespace", () => {
 });
 
 describe("input beyond the limits of a record", () => {
-  test("does not keep records from reaching the other members", { timeout: 30_000 }, async () => {
+  test("does not keep records from reaching the other members", async () => {
     const [a, b] = (await startCluster()).map(connect);
     assert.ok(a !== undefined && b !== undefined);
     for (const id of ["one", "two"])
@@ -274,7 +274,7 @@ describe("input beyond the limits of a record", () => {
     assert.equal(two?.registration?.checks[0]?.output, "y".repeat(4096));
   });
 
-  test("headers of a check are counted first, and may have any name", { timeout: 30_000 }, async () => {
+  test("headers of a check are counted first, and may have any name", async () => {
     const client = connect(await startTestServer(await singleSettings()));
     const register = (keys: readonly string[]) => {
       const checks = [
