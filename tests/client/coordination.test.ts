@@ -4,9 +4,9 @@
 
 import { after, before } from "node:test";
 import { type Client, connect } from "@quorate/client";
-import { coordinationSuite } from "@quorate/testkit/fixtures/client/coordination-suite";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { onBothServers } from "./both-servers.ts";
+import { coordinationSuite } from "./coordination-suite.ts";
 
 onBothServers("a separate cluster", {}, (start) => {
   let cluster: ProcessTestbed;

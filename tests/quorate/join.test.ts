@@ -12,7 +12,7 @@ import type { Worker } from "node:worker_threads";
 import type { Client, ClientError, Hold } from "@quorate/client";
 import { connect, type JoinError, type JoinedCluster, type JoinOptions, join } from "@quorate/quorate";
 import { freePorts, until } from "@quorate/testkit";
-import { abortCode, coordinationSuite } from "@quorate/testkit/fixtures/client/coordination-suite";
+import { abortCode, coordinationSuite } from "../client/coordination-suite.ts";
 
 const root = mkdtempSync(joinPath(tmpdir(), "join-test-"));
 const log = { write: () => undefined };
