@@ -15,7 +15,7 @@ const everyMs = 2;
 const tellFromMs = 8;
 
 const directory = process.env.QUORATE_DELAYS_DIRECTORY;
-const name = process.argv[process.argv.indexOf("--name") + 1];
+const name = / --name[= ](\S+)/.exec(process.argv.join(" "))?.[1];
 
 if (isMainThread && directory !== undefined && process.argv.includes("serve") && name !== undefined) {
   const path = join(directory, `${name}.delays`);
