@@ -88,9 +88,10 @@ export class LeaseClient {
     );
   }
 
-  /** Some are lazy and live on the edge. */
+  /** Some leases are abandoned, and some are renewed at the last moment. */
   private keep(held: Held): void {
     const { client } = this;
+    if (client.random.chance(200_000)) return client.after(held.ttlUs / 2, () => this.grant());
     const pace = client.random.chance(250_000) ? 0.95 : 0.3;
     client.after(held.ttlUs * pace * (0.5 + client.random.below(500) / 1000), () => this.renew(held));
   }

@@ -23,7 +23,7 @@ const shares = [
 export type SwarmOptions = {
   /** Default: drawn, 1–7. */
   readonly members?: number;
-  /** The length of the safety phase. Default: drawn, 6–20 s, because more seeds find more bugs than longer runs. */
+  /** The length of the safety phase. Default: drawn, 6–14 s, because more seeds find more bugs than longer runs. */
   readonly safetyMs?: number;
   /** Whether there are faults at all. Default true. */
   readonly hasFaults?: boolean;
@@ -134,8 +134,10 @@ export function swarmPlan(seed: number, options: SwarmOptions = {}): Plan {
   const drawn = plainPlan(seed, streams.stream("swarm"), options);
   // Streams of their own: what else is drawn for a seed does not depend on how many flavours there are.
   const flavour = drawFlavour(seed, options);
-  // Where nothing is to go wrong, nothing is to be in short supply; and what is done all the time is dear in a long life.
-  const isUsual = options.hasFaults === false || (flavour?.lengthMs?.[1] ?? 0) > longMs;
+  // Odd settings are expensive in a long run, and often keep a directed run from reaching its situation.
+  const isUsual =
+    options.hasFaults === false ||
+    (flavour !== null && ((flavour.lengthMs?.[1] ?? 0) > longMs || streams.stream("usual").chance(600_000)));
   const plan = isUsual ? drawn : withOddSettings(drawn, streams.stream("settings"));
   if (flavour === null) return withTimeForBacklog(plan);
   const { members } = options;
@@ -147,7 +149,7 @@ export function swarmPlan(seed: number, options: SwarmOptions = {}): Plan {
 /** A directed plan need not wait for its luck: more seeds find more than longer ones. */
 function withLength(
   plan: Plan,
-  { lengthMs: [low, high] = [5000, 10_000] }: Flavour,
+  { lengthMs: [low, high] = [5000, 8000] }: Flavour,
   random: RandomStream,
   options: SwarmOptions,
 ): Plan {
@@ -170,7 +172,7 @@ function drawFlavour(
 
 function plainPlan(seed: number, random: RandomStream, options: SwarmOptions): Plan {
   const members = options.members ?? random.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 7]);
-  const safetyMs = options.safetyMs ?? 1000 * random.between(6, 20);
+  const safetyMs = options.safetyMs ?? 1000 * random.between(6, 14);
   const minUs = random.pick([50, 200, 200, 1000, 5000, 30_000]);
   const hasFaults = options.hasFaults ?? true;
   const clients = random.between(1, 13);

@@ -3,7 +3,17 @@
  */
 
 import type { FaultKind, Selector } from "../plan.ts";
-import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";
+import {
+  type Flavour,
+  inOrder,
+  moments,
+  nearby,
+  plainCalls,
+  restarts,
+  shortLog,
+  type Timed,
+  withLimits,
+} from "./flavour.ts";
 
 /** Faults that cause an election, usually while responses to the old leader are still in flight. */
 const falls: readonly FaultKind[] = [
@@ -24,15 +34,15 @@ export const leaseUnderDelay: Flavour = {
   direct: (plan, random) => {
     const selector = { mode: "x-role", value: "leader" } as const;
     const faults: Timed[] = [];
-    for (const atMs of moments(plan, random, 1000, 2500)) {
-      const cutMs = atMs + random.between(900, 1500);
-      const cutForMs = random.between(300, 900);
+    for (let atMs = 400; atMs + 1500 < plan.safetyMs; atMs += 2200) {
+      const cutMs = atMs + random.between(1000, 1200);
+      const cutForMs = random.between(400, 700);
       // Later and later: a leader that hears nothing for a whole election timeout would step down.
       const latencyMs = random.between(50, 110);
-      for (let step = random.between(1, 4); step > 0; step--) {
+      for (let step = random.pick([0, 3, 4, 4]); step > 0; step--) {
         faults.push({
           atMs: atMs + 200 * step,
-          durationMs: cutMs + cutForMs - atMs,
+          durationMs: cutMs + cutForMs - atMs - 200 * step,
           selector,
           kind: "network-delay",
           latencyMs,
@@ -49,7 +59,7 @@ export const leaseUnderDelay: Flavour = {
       clients: 10,
       thinkMs: random.pick([40, 100]),
       keys: random.between(1, 3),
-      parameters: { ...parameters, shares },
+      parameters: { ...parameters, ...plainCalls, shares },
     };
     // Timeouts do not adapt to the slow responses.
     const settings = { ...plan.settings, leaseReads: true, timing: { adaptionMax: 1 } };
@@ -112,7 +122,7 @@ export const leaseUnderDrift: Flavour = {
         clients: 12,
         thinkMs: random.between(20, 60),
         keys: random.between(1, 3),
-        parameters: { ...parameters, shares },
+        parameters: { ...parameters, ...plainCalls, shares },
       },
       faults: inOrder(faults),
     };
@@ -148,24 +158,28 @@ export const unheardClients: Flavour = {
 };
 
 /**
- * Besides all that the swarm drew: users, roles and permissions that change all the time, while clients act as users, with
+ * Users, roles and permissions that change all the time, while clients act as users, with
  * tokens that go stale and certificates that each member judges by what it has applied. Members are often restored from
  * snapshots, since all of that must come along.
  */
 export const changingPermissions: Flavour = {
   name: "changing-permissions",
+  weight: 2,
   direct: (plan, random) => {
     const { workload } = plan;
-    const snapshotEntries = random.pick([20, 40, 60, 200]);
+    const snapshotEntries = random.pick([10, 20, 60]);
     return {
       ...plan,
-      settings: random.chance(600_000) ? withLimits(plan, { snapshotEntries }) : plan.settings,
+      ...nearby,
+      members: 3,
+      settings: withLimits(plan, { ...shortLog, snapshotEntries }),
+      faults: [...plan.faults.slice(0, 3), ...inOrder(restarts(plan, random, 800))],
       workload: {
         ...workload,
         keys: Math.max(workload.keys, random.between(3, 6)),
         parameters: {
           ...workload.parameters,
-          auth: random.pick([1, 1, 2, 3]),
+          auth: random.pick([1, 2, 3, 3]),
           readers: random.between(1, 4),
         },
       },

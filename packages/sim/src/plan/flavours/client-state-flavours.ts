@@ -5,10 +5,19 @@
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Plan, Selector } from "../plan.ts";
 import { joinSettings } from "../settings.ts";
-import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";
+import {
+  type Flavour,
+  inOrder,
+  moments,
+  nearby,
+  restarts,
+  shortLog,
+  type Timed,
+  withLimits,
+} from "./flavour.ts";
 
 /**
- * Adds to the swarm's plan: more sessions than members keep, watches whose buffers overflow, and compactions that overtake
+ * More sessions than members keep, watches whose buffers overflow, and compactions that overtake
  * them, on members that restart and restore snapshots.
  */
 export const fullTables: Flavour = {
@@ -16,6 +25,7 @@ export const fullTables: Flavour = {
   direct: (plan, random) => {
     const { workload } = plan;
     const settings = withLimits(plan, {
+      ...shortLog,
       sessionsMax: random.between(2, 6),
       snapshotEntries: random.pick([10, 20, 60]),
       catchUpEntries: random.pick([0, 10]),
@@ -25,15 +35,10 @@ export const fullTables: Flavour = {
       bufferEventsMax: random.pick([1, 1, 3]),
       catchUpRevisionsMax: random.pick([1, 3]),
     };
-    const restarts = moments(plan, random, 1000, 1500).map(
-      (atMs): Timed => ({
-        ...{ atMs, durationMs: random.between(50, 1500), selector: { mode: "one" }, kind: "pod-kill" },
-        ...{ losesPower: random.chance(500_000), keepsUnsyncedPercent: 50 },
-      }),
-    );
     return {
       ...plan,
-      members: random.pick([3, 3, 5]),
+      ...nearby,
+      members: 3,
       settings: { ...settings, watchLimits },
       workload: {
         ...{ ...workload, clients: random.between(6, 10), thinkMs: random.between(60, 150) },
@@ -45,7 +50,7 @@ export const fullTables: Flavour = {
           sessionsPercent: 90,
         },
       },
-      faults: [...plan.faults, ...inOrder(restarts)],
+      faults: [...plan.faults.slice(0, 3), ...inOrder(restarts(plan, random, 800))],
     };
   },
 };
@@ -60,6 +65,8 @@ const patient = { heartbeatMs: 100, electionMinMs: 1000, electionMaxMs: 2000, ad
  */
 export const untimelyEnds: Flavour = {
   name: "untimely-ends",
+  lengthMs: [10_000, 14_000],
+  weight: 2,
   direct: (plan, random) => {
     const isBusy = random.chance(500_000);
     const minUs = 1000 * random.between(isBusy ? 30 : 1, 80);
@@ -73,7 +80,7 @@ export const untimelyEnds: Flavour = {
       settings: joinSettings(plan.settings, { timing: patient, limits }),
       workload: {
         ...{ ...workload, clients: 10, thinkMs: random.between(100, 300) },
-        parameters: { ...workload.parameters, bursts: 0, leases: 10, grammar: 5 },
+        parameters: { ...workload.parameters, bursts: 0, leases: 20, grammar: 5 },
       },
       faults: isBusy ? [] : inOrder(handOvers(plan, random)),
     };
@@ -82,7 +89,7 @@ export const untimelyEnds: Flavour = {
 
 /** Repeated leadership transfers, sometimes while the possible successors are paused or partitioned. */
 function handOvers(plan: Plan, random: RandomStream): readonly Timed[] {
-  return moments(plan, random, 1500, 1200).flatMap((atMs): readonly Timed[] => {
+  return moments(plan, random, 3000, 2500).flatMap((atMs): readonly Timed[] => {
     const trouble = { atMs: atMs - 5, durationMs: random.between(100, 900) };
     const selector: Selector = { mode: "x-target", value: "minority" };
     // Each request goes to one member, which may not be the leader.

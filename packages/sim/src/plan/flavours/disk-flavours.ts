@@ -4,7 +4,17 @@
 
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Plan, PowerLossMoment, Selector } from "../plan.ts";
-import { type Flavour, inOrder, moments, nearby, type Timed, withCalls, withLimits } from "./flavour.ts";
+import {
+  type Flavour,
+  inOrder,
+  moments,
+  nearby,
+  plainCalls,
+  type Timed,
+  transferAt,
+  withCalls,
+  withLimits,
+} from "./flavour.ts";
 
 /**
  * Syncs that fail, and soon after that the power, of those who went on as of those who did not: what was acknowledged must
@@ -57,16 +67,20 @@ function withWrites({ workload }: Plan): Plan["workload"] {
  */
 export const rotAndRestart: Flavour = {
   name: "rot-and-restart",
+  // The first damage that a member detects stops it, so many short runs find more.
+  lengthMs: [1000, 2000],
+  weight: 3,
   direct: (plan, random) => {
     const members = random.pick([3, 5, 5]);
     // The atlas allows corruption on a minority. Each such member is corrupted and restarted several times, or until it
     // detects the damage.
     const names = random.sample(["a", "b", "c", "d", "e"].slice(0, members), Math.floor(members / 2));
-    const faults = moments(plan, random, 1000, 800).flatMap((atMs) =>
+    const faults = moments(plan, random, 500, 200).flatMap((atMs) =>
       rotten(atMs, random.pick(names), random),
     );
     return {
       ...plan,
+      ...nearby,
       members,
       settings: withLimits(plan, {
         snapshotEntries: random.pick([200, 1000, 10_000]),
@@ -95,9 +109,8 @@ function rotten(atMs: number, name: string, random: RandomStream): readonly Time
 }
 
 /** So many writes that the log is never at rest. */
-function busy({ workload }: Plan, random: RandomStream): Plan["workload"] {
-  const { clients } = workload;
-  return { ...workload, thinkMs: Math.ceil((clients * 1000) / random.pick([100, 300])) };
+function busy(plan: Plan, random: RandomStream): Plan["workload"] {
+  return withCalls(plan, random.pick([100, 300]), plainCalls);
 }
 
 /**
@@ -106,10 +119,12 @@ function busy({ workload }: Plan, random: RandomStream): Plan["workload"] {
  */
 export const untimelyPowerLoss: Flavour = {
   name: "untimely-power-loss",
+  lengthMs: [3000, 5000],
+  weight: 2,
   direct: (plan, random) => {
-    const members = random.pick([1, 3, 3, 5]);
+    const members = random.pick([1, 3, 3]);
     const names = ["a", "b", "c", "d", "e"].slice(0, members);
-    const faults = moments(plan, random, 500, 1000).flatMap((atMs): readonly Timed[] => {
+    const faults = moments(plan, random, 300, 400).flatMap((atMs): readonly Timed[] => {
       if (random.chance(400_000)) return failingReturn(atMs, random.pick(names), random);
       const selector = random.pick<Selector>([
         { mode: "one" },
@@ -118,13 +133,14 @@ export const untimelyPowerLoss: Flavour = {
         { mode: "all" },
       ]);
       const moment = random.pick(["segment-border", "segment-border", "writes-together"] as const);
-      return [aimedLoss(atMs, random.between(500, 3000), selector, moment, random)];
+      return [aimedLoss(atMs, random.between(300, 1200), selector, moment, random), transferAt(atMs + 20)];
     });
     const limited = withLimits(plan, { snapshotEntries: random.pick([20, 60, 200]), flushEntries: 10 });
     return {
       ...plan,
+      ...nearby,
       members,
-      settings: { ...limited, segmentBytes: random.pick([2, 4, 8, 16]) * 1024 },
+      settings: { ...limited, segmentBytes: random.pick([1, 1, 2, 8]) * 1024 },
       diskUs: random.pick([
         { minUs: 500, meanUs: 1500 },
         { minUs: 1000, meanUs: 8000 },
@@ -142,6 +158,7 @@ export const untimelyPowerLoss: Flavour = {
 export const gatheredWrites: Flavour = {
   name: "gathered-writes",
   lengthMs: [5000, 7000],
+  weight: 2,
   direct: (plan, random) => {
     const selector: Selector = { mode: "x-role", value: "leader" };
     const faults: Timed[] = [];
@@ -158,7 +175,7 @@ export const gatheredWrites: Flavour = {
     return {
       ...{ ...plan, ...nearby, members: 3 },
       settings: withLimits(plan, { snapshotEntries: 1000, catchUpEntries: 1000, laggardBytesMax: 1_000_000 }),
-      workload: withWrites({ ...plan, workload: withCalls(plan, 60) }),
+      workload: withWrites({ ...plan, workload: withCalls(plan, 100, plainCalls) }),
       faults: inOrder(faults),
     };
   },
@@ -167,6 +184,7 @@ export const gatheredWrites: Flavour = {
 /** The power of all fails in a write of many sectors, and again when little has been written over what is left of it. */
 export const tornBatches: Flavour = {
   name: "torn-batches",
+  weight: 2,
   lengthMs: [4000, 6000],
   direct: (plan, random) => {
     const selector: Selector = { mode: "all" };
@@ -187,6 +205,7 @@ export const tornBatches: Flavour = {
     return {
       ...{ ...plan, ...nearby, members: random.pick([1, 1, 3]) },
       diskUs: { minUs: 3000, meanUs: 5000 },
+      workload: withCalls(plan, 10, plainCalls),
       faults: inOrder(faults),
     };
   },

@@ -3,7 +3,17 @@
  */
 
 import { type FaultKind, memberName } from "../plan.ts";
-import { type Flavour, inOrder, moments, type Timed, withLimits } from "./flavour.ts";
+import {
+  type Flavour,
+  inOrder,
+  moments,
+  nearby,
+  plainCalls,
+  type Timed,
+  transferAt,
+  withCalls,
+  withLimits,
+} from "./flavour.ts";
 
 /** What makes the others elect. */
 const falls: readonly FaultKind[] = [
@@ -21,16 +31,16 @@ export const lateAnswers: Flavour = {
   name: "late-answers",
   direct: (plan, random) => {
     const faults: Timed[] = [];
-    for (const atMs of moments(plan, random, 300, 2000)) {
+    for (const atMs of moments(plan, random, 300, 1200)) {
       const percent = random.between(10, 60);
       const durationMs = random.between(1000, 4000);
       const selector = { mode: "all" } as const;
-      const byMs = random.pick([50, 150, 300, 600, 1200]);
+      const byMs = random.pick([150, 300, 600, 1200]);
       faults.push({ atMs, durationMs, selector, kind: "network-reorder", percent, byMs });
       if (random.chance(500_000))
         faults.push({ atMs, durationMs, selector, kind: "network-duplicate", percent });
     }
-    for (const atMs of moments(plan, random, 1000, 1000)) {
+    for (const atMs of moments(plan, random, 1000, 2000)) {
       faults.push({
         atMs,
         durationMs: random.between(200, 1500),
@@ -38,7 +48,16 @@ export const lateAnswers: Flavour = {
         ...random.pick(falls),
       });
     }
-    return { ...plan, members: random.pick([3, 4, 5, 5, 7]), faults: inOrder(faults) };
+    // A transfer skips the pre-vote, and a slow disk keeps a candidate waiting for votes.
+    faults.push(...moments(plan, random, 500, 80).map(transferAt));
+    return {
+      ...plan,
+      ...nearby,
+      diskUs: { minUs: 5000, meanUs: 15_000 },
+      members: random.pick([3, 4, 5]),
+      workload: withCalls(plan, 10, plainCalls),
+      faults: inOrder(faults),
+    };
   },
 };
 
@@ -52,7 +71,7 @@ export const reinstatedLeader: Flavour = {
     const members = random.pick([4, 5, 5]);
     const selector = { mode: "x-role", value: "leader" } as const;
     const faults: Timed[] = [];
-    for (const atMs of moments(plan, random, 1000, 2500)) {
+    for (const atMs of moments(plan, random, 500, 1500)) {
       const lateMs = random.between(100, 600);
       const cutMs = atMs + random.below(lateMs);
       const cutForMs = random.between(300, 1000);
@@ -75,6 +94,7 @@ export const reinstatedLeader: Flavour = {
           direction: "both",
           target: { mode: "fixed", value: Math.floor(members / 2) + 1 },
         },
+        ...[100, 200, 300, 400].map((laterMs) => transferAt(cutMs + cutForMs + 900 + laterMs)),
         // Its successor has replaced what they had, and goes.
         {
           atMs: cutMs + cutForMs + random.below(200),
@@ -92,7 +112,7 @@ export const reinstatedLeader: Flavour = {
       messageBytesMax: random.pick([200, 2000]),
       inflightMessagesMax: 256,
     });
-    const parameters = { ...plan.workload.parameters, bursts: 2 };
+    const parameters = { ...plan.workload.parameters, ...plainCalls, bursts: 2 };
     return {
       ...plan,
       members,

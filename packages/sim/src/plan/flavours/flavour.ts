@@ -12,7 +12,7 @@ import { joinSettings } from "../settings.ts";
 export type Flavour = {
   /** Kebab-case; a plan that was directed says it in its name. */
   readonly name: string;
-  /** Length of its safety phases, in milliseconds: from, and to. Default: 5 to 10 s. */
+  /** Length of its safety phases, in milliseconds: from, and to. Default: 5 to 8 s. */
   readonly lengthMs?: readonly [number, number];
   /** So many times as often as others it is drawn. Default 1. */
   readonly weight?: number;
@@ -52,6 +52,36 @@ export function withCalls(
   const clients = Math.max(workload.clients, 6);
   const thinkMs = Math.ceil((clients * 1000) / perSecond);
   return { ...workload, clients, thinkMs, parameters: { ...workload.parameters, ...parameters } };
+}
+
+/** Workload parameters for flavours about Raft or the log alone, which gain nothing from watches, leases and transactions. */
+export const plainCalls = { watchers: 0, passing: 0, leases: 0, grammar: 0, compacts: false, churns: false };
+
+/** Limits with which a member that was away for a moment needs a snapshot. */
+export const shortLog = {
+  snapshotEntries: 5,
+  flushEntries: 5,
+  catchUpEntries: 0,
+  catchUpBytes: 0,
+  laggardBytesMax: 200,
+};
+
+/** A request that the leader steps down. */
+export function transferAt(atMs: number): Timed {
+  return {
+    atMs,
+    durationMs: 1,
+    selector: { mode: "x-role", value: "leader" },
+    kind: "x-transfer-leadership",
+  };
+}
+
+/** Crashes of one member at a time, on average `everyMs` apart. */
+export function restarts(plan: Plan, random: RandomStream, everyMs: number): Timed[] {
+  return moments(plan, random, 1000, everyMs).map((atMs) => ({
+    ...{ atMs, durationMs: random.between(50, everyMs), selector: { mode: "one" }, kind: "pod-kill" },
+    ...{ losesPower: random.chance(500_000), keepsUnsyncedPercent: 50 },
+  }));
 }
 
 /** One rack: what is slow there is so because a fault says so. */

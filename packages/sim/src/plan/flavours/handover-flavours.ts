@@ -9,26 +9,17 @@ import {
   inOrder,
   moments,
   nearby,
+  plainCalls,
+  shortLog,
   someOf,
   type Timed,
+  transferAt,
   withCalls,
   withLimits,
 } from "./flavour.ts";
 
 const leader: Selector = { mode: "x-role", value: "leader" };
 const writing = { get: 10, put: 75, cas: 10, delete: 5, scan: 0 };
-/** A log that is cut as soon as it may be. */
-const shortLog = {
-  snapshotEntries: 5,
-  flushEntries: 5,
-  catchUpEntries: 0,
-  catchUpBytes: 0,
-  laggardBytesMax: 200,
-};
-
-function transferAt(atMs: number): Timed {
-  return { atMs, durationMs: 1, selector: leader, kind: "x-transfer-leadership" };
-}
 
 /**
  * Leadership alternates between two members while the third's messages are delayed, so its proposals reach a leader that
@@ -36,16 +27,20 @@ function transferAt(atMs: number): Timed {
  */
 export const returningLeaders: Flavour = {
   name: "returning-leaders",
-  lengthMs: [4000, 6000],
+  lengthMs: [3000, 4000],
   direct: (plan, random) => {
     const late: Timed = {
       ...{ atMs: 800, durationMs: null, selector: { mode: "x-role", value: "follower" }, direction: "from" },
-      ...{ kind: "network-delay", latencyMs: random.between(200, 900), jitterMs: 0 },
+      ...{ kind: "network-delay", latencyMs: random.between(150, 400), jitterMs: 0 },
     };
     return {
       ...{ ...plan, ...nearby, members: 3 },
-      workload: withCalls(plan, 60, { shares: writing, sessionsPercent: random.pick([0, 0, 50]) }),
-      faults: inOrder([late, ...moments(plan, random, 1000, random.pick([100, 250])).map(transferAt)]),
+      workload: {
+        ...withCalls(plan, 60, { ...plainCalls, shares: writing, sessionsPercent: 0 }),
+        clients: 24,
+        thinkMs: 100,
+      },
+      faults: inOrder([late, ...moments(plan, random, 1000, random.pick([40, 100])).map(transferAt)]),
     };
   },
 };
@@ -167,7 +162,11 @@ export const unansweredProposals: Flavour = {
     return {
       ...{ ...plan, ...nearby, members: 3 },
       settings: withLimits(plan, shortLog),
-      workload: withCalls(plan, 120, { shares: writing, sessionsPercent: random.pick([0, 0, 50]) }),
+      workload: withCalls(plan, 120, {
+        ...plainCalls,
+        shares: writing,
+        sessionsPercent: random.pick([0, 0, 50]),
+      }),
       faults: inOrder(faults),
     };
   },

@@ -83,7 +83,7 @@ export const interruptedRecoveries: Flavour = {
     const faults: Timed[] = [
       { atMs: random.between(10, 18) * syncMs, selector: { mode: "all" }, ...storm() },
     ];
-    for (const atMs of moments(plan, random, 1500, 1200)) {
+    for (const atMs of moments(plan, random, 1000, 700)) {
       const durationMs = random.between(400, 1200);
       const when = random.pick([
         "awaiting-snapshot",

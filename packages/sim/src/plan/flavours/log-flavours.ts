@@ -4,7 +4,16 @@
 
 import type { RandomStream } from "@quorate/testkit/random";
 import type { Selector } from "../plan.ts";
-import { type Flavour, inOrder, moments, nearby, type Timed, withCalls, withLimits } from "./flavour.ts";
+import {
+  type Flavour,
+  inOrder,
+  moments,
+  nearby,
+  plainCalls,
+  type Timed,
+  withCalls,
+  withLimits,
+} from "./flavour.ts";
 
 /**
  * Entries that are sent again to a follower that has them already, and more: its acknowledgements are lost or late, then it is
@@ -18,7 +27,7 @@ export const resentEntries: Flavour = {
     // Far enough apart that a follower has much that it does not know to be committed.
     const minUs = 1000 * random.between(10, 40);
     const faults: Timed[] = [];
-    for (const atMs of moments(plan, random, 800, 700)) {
+    for (const atMs of moments(plan, random, 500, 350)) {
       const name = random.pick(["a", "b", "c", "d", "e"].slice(0, members));
       faults.push(...forgotten(atMs, { mode: "x-names", value: [name] }, random));
     }
@@ -29,7 +38,10 @@ export const resentEntries: Flavour = {
       catchUpBytes: 1_000_000,
       laggardBytesMax: 1_000_000,
     });
-    const workload = { ...plan.workload, parameters: { ...plan.workload.parameters, bursts: 2 } };
+    const workload = {
+      ...plan.workload,
+      parameters: { ...plan.workload.parameters, ...plainCalls, bursts: 2 },
+    };
     const thinkMs = Math.ceil((workload.clients * 1000) / random.pick([100, 200]));
     return {
       ...plan,
@@ -148,10 +160,10 @@ export const lateSnapshots: Flavour = {
         byMs: random.between(300, 2000),
       },
     ];
-    for (const atMs of moments(plan, random, 1500, 2500)) {
+    for (const atMs of moments(plan, random, 500, 900)) {
       const name = random.pick(["a", "b", "c", "d", "e"].slice(0, members));
       const selector = { mode: "x-names", value: [name] } as const;
-      const lateMs = random.between(500, 2000);
+      const lateMs = random.between(400, 900);
       faults.push(
         {
           atMs,
@@ -159,12 +171,12 @@ export const lateSnapshots: Flavour = {
           selector,
           kind: "network-delay",
           direction: "from",
-          latencyMs: random.between(300, 1500),
+          latencyMs: random.between(300, 700),
           jitterMs: random.below(300),
         },
         // Its leader notices, and begins anew behind what it last heard of.
         {
-          atMs: atMs + random.below(lateMs),
+          atMs: atMs + random.between(200, lateMs),
           durationMs: random.between(5, 150),
           selector,
           kind: "pod-kill",
@@ -178,10 +190,10 @@ export const lateSnapshots: Flavour = {
       flushEntries: 10,
       catchUpEntries: 0,
       catchUpBytes: 0,
-      laggardBytesMax: random.pick([500, 2000, 8000]),
+      laggardBytesMax: random.pick([200, 500]),
     });
-    const { workload } = plan;
-    const thinkMs = Math.ceil((workload.clients * 1000) / 100);
+    const workload = { ...plan.workload, clients: 20 };
+    const thinkMs = 150;
     return {
       ...plan,
       members,
@@ -189,7 +201,7 @@ export const lateSnapshots: Flavour = {
       latency: { minUs: 200, meanUs: 700 },
       settings,
       diskUs: { minUs: 100, meanUs: 500 },
-      workload: { ...workload, thinkMs },
+      workload: { ...workload, thinkMs, parameters: { ...workload.parameters, ...plainCalls } },
       faults: inOrder(faults),
     };
   },

@@ -87,7 +87,7 @@ export const wearyDisks: Flavour = {
     const names = ["a", "b", "c", "d", "e"].slice(0, members);
     const faults: Timed[] = [];
     for (let atMs = 1000 + random.below(5000); atMs < plan.safetyMs; ) {
-      const lastsMs = random.between(10_000, 35_000);
+      const lastsMs = random.between(5000, 25_000);
       const selector = random.pick<Selector>([
         { mode: "all" },
         { mode: "x-names", value: random.sample(names, random.between(1, members - 1)) },
@@ -103,7 +103,7 @@ export const wearyDisks: Flavour = {
         const durationMs = random.between(150, 2500);
         faults.push({ atMs: Math.max(0, aroundMs), durationMs, selector: leader, ...random.pick(falls) });
       }
-      atMs += lastsMs + random.between(3000, 10_000);
+      atMs += lastsMs + random.between(15_000, 30_000);
     }
     const { workload } = plan;
     return {

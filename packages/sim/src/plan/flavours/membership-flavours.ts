@@ -27,7 +27,7 @@ export const quickNewcomers: Flavour = {
       ...{ atMs: 0, durationMs: null, selector: old, target: old, direction: "from" },
       ...{ kind: "network-delay", latencyMs: random.between(10, 50), jitterMs: random.below(20) },
     };
-    const changes = moments(plan, random, 1000, 1000).map((atMs) =>
+    const changes = moments(plan, random, 500, 600).map((atMs) =>
       changeAt(atMs, random.pick(["replace", "replace", "add"] as const)),
     );
     return {
@@ -44,6 +44,7 @@ export const quickNewcomers: Flavour = {
  */
 export const halfChanged: Flavour = {
   name: "half-changed",
+  weight: 2,
   lengthMs: [3000, 4000],
   direct: (plan, random) => {
     const fall = (selector: Selector): Timed => ({

@@ -123,24 +123,25 @@ const calmsMs = [12_000, 12_000, 12_000, 80_000];
 
 export const registryFlavour: Flavour = {
   name: "registry",
-  lengthMs: [50_000, 180_000],
+  lengthMs: [50_000, 120_000],
+  weight: 1.5,
   direct: (plan, random) => {
-    const members = random.pick([1, 2, 3, 3, 3, 3, 3, 4, 5]);
+    const members = random.pick([1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5]);
     const directed = { ...plan, members };
     const services = drawServices(random);
     const faults: Timed[] = drawClocks(directed, random);
     const endMs = plan.safetyMs - random.pick(calmsMs);
     for (let atMs = 2000 + random.below(6000); atMs < endMs; ) {
-      const troubledMs = random.between(2000, 30_000);
+      const troubledMs = random.between(2000, 15_000);
       for (let count = random.between(1, 4); count > 0; count--) {
         const beginsMs = atMs + random.below(troubledMs);
         const fault = random.pick(ofMembers)(random, directed);
         const durationMs = Math.min(fault.durationMs ?? 0, endMs - beginsMs);
         if (durationMs > 0) faults.push({ ...fault, atMs: beginsMs, durationMs } as Timed);
       }
-      atMs += troubledMs + random.between(1000, 20_000);
+      atMs += troubledMs + random.between(1000, 10_000);
     }
-    for (let atMs = 3000 + random.below(5000); atMs < plan.safetyMs; atMs += random.between(500, 15_000)) {
+    for (let atMs = 3000 + random.below(5000); atMs < plan.safetyMs; atMs += random.between(300, 4000)) {
       const service = random.pick(Object.keys(services));
       const count = random.pick([1, 1, 1, 2, 3, 20]);
       faults.push({
@@ -155,7 +156,7 @@ export const registryFlavour: Flavour = {
       { minUs: 200, meanUs: 700 },
       { minUs: 5000, meanUs: 10_000 },
     ]);
-    const clients = random.between(0, 4);
+    const clients = random.between(1, 4);
     const contenders = random.pick([0, 0, 2, 3, 4]);
     return {
       ...directed,
