@@ -62,7 +62,7 @@ export const runKinds: readonly RunKind[] = [
   },
   { workloads: ["auth"], weight: 6, activeMs: 1000, members: mostlyOne },
   { workloads: ["encryption"], weight: 4, activeMs: 1000, members: [1, 3, 3, 3] },
-  { workloads: ["backups"], weight: 5, activeMs: 1500, members: mostlyOne },
+  { workloads: ["backups"], weight: 5, activeMs: 2500, members: mostlyOne },
   { workloads: ["disaster"], weight: 5, activeMs: 1200, members: mostlyThree },
   { workloads: ["membership", "writes"], weight: 5, activeMs: 1500, members: mostlyThree },
   { workloads: ["maintenance", "writes"], weight: 6, activeMs: 1500, members: mostlyThree },

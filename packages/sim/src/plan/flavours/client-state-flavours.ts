@@ -66,7 +66,6 @@ const patient = { heartbeatMs: 100, electionMinMs: 1000, electionMaxMs: 2000, ad
 export const untimelyEnds: Flavour = {
   name: "untimely-ends",
   lengthMs: [10_000, 14_000],
-  weight: 2,
   direct: (plan, random) => {
     const isBusy = random.chance(500_000);
     const minUs = 1000 * random.between(isBusy ? 30 : 1, 80);

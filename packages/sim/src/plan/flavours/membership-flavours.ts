@@ -44,7 +44,6 @@ export const quickNewcomers: Flavour = {
  */
 export const halfChanged: Flavour = {
   name: "half-changed",
-  weight: 2,
   lengthMs: [3000, 4000],
   direct: (plan, random) => {
     const fall = (selector: Selector): Timed => ({

@@ -38,7 +38,10 @@ export async function stopLeader(session: OperatorSession): Promise<void> {
   const leader = await session.leader();
   if (leader === null) return;
   const followers = machines.filter((machine) => machine !== leader.machine);
-  const stopped = [...round.random.sample(followers, round.random.pick([0, 1, 1])), leader.machine];
+  const stopped = [
+    ...round.random.sample(followers, round.nextOf("stopped followers", [0, 1])),
+    leader.machine,
+  ];
   for (const machine of stopped) {
     round.note(`stopping ${machine.name}`);
     await machine.stop("gracefully");

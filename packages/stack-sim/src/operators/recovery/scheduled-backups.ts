@@ -13,13 +13,13 @@ const keptCount = 2;
 /** How long a healed server may take for a backup and the removal of old ones. */
 const patienceMs = 5 * intervalMs;
 
-/** Enables scheduled backups on one of the first machines, in two runs out of three. */
+/** Enables scheduled backups on one of the first machines, in most runs. */
 export function scheduleBackups({ testbed, streams }: RunContext): void {
   const random = streams.stream("scheduled backups");
-  if (testbed.isSimulated && random.below(3) === 0) return;
-  const { flags, directory } = random.pick(testbed.machines.slice(0, 2));
+  if (testbed.isSimulated && random.below(5) === 0) return;
+  const { flags, directory } = random.pick(testbed.machines.slice(0, random.pick([1, 1, 2])));
   flags.set("backup-dir", `${directory}/backups`);
-  flags.set("backup-interval", `${intervalMs}ms`);
+  flags.set("backup-interval", `${testbed.isSimulated ? 1000 : intervalMs}ms`);
   flags.set("backup-retention", random.pick([`${keptCount}`, `${keptCount},1s`, "5s"]));
 }
 

@@ -129,10 +129,12 @@ export const selfFormingOperator: Workload = {
     const histories = new HistoryCheck(round);
     const locked = (work: (session: OperatorSession) => Promise<void>): Promise<void> =>
       round.exclusively("membership", () => OperatorSession.run(round, application, work));
+    // The shortest runs only provide the cluster for `neighbours`.
+    const tasksMin = round.activeMs < 1000 ? 0 : 2;
     let isOperating = true;
     const operate = async (): Promise<void> => {
-      await round.pace(2000);
-      while (round.isActive) {
+      await round.think(tasksMin === 0 ? round.activeMs + 1 : round.random.below(round.activeMs / 3));
+      for (let count = 0; round.isActive || count < tasksMin; count++) {
         await locked(runTask);
         await round.think(50 + round.random.below(round.activeMs / 3));
       }
@@ -153,9 +155,9 @@ export const selfFormingOperator: Workload = {
 
 async function runTask(session: OperatorSession): Promise<void> {
   const { round } = session;
-  if (!round.isActive) return;
   const members = await settle(session);
-  for (const [name, task] of round.random.shuffle(Object.entries(tasks))) {
+  for (const _ of Object.keys(tasks)) {
+    const [name, task] = round.nextOf("task", Object.entries(tasks));
     round.note(`task: ${name}`);
     if (!(await task(session, members))) continue;
     await settle(session);
