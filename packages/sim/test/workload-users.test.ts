@@ -103,13 +103,12 @@ test("a workload without administrators creates no users", async () => {
     assert.equal(coverage.get(mark) ?? 0, 0, mark);
 });
 
-test("one plan flavour adds administrators, without faults that target them", () => {
+test("one plan flavour adds administrators, and restarts members", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const { workload, members, faults } = swarmPlan(seed, { flavour: "changing-permissions" });
+    const { workload, faults } = swarmPlan(seed, { flavour: "changing-permissions" });
     assert.ok(Number(workload.parameters["auth"]) > 0 && Number(workload.parameters["readers"]) > 0);
     const plain = swarmPlan(seed, { flavour: null });
-    assert.equal(members, plain.members);
-    assert.ok(faults.every(({ id }) => plain.faults.some((fault) => fault.id === id)));
+    assert.ok(faults.some(({ kind }) => kind === "pod-kill"));
     assert.equal(plain.workload.parameters["auth"], undefined);
   }
 });

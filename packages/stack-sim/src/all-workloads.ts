@@ -14,7 +14,8 @@ import { neighboursOperator } from "./operators/self-forming/neighbours.ts";
 import { selfFormingOperator } from "./operators/self-forming/self-forming.ts";
 import { runInvariants } from "./run/cluster-run.ts";
 import type { Workload } from "./run/round.ts";
-import { consulKvWorkload } from "./workloads/consul-kv/consul-kv.ts";
+import { consulCatalogWorkload } from "./workloads/consul/consul-catalog.ts";
+import { consulKvWorkload } from "./workloads/consul/consul-kv.ts";
 import { coordinationWorkload } from "./workloads/coordination/coordination.ts";
 import { bulkKeysWorkload, keysWorkload } from "./workloads/keys/keys.ts";
 import { restartReadsWorkload } from "./workloads/keys/restart-reads.ts";
@@ -28,6 +29,7 @@ import { rolesWorkload } from "./workloads/registry/roles.ts";
 export const allWorkloads: readonly Workload[] = [
   keysWorkload,
   consulKvWorkload,
+  consulCatalogWorkload,
   locksWorkload,
   observerWorkload,
   registryWorkload,

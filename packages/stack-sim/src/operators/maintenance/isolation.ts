@@ -69,7 +69,8 @@ async function expectIsolated(session: OperatorSession, machine: ServerMachine):
     await round.sleep(500);
   }
   // The second request follows any pause that has delayed the member's timer.
-  if ((await reportsIsolation(session, machine)) === null) return;
+  for (let tries = 0; (await reportsIsolation(session, machine)) === null; await round.sleep(300))
+    if (++tries === 5) return;
   await round.sleep(leavingMs);
   if ((await reportsIsolation(session, machine)) === false)
     round.fail("XM7", `${machine.name} does not report its isolation`);

@@ -41,7 +41,7 @@ export const consulKvWorkload: Workload = {
         await checkParked(round, parked, marker);
       }
       for (const query of parked) query.stop();
-      await perform(round, round.random.pick([checkWakeUps, checkRequests]));
+      await perform(round, round.nextOf("script", [checkWakeUps, checkRequests]));
       await perform(round, cleanUp);
     };
     await Promise.all([work(), ...parked.map((query) => query.run(marker))]);

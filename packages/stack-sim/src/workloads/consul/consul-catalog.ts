@@ -1,0 +1,162 @@
+/**
+ * Changes services through Consul's agent API on a cluster that has recovered from its faults. Blocking queries of the catalog and of
+ * health, at any member, must follow a model of those services.
+ */
+
+import type { Round, Workload } from "../../run/round.ts";
+import { ConsulClient } from "./consul-client.ts";
+
+type Service = {
+  ID: string;
+  Name: string;
+  Tags: string[];
+  Port: number;
+  status: string;
+  inMaintenance: boolean;
+};
+
+/** The fields that are read from the rows of any response. */
+type Row = {
+  Service?: { ID: string };
+  ServiceID?: string;
+  ServicePort?: number;
+  CheckID?: string;
+  Status?: string;
+};
+
+/** A query, with the lines that a service adds to it, and the lines of a response. */
+type View = {
+  readonly path: string;
+  expect(service: Service): readonly (string | false)[];
+  read(text: string): readonly string[];
+};
+
+const changesPerRound = 14;
+const patienceMs = 15_000;
+
+const rows = (line: (row: Row) => string | undefined) => (text: string) =>
+  (JSON.parse(text) as Row[]).map((row) => line(row) ?? "");
+
+const views: readonly View[] = [
+  {
+    path: "health/service/web?passing",
+    expect: ({ ID, Name, status, inMaintenance }) => [
+      Name === "web" && status === "passing" && !inMaintenance && ID,
+    ],
+    read: rows((row) => row.Service?.ID),
+  },
+  {
+    path: "health/service/db?tag=x&tag=y",
+    expect: ({ ID, Name, Tags }) => [Name === "db" && Tags.length === 2 && ID],
+    read: rows((row) => row.Service?.ID),
+  },
+  {
+    path: "catalog/service/web?stale",
+    expect: ({ ID, Name, Port }) => [Name === "web" && `${ID}:${Port}`],
+    read: rows((row) => `${row.ServiceID}:${row.ServicePort}`),
+  },
+  {
+    path: "health/checks/db?stale",
+    expect: ({ ID, Name, status, inMaintenance }) =>
+      Name === "db" ? [`${ID} ${status}`, inMaintenance && `${ID} critical`] : [],
+    read: rows((row) => `${row.ServiceID} ${row.Status}`),
+  },
+  {
+    path: "health/state/critical?stale",
+    expect: ({ ID, status, inMaintenance }) => [
+      status === "critical" && `service:${ID}`,
+      inMaintenance && `_service_maintenance:${ID}`,
+    ],
+    read: rows((row) => row.CheckID),
+  },
+  {
+    path: "catalog/services?stale",
+    expect: ({ Name, Tags }) => [Name, ...Tags.map((tag) => `${Name} ${tag}`)],
+    read: (text) =>
+      Object.entries(JSON.parse(text) as Record<string, string[]>).flatMap(([name, tags]) =>
+        name === "consul" ? [] : [name, ...tags.map((tag) => `${name} ${tag}`)],
+      ),
+  },
+];
+
+export const consulCatalogWorkload: Workload = {
+  name: "consul-catalog",
+  percent: 0,
+  needsInfrastructure: true,
+  invariants: { XC6: "Consul's catalog and health queries follow the services" },
+  async run(round) {
+    await round.healed;
+    const application = round.startApplication("agent");
+    const agent = new ConsulClient(round, application);
+    const services = new Map<string, Service>();
+    const seen = new Map<View, string>();
+    const follow = async (view: View): Promise<never> => {
+      const client = new ConsulClient(round, application);
+      for (let index = 0; ; ) {
+        const reply = await client.send(`GET /v1/${view.path}&index=${index}&wait=5m`, {
+          timeoutMs: 600_000,
+        });
+        index = reply.index;
+        if (reply.status === 200) seen.set(view, listing(view.read(reply.text)));
+        else await round.sleep(300);
+      }
+    };
+    const expected = (view: View): string =>
+      listing([...services.values()].flatMap((service) => view.expect(service)));
+    const converge = async (): Promise<void> => {
+      for (const endMs = round.nowMs + patienceMs; ; await round.sleep(20)) {
+        const wrong = views.find((view) => seen.get(view) !== expected(view));
+        if (wrong === undefined) return;
+        if (round.nowMs > endMs)
+          return round.fail(
+            "XC6",
+            `${wrong.path} shows [${seen.get(wrong)}] instead of [${expected(wrong)}]`,
+          );
+      }
+    };
+    const work = async (): Promise<void> => {
+      for (let count = 0; count < changesPerRound; count++) {
+        await change(round, agent, services);
+        await converge();
+      }
+    };
+    await Promise.race([work(), ...views.map(follow)]);
+    application.kill();
+  },
+};
+
+function listing(lines: readonly (string | false)[]): string {
+  return [...new Set(lines.filter((line) => line !== false))].sort().join(", ");
+}
+
+/** Makes one random change, in the cluster and in the model. */
+async function change(round: Round, agent: ConsulClient, services: Map<string, Service>): Promise<void> {
+  const { random } = round;
+  const put = async (path: string, body: object = {}): Promise<void> => {
+    while ((await agent.send(`PUT /v1/agent/${path}`, { body })).kind !== "ok") await round.sleep(300);
+  };
+  const ID = random.pick(["s1", "s2"]);
+  const known = services.get(ID);
+  const kind = random.pick(["register", "report", "maintain", "deregister"]);
+  const status = random.pick(["passing", "passing", "warning", "critical"]);
+  if (known === undefined || kind === "register") {
+    const fields = {
+      ID,
+      Name: random.pick(["web", "db"]),
+      Tags: random.sample(["x", "y"], random.below(3)),
+      Port: random.between(80, 81),
+    };
+    await put("service/register", { ...fields, Address: "10.9.0.1", Check: { TTL: "1h", Status: status } });
+    // A check keeps its status when its service is registered again.
+    services.set(ID, { status, inMaintenance: false, ...known, ...fields });
+  } else if (kind === "report") {
+    known.status = status;
+    await put(`check/update/service:${ID}`, { Status: status });
+  } else if (kind === "maintain") {
+    known.inMaintenance = !known.inMaintenance;
+    await put(`service/maintenance/${ID}?enable=${known.inMaintenance}`);
+  } else {
+    services.delete(ID);
+    await put(`service/deregister/${ID}`);
+  }
+}
