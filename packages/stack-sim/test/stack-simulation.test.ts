@@ -3,10 +3,24 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { stackPlan } from "../src/plan.ts";
+import { allWorkloads } from "../src/all-workloads.ts";
+import { stackPlan, workloadsOf } from "../src/plan.ts";
 import { StackSimulation } from "../src/simulated/stack-simulation.ts";
 
 const options = { timeout: 60_000 };
+
+test("the even seeds of any 200 run every workload", () => {
+  for (const first of [2, 7000, 1_798_000_000_000]) {
+    const drawn = new Set(
+      Array.from({ length: 100 }, (_, at) => workloadsOf(stackPlan(first + 2 * at))).flat(),
+    );
+    assert.deepEqual(
+      allWorkloads.filter((workload) => !drawn.has(workload)),
+      [],
+      `from seed ${first}`,
+    );
+  }
+});
 
 test("a whole-stack run with faults passes, and repeats exactly", options, async () => {
   const plan = stackPlan(1);

@@ -50,7 +50,7 @@ export type RunContext = {
 /** Users of the cluster, or an operator, with their invariants. */
 export type Workload = {
   readonly name: string;
-  /** The share of plans that include it, in percent. */
+  /** The share of long, mixed runs that include it, in percent. */
   readonly percent: number;
   /** A seed that draws one of these workloads does not draw this one. They must precede it in the list of all workloads. */
   readonly excludedBy?: readonly string[];
