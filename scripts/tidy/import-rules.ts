@@ -72,7 +72,10 @@ function isCrossPackage(file: string): boolean {
 function checkRelative(at: Import): Finding | null {
   const from = placeOf(at.file);
   const to = placeOf(posix.join(posix.dirname(at.file), at.specifier));
-  if (isCrossPackage(at.file) && (to.area === "src" || (from.folder === null && to.folder === null)))
+  if (
+    isCrossPackage(at.file) &&
+    (["src", "bin"].includes(to.area) || (from.folder === null && to.folder === null))
+  )
     return null;
   if (from.folder !== to.folder || (from.folder === null && from.area !== to.area)) {
     return {

@@ -20,12 +20,17 @@ export function checkNames(tree: Tree): Finding[] {
     if (vague !== undefined) add("name", `"${vague}" is too vague.`, "name it after what it does.");
     const odd = parts.find((part) => !kebabCase.test(part));
     if (odd !== undefined) add("name", `"${odd}" is not in kebab case.`, "use lower case and hyphens.");
-    const isIndex = /^packages\/[^/]+\/src\/index\.ts$/.test(file);
+    const isIndex =
+      /^packages\/[^/]+\/src\/index\.ts$/.test(file) ||
+      (file.endsWith("/index.ts") &&
+        tree.packages.some(({ folder, manifest }) =>
+          Object.values(manifest.exports ?? {}).includes(file.replace(`packages/${folder}`, ".")),
+        ));
     if (facts.isBarrel && !isIndex) {
       add(
         "barrel",
         "this file only re-exports.",
-        "import from the declaring files; only src/index.ts may consist of re-exports.",
+        "import from the declaring files; only an index.ts that its package exports may consist of re-exports.",
       );
     }
   }

@@ -66,7 +66,7 @@ export function readTree(root: string): Tree {
     return folder === undefined ? [] : [{ folder, manifest: JSON.parse(textOf(file)) as Manifest }];
   });
   const sourceFiles = files.filter(
-    (file) => file.endsWith(".ts") && /^(?:packages|scripts|examples)\//.test(file),
+    (file) => file.endsWith(".ts") && /^(?:packages|tests|bench|scripts|examples)\//.test(file),
   );
   return {
     root,
