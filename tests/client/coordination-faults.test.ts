@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
 import { until } from "@quorate/testkit";
-import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { Caller } from "../../packages/client/src/calls/caller.ts";
@@ -76,7 +76,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     await using first = await start();
     await using second = await start();
     const proxy = await proxyFor(context, first);
-    const clock = new ManualClock();
+    const clock = new TestClock();
     const client = await clientFor(context, { endpoints: [proxy.url], clock });
     // Opening a map waits for no timer either.
     const map = await client.map<number>("flags", { staleAfterMs: 3_600_000 });
@@ -86,7 +86,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     await proxy.stop();
     await proxyFor(context, second, proxy.port);
     await until(() => {
-      clock.advance(20);
+      clock.advanceSync(20);
       return map.has("new");
     });
     // The clock stands still, so only a watch can deliver this.
@@ -98,7 +98,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
   test("a request of a rate limit that queues behind a slow write fails after timeoutMs", async (context) => {
     await using cluster = await start();
     const proxy = await proxyFor(context, cluster);
-    const clock = new ManualClock();
+    const clock = new TestClock();
     const client = await clientFor(context, { endpoints: [proxy.url], clock });
     const limiter = client.rateLimit("api", { limit: 5, ...longWindow, timeoutMs: 600_000 });
     await limiter.consume("warm");
@@ -108,14 +108,14 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     clock.freeze(100_000);
     await slow;
     proxy.isSilent = true;
-    clock.advance(530_000);
+    clock.advanceSync(530_000);
     await assert.rejects(queued, { code: "no-quorum", message: /600000 ms/ });
   });
 
   test("an idle rate limit closes its watch, and sees resets again once it is used", async (context) => {
     await using cluster = await start();
     const { endpoints } = cluster;
-    const clock = Object.assign(new ManualClock(), { wallNow: (): number => clock.now() });
+    const clock = Object.assign(new TestClock(), { wallNow: (): number => clock.now() });
     const limiterFor = async () =>
       (await clientFor(context, { endpoints, clock })).rateLimit("api", { limit: 1, windowMs: 5_000 });
     const [limiter, other] = [await limiterFor(), await limiterFor()];
@@ -125,7 +125,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
     };
     await limiter.consume();
     await until(() => hasWatchers(1));
-    clock.advance(10_000);
+    clock.advanceSync(10_000);
     await until(() => hasWatchers(0));
     assert.equal((await limiter.consume()).isAllowed, true);
     assert.equal((await limiter.consume()).isAllowed, false);

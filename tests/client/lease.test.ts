@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { type Client, ClientError, type ClientEvent, connect, type Lease } from "@quorate/client";
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
-import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { TestClock } from "@quorate/testkit/clock";
 import { onBothServers } from "./both-servers.ts";
 
 async function aborted(signal: AbortSignal): Promise<ClientError> {
@@ -25,9 +25,9 @@ onBothServers("leases", {}, (start) => {
   test("a renewed lease outlives its TTL and a server restart; an unrenewed one expires", async (context) => {
     await using cluster = await start();
     // The client's clock stops during the restart, which can take longer than the TTL on a busy machine.
-    const clock = new ManualClock();
+    const clock = new TestClock();
     let isRestarting = false;
-    const ticker = setInterval(() => isRestarting || clock.advance(20), 20);
+    const ticker = setInterval(() => isRestarting || clock.advanceSync(20), 20);
     context.after(() => clearInterval(ticker));
     await using client = await connect({ endpoints: cluster.endpoints, clock });
     const lease = await client.lease({ ttlSeconds: 2 });

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { describe, test } from "node:test";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { randomStream } from "@quorate/testkit/random";
 import { startConsul, startQuorate } from "./differential/agents.ts";
 import { Comparison } from "./differential/comparison.ts";
 import { intendedDifferences } from "./differential/differences.ts";
@@ -25,7 +25,7 @@ describe("a member agrees with Consul", { skip: skipWithoutConsul }, () => {
       const quorate = await startQuorate();
       context.after(() => quorate.stop());
       const comparison = new Comparison(consul, quorate);
-      const requests = new Requests(new SeededRandom(seed));
+      const requests = new Requests(randomStream(seed));
       const history: string[] = [];
       await comparison.poll();
       for (let step = 0; step < steps && comparison.differences.length === 0; step++) {

@@ -10,6 +10,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NoReply, RealCluster, type RealMember } from "./counter-cluster.ts";
+import { randomStream } from "@quorate/testkit/random";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
 const seed = Number(process.env["QUORATE_SEED"] ?? 1);
@@ -18,17 +19,6 @@ const allEvery = Math.min(rounds, 4);
 const clients = 6;
 
 type Fate = "acknowledged" | "refused" | "unknown";
-
-/** Numbers in `[0, bound)` from a seed (mulberry32). */
-function makeRandom(start: number): (bound: number) => number {
-  let state = start;
-  return (bound) => {
-    state = (state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) % bound;
-  };
-}
 
 /** Clients that add, each one command after another, at any member, until they are told to stop. */
 class Clients {
@@ -52,12 +42,12 @@ class Clients {
   }
 
   private async run(number: number): Promise<void> {
-    const random = makeRandom(seed * 1000 + number);
+    const random = randomStream(seed * 1000 + number);
     // Half of them use sessions, in which members repeat commands themselves.
     const client = number % 2 === 0 ? "" : `&client=${number}`;
     for (let serial = 0; !this.isOver; serial++) {
       const counter = `${number}-${serial}`;
-      const member = this.members[random(this.members.length)] as RealMember;
+      const member = this.members[random.below(this.members.length)] as RealMember;
       const fate = await attempt(member, `/add?counter=${counter}${client}`);
       this.fates.set(counter, fate);
       // Whoever was refused at once would otherwise do nothing but ask.
@@ -99,18 +89,18 @@ test(`${rounds} rounds of kill -9 under load lose and duplicate nothing`, async 
     ["a", "b", "c"],
     [...["--limit", "snapshotEntries=500"], ...["--limit", "catchUpEntries=100"]],
   );
-  const random = makeRandom(seed);
+  const random = randomStream(seed);
   cluster.start();
   await cluster.leader();
   const load = new Clients(cluster.members);
   t.after(() => load.stop());
   for (let round = 1; round <= rounds; round++) {
     // The moment of a kill is chance: somewhere in what the clients and members are doing.
-    await new Promise((settle) => setTimeout(settle, random(200)));
+    await new Promise((settle) => setTimeout(settle, random.below(200)));
     const victims =
       round % allEvery === 0
         ? cluster.members
-        : [cluster.members[random(cluster.members.length)] as RealMember];
+        : [cluster.members[random.below(cluster.members.length)] as RealMember];
     await playRound(cluster, victims, load);
   }
   await load.stop();

@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { freePort, Subprocess, until } from "@quorate/testkit";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { randomStream } from "@quorate/testkit/random";
 import type { StoreAnswer, StoreQuestion } from "./member-program.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
@@ -107,7 +107,7 @@ class Writers {
   }
 
   private async run(members: readonly StoreProcess[], number: number): Promise<void> {
-    const random = new SeededRandom(seed, `writer ${number}`);
+    const random = randomStream(seed, `writer ${number}`);
     for (let serial = 0; !this.isOver; serial++) {
       const key = `${number}-${serial}`;
       const member = random.pick(members);
@@ -127,7 +127,7 @@ class Writers {
 
 test(`${rounds} rounds of kill -9 lose and duplicate nothing, and restarts recover from LMDB`, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "quorate-kill-"));
-  const random = new SeededRandom(seed, "kills");
+  const random = randomStream(seed, "kills");
   const peers: Record<string, string> = {};
   for (const name of names) peers[name] = `127.0.0.1:${await freePort()}`;
   const members = names.map((name) => new StoreProcess([name, join(folder, name), JSON.stringify(peers)]));

@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { TestClock } from "@quorate/testkit/clock";
 import { ClientError } from "../src/index.ts";
 import { LeaseExpiry } from "../src/leases/lease-expiry.ts";
 
-function hold(ttlSeconds = 9): { clock: ManualClock; expiry: LeaseExpiry; told: string[] } {
-  const clock = new ManualClock();
+function hold(ttlSeconds = 9): { clock: TestClock; expiry: LeaseExpiry; told: string[] } {
+  const clock = new TestClock();
   const told: string[] = [];
   const expiry = new LeaseExpiry(1n, ttlSeconds, clock.now(), clock, {
     onDue: () => told.push(`due ${clock.now()}`),
@@ -19,21 +19,21 @@ function hold(ttlSeconds = 9): { clock: ManualClock; expiry: LeaseExpiry; told: 
 
 test("a renewal is due after a third of the TTL, counted from when the last one was sent", () => {
   const { clock, expiry, told } = hold();
-  clock.advance(3_000);
+  clock.advanceSync(3_000);
   assert.deepEqual(told, ["due 3000"]);
   expiry.sent();
-  clock.advance(1_000);
+  clock.advanceSync(1_000);
   expiry.answered(9);
   assert.equal(expiry.remainingMs(), 8_000);
-  clock.advance(2_000);
+  clock.advanceSync(2_000);
   assert.deepEqual(told, ["due 3000", "due 6000"]);
 });
 
 test("a lease is lost after exactly one TTL without a response", () => {
   const { clock, expiry, told } = hold();
-  clock.advance(8_999);
+  clock.advanceSync(8_999);
   assert.equal(expiry.signal.aborted, false);
-  clock.advance(1);
+  clock.advanceSync(1);
   assert.ok(expiry.signal.aborted);
   assert.ok(expiry.signal.reason instanceof ClientError);
   assert.equal(expiry.signal.reason.code, "lease-lost");
@@ -51,7 +51,7 @@ test("after a process pause, an expired lease reads as lost before any timer has
 
 test("a response that was delayed by a pause does not revive a lost lease", () => {
   const { clock, expiry } = hold();
-  clock.advance(3_000);
+  clock.advanceSync(3_000);
   expiry.sent();
   clock.freeze(7_000);
   expiry.answered(9);
@@ -60,22 +60,22 @@ test("a response that was delayed by a pause does not revive a lost lease", () =
 
 test("a renewal without a response is reported once, in time to try another member", () => {
   const { clock, expiry, told } = hold();
-  clock.advance(3_000);
+  clock.advanceSync(3_000);
   expiry.sent();
-  clock.advance(1_499);
+  clock.advanceSync(1_499);
   assert.deepEqual(told, ["due 3000"]);
-  clock.advance(1);
+  clock.advanceSync(1);
   assert.deepEqual(told, ["due 3000", "silence 4500"]);
   expiry.unanswered();
   expiry.sent();
-  clock.advance(100);
+  clock.advanceSync(100);
   expiry.answered(9);
   assert.equal(expiry.remainingMs(), 8_900);
 });
 
 test("a response with TTL 0 marks the lease as lost", () => {
   const { clock, expiry, told } = hold();
-  clock.advance(3_000);
+  clock.advanceSync(3_000);
   expiry.sent();
   expiry.answered(0);
   assert.deepEqual(told, ["due 3000", "lost 3000"]);
@@ -84,7 +84,7 @@ test("a response with TTL 0 marks the lease as lost", () => {
 test("a released lease emits no event and leaves no timer", () => {
   const { clock, expiry, told } = hold();
   expiry.release(new ClientError("closed", "given back"));
-  clock.advance(20_000);
+  clock.advanceSync(20_000);
   assert.ok(expiry.signal.aborted);
   assert.deepEqual(told, []);
   assert.equal(clock.timers, 0);

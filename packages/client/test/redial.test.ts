@@ -5,14 +5,14 @@ import { once } from "node:events";
 import { createServer } from "node:http2";
 import { test } from "node:test";
 import { freePort } from "@quorate/testkit";
-import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { TestClock } from "@quorate/testkit/clock";
 import { dialGrpc } from "../src/calls/grpc-dial.ts";
 
 test("a call reaches a restarted server without waiting for the gRPC library's backoff", {
   timeout: 10_000,
 }, async (t) => {
   const port = await freePort();
-  const clock = new ManualClock();
+  const clock = new TestClock();
   const connection = dialGrpc(`http://127.0.0.1:${port}`, { clock });
   const server = createServer();
   t.after(() => {
@@ -22,9 +22,9 @@ test("a call reaches a restarted server without waiting for the gRPC library's b
   const ready = (): Promise<void> => connection.ready({ timeoutMs: 5000, signal: null });
   const refused = { code: "unavailable", outcome: "refused", message: /ECONNREFUSED/ };
   await assert.rejects(ready(), refused);
-  clock.advance(100);
+  clock.advanceSync(100);
   await Promise.all([assert.rejects(ready(), refused), assert.rejects(ready(), refused)]);
   await once(server.listen(port, "127.0.0.1"), "listening");
-  clock.advance(100);
+  clock.advanceSync(100);
   await Promise.all([ready(), ready()]);
 });

@@ -1,9 +1,8 @@
 /** A registry to query by DNS, with responses formatted as lines. */
 
 import type { Registration } from "@quorate/registry";
-import { clockOf } from "@quorate/testkit/fixtures/consul/api-kit";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { bare, RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
+import { randomStream } from "@quorate/testkit/random";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import type { DnsRecord } from "../src/dns/records.ts";
 import { type AnswerSettings, DnsResolver, type DnsSource } from "../src/dns/resolver.ts";
@@ -31,8 +30,8 @@ const members: readonly MemberNode[] = [
 /** The registry of `m1`, and what DNS says of it. */
 export class DnsKit implements DnsSource {
   readonly cluster = new RegistryCluster(1);
-  readonly clock = clockOf(this.cluster.clock);
-  readonly random = new SeededRandom(1);
+  readonly clock = this.cluster.clock;
+  readonly random = randomStream(1);
   readonly registry = this.cluster.node(1);
   readonly directory = this.registry.directory;
   readonly catalog = new ServiceCatalog({

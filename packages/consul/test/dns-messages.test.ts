@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { randomStream } from "@quorate/testkit/random";
 import { decode, encode, type OptAnswer } from "dns-packet";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { respond } from "../src/dns/message.ts";
@@ -183,7 +183,7 @@ describe("invalid DNS input", () => {
   });
 
   test("randomly corrupted queries get a valid response or none", () => {
-    const random = new SeededRandom(3);
+    const random = randomStream(3);
     for (let round = 0; round < 20_000; round++) {
       const noise = Buffer.from(message);
       for (let times = 1 + random.below(4); times > 0; times--)

@@ -59,9 +59,9 @@ class Thing {
 /** What it says, with its index, and after how many seconds. */
 async function timed(thing: Thing, line: string, connection = {}): Promise<string> {
   const { time } = thing.kit;
-  const beganAtMs = time.nowMs;
+  const beganAtMs = time.now();
   const { text, index } = await thing.kit.send(line, { connection });
-  return `${text} ${index} after ${Math.round((time.nowMs - beganAtMs) / 100) / 10} s`;
+  return `${text} ${index} after ${Math.round((time.now() - beganAtMs) / 100) / 10} s`;
 }
 
 describe("a blocking query", () => {
@@ -77,7 +77,7 @@ describe("a blocking query", () => {
     await thing.kit.time.advance(30_000);
     thing.set("second");
     const { text, index } = await thing.kit.time.run(answer);
-    assert.deepEqual([text, index, thing.kit.time.nowMs], ['"second"', 8, 30_000]);
+    assert.deepEqual([text, index, thing.kit.time.now()], ['"second"', 8, 30_000]);
     assert.equal(thing.watchers.size, 0);
   });
 
@@ -89,7 +89,7 @@ describe("a blocking query", () => {
     await thing.kit.time.advance(1000);
     thing.set("second");
     assert.equal((await thing.kit.time.run(answer)).index, 8);
-    assert.equal(thing.kit.time.nowMs, 2000);
+    assert.equal(thing.kit.time.now(), 2000);
   });
 
   it("returns the same index after its wait time plus at most 1/16 jitter", async () => {
@@ -133,14 +133,14 @@ describe("a blocking query", () => {
 
     it("keeps waiting while the member catches up", async () => {
       const thing = lagging();
-      thing.kit.time.at(2000, () => thing.set("second"));
-      thing.kit.time.at(2500, () => thing.set("third"));
+      thing.kit.time.setTimer(() => thing.set("second"), 2000);
+      thing.kit.time.setTimer(() => thing.set("third"), 2500);
       assert.equal(await timed(thing, "GET /v1/thing?index=9&wait=16s"), '"third" 9 after 17 s');
     });
 
     it("is woken by a change whose index is below its own", async () => {
       const thing = lagging();
-      thing.kit.time.at(2000, () => thing.set("second"));
+      thing.kit.time.setTimer(() => thing.set("second"), 2000);
       assert.equal(await timed(thing, "GET /v1/thing?index=9&wait=16s"), '"second" 8 after 3 s');
     });
   });
@@ -174,7 +174,7 @@ describe("a blocking query", () => {
     thing.kit.hangUp();
     await thing.kit.time.run(answer);
     assert.equal(thing.watchers.size, 0);
-    assert.equal(thing.kit.time.nowMs, 1000);
+    assert.equal(thing.kit.time.now(), 1000);
   });
 
   it("gets a response when the server stops", async () => {
@@ -221,7 +221,7 @@ it("queries that wake together share one response, however long it takes to send
   // Sending one response takes 5 ms.
   const answers = Array.from({ length: 200 }, async () => {
     await thing.kit.begin("GET /v1/thing?index=7");
-    time.nowMs += 5;
+    time.freeze(5);
   });
   await time.advance(1000);
   thing.set("second");

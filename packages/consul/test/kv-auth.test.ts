@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { it } from "node:test";
 import { Callers } from "@quorate/server";
 import { PermissionType } from "@quorate/store";
-import { ApiKit, clockOf } from "@quorate/testkit/fixtures/consul/api-kit";
+import { ApiKit } from "@quorate/testkit/fixtures/consul/api-kit";
 import { authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
 import type { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { kvRoutes } from "../src/routes/kv-routes.ts";
@@ -31,7 +31,7 @@ async function start(): Promise<{
     problem: () => null,
     watch: () => () => undefined,
   };
-  const keys = new ConsulKeys(server.storeMember, clockOf(kit.time), health, (_what, error) => {
+  const keys = new ConsulKeys(server.storeMember, kit.time, health, (_what, error) => {
     throw error;
   });
   const callers = new Callers(server.core);

@@ -281,9 +281,9 @@ describe("a registration", () => {
       await cluster.member(1).value("PUT /v1/agent/check/fail/service:w1");
       await cluster.registry.clock.advance(3000);
     }
-    const beganAtMs = cluster.registry.clock.nowMs;
+    const beganAtMs = cluster.registry.clock.now();
     assert.equal((await cluster.registry.clock.run(waiting)).index, index);
-    assert.ok(cluster.registry.clock.nowMs - beganAtMs >= 6900);
+    assert.ok(cluster.registry.clock.now() - beganAtMs >= 6900);
   });
 });
 
@@ -560,11 +560,11 @@ describe("one service of an agent", () => {
     await clock.advance(5000);
     await member.value(register, { Name: "web", Port: 81 });
     const second = await clock.run(waiting);
-    assert.ok(clock.nowMs < 10_000);
+    assert.ok(clock.now() < 10_000);
     assert.notEqual(second.headers["X-Consul-ContentHash"], hash);
     // With another hash than the present one there is nothing to wait for.
     await member.send(`GET /v1/agent/service/web?hash=${hash}&wait=1m`);
-    assert.ok(clock.nowMs < 10_000);
+    assert.ok(clock.now() < 10_000);
     assert.match(await member.refusal("GET /v1/agent/service/db"), /^404 Unknown service ID "db"/);
   });
 });

@@ -320,9 +320,9 @@ describe("external services", () => {
     await clock.advance(1000);
     await member.value(put, { Node: "h1", Address: "10.9.0.7" });
     assert.match((await clock.run(redisWaits.answer)).text, /10\.9\.0\.7/);
-    assert.ok(clock.nowMs < 3000);
+    assert.ok(clock.now() < 3000);
     await clock.run(webWaits.answer, 100_000);
-    assert.ok(clock.nowMs >= 60_000);
+    assert.ok(clock.now() >= 60_000);
   });
 
   it("are deregistered individually or with their node", async () => {
@@ -387,7 +387,7 @@ describe("a blocking service query", () => {
     const empty = await clock.run(next.answer);
     assert.deepEqual([empty.status, empty.text], [200, "[]"]);
     assert.ok(empty.index > full.index);
-    assert.ok(clock.nowMs < 12_000);
+    assert.ok(clock.now() < 12_000);
   });
 
   it("is not woken by another service, and the list of services is not woken by a check", async () => {
@@ -402,7 +402,7 @@ describe("a blocking service query", () => {
     assert.equal((await member.send("GET /v1/catalog/services")).index, list.index);
     await member.value(register, { Name: "db", Port: 1 });
     assert.equal((await clock.run(web.answer, 400_000)).index, web.index);
-    assert.ok(clock.nowMs >= 300_000);
+    assert.ok(clock.now() >= 300_000);
   });
 
   it("on the service list wakes when an instance of a listed service is added, changed or removed", async () => {
@@ -432,7 +432,7 @@ describe("a blocking service query", () => {
     const { index } = await member.send("GET /v1/health/service/web");
     const answer = await member.send(`GET /v1/health/service/web?index=${index + 1_000_000}&wait=5m`);
     assert.equal(answer.index, index);
-    assert.ok(cluster.registry.clock.nowMs < 2000);
+    assert.ok(cluster.registry.clock.now() < 2000);
   });
 
   it("never sees the index decrease", async () => {
@@ -513,10 +513,10 @@ describe("a drain", () => {
     const { index } = await member.send("GET /v1/health/service/web");
     const waiting = member.kit.begin(`GET /v1/health/service/web?index=${index}&wait=5m`);
     await clock.advance(10_000);
-    const beganAtMs = clock.nowMs;
+    const beganAtMs = clock.now();
     const report = await clock.run(member.node.drain("default", "w1", 10_000));
     assert.deepEqual(report.unconfirmed, []);
-    assert.ok(clock.nowMs - beganAtMs < 100);
+    assert.ok(clock.now() - beganAtMs < 100);
     assert.doesNotMatch((await clock.run(waiting)).text, /"w1"/);
   });
 
@@ -528,15 +528,15 @@ describe("a drain", () => {
     const { index } = await member.send("GET /v1/health/service/web");
     const drained = member.node.drain("default", "w1", 10_000);
     await clock.advance(500);
-    const beganAtMs = clock.nowMs;
+    const beganAtMs = clock.now();
     const next = await member.send(`GET /v1/health/service/web?index=${index}&wait=5m`);
     assert.equal(next.text, "[]");
     assert.deepEqual((await clock.run(drained)).unconfirmed, []);
-    assert.ok(clock.nowMs - beganAtMs < 100);
+    assert.ok(clock.now() - beganAtMs < 100);
     await member.value(register, { Name: "web", ID: "w2" });
     await member.send("GET /v1/health/service/web");
     assert.deepEqual((await clock.run(member.node.drain("default", "w2", 10_000))).unconfirmed, []);
-    assert.ok(clock.nowMs - beganAtMs < 4000);
+    assert.ok(clock.now() - beganAtMs < 4000);
   });
 
   it("lists the clients that were not notified in time", async () => {

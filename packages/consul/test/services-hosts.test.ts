@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { hostMemberOf } from "@quorate/registry";
-import { ApiKit, clockOf } from "@quorate/testkit/fixtures/consul/api-kit";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { ApiKit } from "@quorate/testkit/fixtures/consul/api-kit";
 import { alive, bare, dead } from "@quorate/testkit/fixtures/registry-cluster";
+import { randomStream } from "@quorate/testkit/random";
 import { answerSettingsDefault } from "../src/dns/dns-server.ts";
 import { DnsResolver } from "../src/dns/resolver.ts";
 import { prometheusRoutes } from "../src/routes/prometheus-routes.ts";
@@ -29,9 +29,9 @@ describe("a service that is registered from its member's host", () => {
     await hosts.wait(2000);
     const early = await hosts.member(2).send(`GET /v1/health/service/web?passing&index=${index}`);
     const woken = hosts.member(2).send(`GET /v1/health/service/web?passing&index=${early.index}`);
-    const beganAtMs = clock.nowMs;
+    const beganAtMs = clock.now();
     assert.doesNotMatch((await woken).text, /"ID":"w"/);
-    assert.ok(clock.nowMs - beganAtMs <= 3000);
+    assert.ok(clock.now() - beganAtMs <= 3000);
     const api = { demandService: () => undefined };
     const scraped = new ApiKit(
       prometheusRoutes({ catalog, api, callerOf: async () => callerFrom("") }),
@@ -41,9 +41,9 @@ describe("a service that is registered from its member's host", () => {
       {
         catalog,
         directory: catalog.directory,
-        clock: clockOf(clock),
+        clock,
         wallNow: () => 0,
-        random: new SeededRandom(1),
+        random: randomStream(1),
       },
       answerSettingsDefault,
     );

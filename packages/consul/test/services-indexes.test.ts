@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { Seen } from "@quorate/testkit/fixtures/consul/api-kit";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import { ServiceCluster } from "./services-kit.ts";
 
 const register = "PUT /v1/agent/service/register";
@@ -71,7 +71,7 @@ function assertFollows(before: Responses, after: Responses, label: string): void
 }
 
 /** A random request that changes the catalog, or is rejected. */
-function randomChange(random: SeededRandom): readonly [string, object?] {
+function randomChange(random: RandomStream): readonly [string, object?] {
   const pick = <Item>(...items: readonly Item[]): Item => items[random.below(items.length)] as Item;
   const [ID, Name] = [pick("a", "b", "c"), pick("web", "Web", "db")];
   const definition = { ID, Port: pick(1, 2), Tags: pick([], ["v2"]) };
@@ -114,7 +114,7 @@ describe("indexes", () => {
 
   it("rise only if the response differs", async () => {
     const cluster = await started(1);
-    const random = new SeededRandom(1, "changes");
+    const random = randomStream(1, "changes");
     let before = await readAll(cluster, 1);
     // Their filters are not known to the index; `catalog/deregister` of a node is several changes.
     const isExact = (path: string): boolean => !path.includes("?");
@@ -139,7 +139,7 @@ describe("indexes", () => {
     for (let seed = 1; seed <= seedCount; seed++) {
       const cluster = await started(3);
       const { registry } = cluster;
-      const random = new SeededRandom(seed, "faults");
+      const random = randomStream(seed, "faults");
       const history: Responses[] = [];
       const last = new Map<number, Responses>();
       for (let step = 0; step < 20; step++) {
@@ -241,14 +241,14 @@ describe("indexes", () => {
     cluster.registry.isolate(1);
     await cluster.member(1).value(register, { Name: "web", ID: "a", Address: "10.9.0.9" });
     const { index } = await cluster.member(1).send("GET /v1/health/service/web");
-    const beganAtMs = clock.nowMs;
+    const beganAtMs = clock.now();
     const old = await cluster.member(2).send("GET /v1/health/service/web?index=1798267425000123&wait=5m");
-    assert.ok(old.index < index && clock.nowMs === beganAtMs);
+    assert.ok(old.index < index && clock.now() === beganAtMs);
     const waiting = cluster.member(2).kit.begin(`GET /v1/health/service/web?index=${index}&wait=20s`);
     await clock.advance(500);
     cluster.registry.heal();
     assert.equal((await clock.run(waiting, 30_000)).index, index);
-    assert.ok(clock.nowMs - beganAtMs >= 20_000);
+    assert.ok(clock.now() - beganAtMs >= 20_000);
   });
 
   it("cost no messages while nothing changes", async () => {

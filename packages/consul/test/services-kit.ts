@@ -8,7 +8,7 @@ import {
   registeredAtAttribute,
 } from "@quorate/registry";
 import { hostOf, type RegistryCaller, RpcCode, RpcError } from "@quorate/server";
-import { ApiKit, clockOf, type Extras, type Seen } from "@quorate/testkit/fixtures/consul/api-kit";
+import { ApiKit, type Extras, type Seen } from "@quorate/testkit/fixtures/consul/api-kit";
 import { RegistryCluster } from "@quorate/testkit/fixtures/registry-cluster";
 import type { ClusterView, MemberNode } from "../src/services/nodes.ts";
 import type { RegistryAccess } from "../src/services/registrar.ts";
@@ -24,7 +24,7 @@ export class ServiceMember {
   constructor(cluster: ServiceCluster, id: number) {
     this.node = cluster.registry.node(id);
     this.services = openServices({
-      clock: clockOf(cluster.registry.clock),
+      clock: cluster.registry.clock,
       cluster: cluster.view(id),
       registry: this.node,
       api: apiOf(this.node, id),

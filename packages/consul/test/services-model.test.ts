@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import { Hosts, hostA, hostB, local, ttl } from "./hosts-kit.ts";
 
 type Service = { port: number; isPassing: boolean; isInMaintenance: boolean };
@@ -22,7 +22,7 @@ const members = [1, 2, 3];
 class Run {
   readonly log: string[] = [];
   private readonly cluster: Hosts;
-  private readonly random: SeededRandom;
+  private readonly random: RandomStream;
   private readonly hosts: readonly Host[] = [
     ...members.map((member) => ({ member, address: `10.0.1.${member}`, services: new Map() })),
     ...[hostA, hostB].map((address) => ({ member: 0, address, services: new Map() })),
@@ -33,7 +33,7 @@ class Run {
 
   constructor(cluster: Hosts, seed: number) {
     this.cluster = cluster;
-    this.random = new SeededRandom(seed, "hosts");
+    this.random = randomStream(seed, "hosts");
   }
 
   async step(): Promise<void> {

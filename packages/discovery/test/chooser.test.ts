@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { ManualClock } from "@quorate/testkit/fixtures/client/manual-clock";
+import { TestClock } from "@quorate/testkit/clock";
+import { randomStream } from "@quorate/testkit/random";
 import { type Balance, Chooser } from "../src/calling/chooser.ts";
 import type { Target } from "../src/calling/target.ts";
 import type { ServiceInstance } from "../src/index.ts";
@@ -25,20 +26,16 @@ const instance = (id: string, changes: Partial<ServiceInstance> = {}): ServiceIn
   ...changes,
 });
 
-/** Numbers of a fixed sequence (Park and Miller, 1988). */
 function sequence(): () => number {
-  let state = 1;
-  return () => {
-    state = (state * 48_271) % 2_147_483_647;
-    return state / 2_147_483_647;
-  };
+  const random = randomStream(1);
+  return () => random.next() / 2 ** 32;
 }
 
 function chooser(
   instances: readonly ServiceInstance[],
   { zone = "", balance = "weighted" }: { readonly zone?: string; readonly balance?: Balance } = {},
-): { readonly chooser: Chooser; readonly clock: ManualClock; readonly told: string[] } {
-  const clock = new ManualClock();
+): { readonly chooser: Chooser; readonly clock: TestClock; readonly told: string[] } {
+  const clock = new TestClock();
   const told: string[] = [];
   const made = new Chooser({
     balance,
@@ -113,9 +110,9 @@ describe("the load balancer", () => {
 
   test("reports when a withdrawn instance was last picked", () => {
     const { chooser: from, clock } = chooser([instance("a"), instance("b")]);
-    clock.advance(100);
+    clock.advanceSync(100);
     assert.equal(picks(from, 2), "a b");
-    clock.advance(100);
+    clock.advanceSync(100);
     assert.equal(from.update([instance("a", { isOffered: false }), instance("b")]), 100);
     assert.equal(from.update([instance("b")]), Number.NEGATIVE_INFINITY);
   });
@@ -151,12 +148,12 @@ describe("a failing instance", () => {
     await fail(target, 1);
     assert.deepEqual(told, ["a out"]);
     assert.deepEqual(shares(from), { b: 33, c: 33, d: 33 });
-    clock.advance(5_000);
+    clock.advanceSync(5_000);
     assert.match(picks(from, 20).replaceAll(/[^a]/g, ""), /^a$/);
     await fail(target, 1);
-    clock.advance(4_999);
+    clock.advanceSync(4_999);
     assert.equal(picks(from, 20).includes("a"), false);
-    clock.advance(1);
+    clock.advanceSync(1);
     assert.match(picks(from, 20).replaceAll(/[^a]/g, ""), /^a$/);
     await target?.run(() => Promise.resolve());
     assert.deepEqual(told, ["a out", "a back"]);

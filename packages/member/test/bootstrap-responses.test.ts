@@ -12,7 +12,7 @@ import { FormatError } from "../src/index.ts";
 async function beginsAmong(answer: Uint8Array, join: boolean): Promise<boolean> {
   const cluster = new VirtualCluster();
   const host = cluster.host("a");
-  const now = (): number => cluster.clock.nowMs;
+  const now = (): number => cluster.clock.now();
   const clock = { now, setTimer: () => () => undefined };
   for (const name of ["b", "c"]) {
     const end = cluster.network.attach({ self: cluster.host(name).id, incarnation: 1, clock, wallNow: now });

@@ -130,12 +130,12 @@ async function startInAnyOrder(cluster: VirtualCluster): Promise<void> {
   for (const host of cluster.hosts.values()) {
     host.syncMs = 1 + random.below(30);
     const atMs = random.below(random.pick([20, 200, 6000]));
-    clock.at(atMs, () => start(host));
-    if (!random.once(3)) continue;
-    clock.at(atMs + random.below(4000), () => {
+    clock.setTimer(() => start(host), atMs);
+    if (!random.oneIn(3)) continue;
+    clock.setTimer(() => {
       if (host.isUp) host.crash();
-    });
-    clock.at(atMs + 4000 + random.below(4000), () => start(host));
+    }, atMs + random.below(4000));
+    clock.setTimer(() => start(host), atMs + 4000 + random.below(4000));
   }
   await cluster.advance(14_000);
   await cluster.ready(30_000);

@@ -4,10 +4,11 @@
  */
 
 import assert from "node:assert/strict";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { allFaults, RandomFaults } from "@quorate/testkit/fixtures/member/random-faults";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import { MemberError, type Session } from "../src/index.ts";
 
 /** What a proposal came to. */
@@ -44,24 +45,23 @@ const snapshotLimits = { snapshotEntries: 60, catchUpEntries: 10, quorumLossMs: 
 export class Chaos {
   private readonly seed: number;
   private readonly cluster: VirtualCluster;
-  private readonly random: SeededRandom;
+  private readonly random: RandomStream;
   private readonly proposals: Proposal[] = [];
   private readonly problems: string[] = [];
   private isOver = false;
   private reads = 0;
-  private faults = 0;
   /** Highest position that was acknowledged to anybody. */
   private acknowledged = 0;
 
   constructor(seed: number, { hasStateDisks = false }: ChaosOptions = {}) {
     this.seed = seed;
-    this.random = new SeededRandom(seed, "chaos");
+    this.random = randomStream(seed, "chaos");
     this.cluster = new VirtualCluster({
       seed,
-      names: names.slice(0, this.random.once(4) ? 5 : 3),
+      names: names.slice(0, this.random.oneIn(4) ? 5 : 3),
       keepsEvents: false,
       settings: {
-        leaseReads: this.random.once(2),
+        leaseReads: this.random.oneIn(2),
         limits: hasStateDisks ? { ...snapshotLimits, ...stateDiskLimits } : snapshotLimits,
       },
       hasStateDisks,
@@ -70,14 +70,19 @@ export class Chaos {
     for (const host of this.cluster.hosts.values()) {
       host.flushMs = 1 + this.random.below(60);
       host.commitRecords = 12;
-      host.landsCommits = () => this.random.once(2);
+      host.landsCommits = () => this.random.oneIn(2);
     }
   }
 
   /** Runs `forMs` of virtual time, then lets everything come to rest and checks. */
   async run(forMs: number): Promise<ChaosReport> {
-    const { cluster, random } = this;
-    cluster.delayMs = () => 1 + (random.once(20) ? random.below(60) : random.below(3));
+    const { cluster } = this;
+    const faults = new RandomFaults(cluster, {
+      kinds: allFaults,
+      gapMs: [100, 1000],
+      shortMs: 500,
+      longMs: 4000,
+    });
     cluster.startAll();
     await cluster.ready();
     for (const host of cluster.hosts.values()) {
@@ -85,10 +90,12 @@ export class Chaos {
       this.beginSession(host);
       this.beginReads(host);
     }
-    this.beginFaults();
+    faults.start();
     await cluster.advance(forMs);
     this.isOver = true;
-    await this.rest();
+    await faults.heal(5000);
+    await cluster.propose("a", "the end");
+    await cluster.converged();
     this.check();
     const count = (fate: Fate): number => this.proposals.filter((one) => one.fate === fate).length;
     return {
@@ -97,16 +104,16 @@ export class Chaos {
       refused: count("refused"),
       unknown: count("unknown") + count("pending"),
       reads: this.reads,
-      faults: this.faults,
+      faults: faults.count,
     };
   }
 
   // --- clients
 
   private again(delayMs: number, next: () => void): void {
-    this.cluster.clock.at(delayMs, () => {
+    this.cluster.clock.setTimer(() => {
       if (!this.isOver) next();
-    });
+    }, delayMs);
   }
 
   private follow(proposal: Proposal, call: Promise<number>, host: VirtualHost): Promise<void> {
@@ -118,18 +125,18 @@ export class Chaos {
       (position) => {
         proposal.fate = "done";
         proposal.position = position;
-        proposal.endedAtMs = this.cluster.clock.nowMs;
+        proposal.endedAtMs = this.cluster.clock.now();
         this.acknowledged = Math.max(this.acknowledged, position);
       },
       (error: unknown) => {
         proposal.fate = error instanceof MemberError && error.definite ? "refused" : "unknown";
-        proposal.endedAtMs = this.cluster.clock.nowMs;
+        proposal.endedAtMs = this.cluster.clock.now();
       },
     );
   }
 
   private makeProposal(value: string): Proposal {
-    return { value, begunAtMs: this.cluster.clock.nowMs, fate: "pending", position: 0, endedAtMs: 0 };
+    return { value, begunAtMs: this.cluster.clock.now(), fate: "pending", position: 0, endedAtMs: 0 };
   }
 
   private beginPlain(host: VirtualHost): void {
@@ -174,7 +181,7 @@ export class Chaos {
       if (host.member !== null && !host.isPaused) {
         const needed = this.acknowledged;
         const { machine } = host;
-        const consistency = this.random.once(2) ? "lease" : "linearizable";
+        const consistency = this.random.oneIn(2) ? "lease" : "linearizable";
         host.member
           .read(() => machine.texts.length, { consistency, timeoutMs: 1000 })
           .then(
@@ -191,121 +198,6 @@ export class Chaos {
       this.again(3 + this.random.below(30), next);
     };
     next();
-  }
-
-  // --- faults
-
-  private beginFaults(): void {
-    const next = (): void => {
-      this.faults++;
-      this.inject();
-      this.again(100 + this.random.below(900), next);
-    };
-    this.again(500, next);
-  }
-
-  private inject(): void {
-    const { cluster, random } = this;
-    const host = random.pick([...cluster.hosts.values()]);
-    const forMs = 50 + random.below(random.once(3) ? 4000 : 500);
-    const later = (undo: () => void): void => void cluster.clock.at(forMs, undo);
-    switch (random.below(12)) {
-      case 0:
-      case 1:
-        if (host.isUp) this.bringDown(host, random.once(2));
-        later(() => this.bringUp(host));
-        break;
-      case 2:
-      case 3:
-        if (!host.isUp) break;
-        host.pause();
-        later(() => host.resume());
-        break;
-      case 4:
-        cluster.cutOff(host);
-        later(() => cluster.heal());
-        break;
-      case 5: {
-        const other = random.pick([...cluster.hosts.values()]);
-        if (other !== host) cluster.cutOneWay(host, other);
-        later(() => cluster.heal());
-        break;
-      }
-      case 6:
-        host.syncMs = 1 + random.below(100);
-        if (host.stateDisk !== null) host.stateDisk.isStalled = random.once(2);
-        later(() => {
-          host.syncMs = 1;
-          if (host.stateDisk !== null) host.stateDisk.isStalled = false;
-        });
-        break;
-      case 7:
-        host.stallDisk();
-        later(() => host.unstallDisk());
-        break;
-      case 9:
-        cluster.loses = () => random.once(10);
-        later(() => {
-          cluster.loses = () => false;
-        });
-        break;
-      case 10:
-        cluster.snapshotCutAtBytes = 500 + random.below(20_000);
-        later(() => {
-          cluster.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
-        });
-        break;
-      case 11:
-        if (random.once(2)) {
-          host.member?.stepDown({ force: random.once(2) }).catch(() => undefined);
-        } else {
-          host.member?.isolate(true);
-          later(() => host.member?.isolate(false));
-        }
-        break;
-      case 8:
-        host.lateMs = random.below(60);
-        later(() => {
-          host.lateMs = 0;
-        });
-        break;
-    }
-  }
-
-  private bringDown(host: VirtualHost, losesPower: boolean): void {
-    if (!losesPower) host.kill();
-    else if (this.random.once(2)) host.crash();
-    // Some of what was not synced may have reached the medium all the same.
-    else host.crash({ keepUnsynced: () => (this.random.once(2) ? "all" : "none") });
-  }
-
-  private bringUp(host: VirtualHost): void {
-    if (host.isUp) return;
-    if (host.failure !== null) this.problems.push(`${host.name} ended by itself: ${host.failure.message}`);
-    host.start();
-  }
-
-  /** All faults are over: the cluster must come to rest by itself. */
-  private async rest(): Promise<void> {
-    const { cluster } = this;
-    cluster.heal();
-    cluster.loses = () => false;
-    cluster.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
-    cluster.delayMs = () => 1;
-    for (const host of cluster.hosts.values()) {
-      host.unstallDisk();
-      if (host.stateDisk !== null) host.stateDisk.isStalled = false;
-      host.member?.isolate(false);
-      host.syncMs = 1;
-      host.lateMs = 0;
-      if (host.isPaused) host.resume();
-      this.bringUp(host);
-    }
-    await cluster.advance(5000);
-    for (const host of cluster.hosts.values()) this.bringUp(host);
-    await cluster.ready();
-    await cluster.propose("a", "the end");
-    await cluster.converged();
   }
 
   // --- promises

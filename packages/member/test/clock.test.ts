@@ -6,7 +6,7 @@ test("peers report a member's clock skew once, and again when it is corrected", 
   const cluster = await VirtualCluster.started();
   const { events, clock } = cluster;
   const off = cluster.host("b");
-  off.wallAheadMs = 200;
+  off.clock.wallOffsetMs = 200;
   const told = (): readonly string[] => events.of("clock-offset").map(({ member }) => member);
   // By both others, and by itself of them: who is right a majority knows.
   assert.ok(await clock.until(() => told().length === 4, 10_000), told().join(" "));
@@ -21,7 +21,7 @@ test("peers report a member's clock skew once, and again when it is corrected", 
       .status()
       .peers.find(({ id }) => id === off.id);
   assert.equal(peerOf("a")?.isClockOff, true);
-  off.wallAheadMs = 10;
+  off.clock.wallOffsetMs = 10;
   assert.ok(await clock.until(() => events.of("clock-agrees").length === 4, 10_000));
   assert.equal(peerOf("a")?.isClockOff, false);
   assert.equal(told().length, 4);

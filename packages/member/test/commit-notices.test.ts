@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
-import { VirtualClock } from "@quorate/testkit/fixtures/member/virtual-clock";
+import { TestClock } from "@quorate/testkit/clock";
 import { CommitNotices } from "../src/loop/commit-notices.ts";
 
 const append = (index: number): Message =>
@@ -13,13 +13,9 @@ const notice = (commit: number): Message => makeMessage(MessageType.MsgApp, { to
 
 /** Twenty writes, `pauseMs` apart, up to the notice of the last. */
 async function written(pauseMs: number, isAwaited = false) {
-  const time = new VirtualClock();
+  const time = new TestClock();
   const sent: Message[] = [];
-  const setTimer = (callback: () => void, ms: number) => {
-    const timer = time.at(ms, callback);
-    return () => void Object.assign(timer, { isCancelled: true });
-  };
-  const notices = new CommitNotices({ now: () => time.nowMs, setTimer }, (due) => sent.push(...due));
+  const notices = new CommitNotices(time, (due) => sent.push(...due));
   for (let index = 1; index <= 20; index++) {
     await time.advance(pauseMs);
     for (const message of [append(index), notice(index)]) notices.send([message], isAwaited ? index : 0);

@@ -8,7 +8,8 @@ import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import { logDirectory, type VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import { VirtualStateDisk } from "@quorate/testkit/fixtures/member/virtual-state-disk";
+import { StateDisk } from "@quorate/testkit/machine";
+import { ProcessGate } from "@quorate/testkit/process-gate";
 import { clusterIdOf, memberIdOf, rescue, survey } from "../src/index.ts";
 import { Replica } from "../src/replica/replica.ts";
 import { loadReplica } from "../src/replica/state-loading.ts";
@@ -43,7 +44,7 @@ async function refusal(cluster: VirtualCluster, host: VirtualHost): Promise<stri
 test("a member that lost its state, but not its log, does not start", async () => {
   const { cluster, host } = await grown();
   host.crash();
-  host.stateDisk = new VirtualStateDisk();
+  host.stateDisk = new StateDisk();
   assert.match(await refusal(cluster, host), /state's file was lost/);
 });
 
@@ -84,9 +85,9 @@ test("a state that is ahead of the log is rejected, since the log lost acknowled
 
 test("a state from a different log history is rejected", async () => {
   const { cluster, host } = await grown();
-  const other = new VirtualStateDisk();
+  const other = new StateDisk();
   const { applied } = host.running.status();
-  const machine = new StoreTally(other.attach((callback) => callback()));
+  const machine = new StoreTally(other.attach(new ProcessGate()));
   machine.store.advance(applied, 77);
   machine.store.flush();
   host.crash();
@@ -100,8 +101,8 @@ test("an older version's state without member metadata is rebuilt from the full 
   await cluster.run(Promise.all(Array.from({ length: 80 }, (_, at) => member.propose(text(`${at}`)))));
   const [host] = cluster.followers();
   assert.ok(host);
-  const old = new VirtualStateDisk();
-  const machine = new StoreTally(old.attach((callback) => callback()));
+  const old = new StateDisk();
+  const machine = new StoreTally(old.attach(new ProcessGate()));
   machine.apply([{ index: 3, term: 1, data: text("whatever it was") }]);
   machine.store.flush();
   host.crash();
@@ -126,7 +127,7 @@ test("a rescue survey finds a member whose addition and name are only in the log
   const log = await cluster.run(
     LogStore.open(host.disk, logDirectory, { identity, segmentBytes: 256 * 1024 }),
   );
-  const state = new StoreTally(host.stateDisk?.attach((callback) => callback()) ?? assert.fail());
+  const state = new StoreTally(host.stateDisk?.attach(new ProcessGate()) ?? assert.fail());
   const { members } = await cluster.run(survey(log, state));
   assert.deepEqual(members.map(({ name }) => name).sort(), ["a", "b", "c", "d"]);
 });
@@ -143,7 +144,7 @@ test("rescue starts from a copy of the survivor's state, and the survey changes 
     LogStore.open(host.disk, logDirectory, { identity, segmentBytes: 256 * 1024 }),
   );
   assert.ok(host.stateDisk);
-  const state = new StoreTally(host.stateDisk.attach((callback) => callback()));
+  const state = new StoreTally(host.stateDisk.attach(new ProcessGate()));
   const before = state.store.appliedIndex;
   const found = await cluster.run(survey(source, state));
   assert.deepEqual(found.members.map(({ name }) => name).sort(), ["a", "b", "c"]);

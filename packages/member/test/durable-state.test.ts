@@ -6,7 +6,7 @@ import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import type { VirtualStateDisk } from "@quorate/testkit/fixtures/member/virtual-state-disk";
+import type { StateDisk } from "@quorate/testkit/machine";
 import { memberIdOf } from "../src/identity.ts";
 
 const limits = { snapshotEntries: 50, catchUpEntries: 10, catchUpBytes: 0 };
@@ -30,7 +30,7 @@ function machineOf(host: VirtualHost): StoreTally {
   return host.machine;
 }
 
-function diskOf(host: VirtualHost): VirtualStateDisk {
+function diskOf(host: VirtualHost): StateDisk {
   assert.ok(host.stateDisk);
   return host.stateDisk;
 }
@@ -90,10 +90,9 @@ test("the log is compacted up to the durable state without writing that state to
 test("the log is never compacted beyond the durable state", async () => {
   const cluster = await start({ flushEntries: 20 });
   const lead = await cluster.leader();
-  let isStalled = false;
   for (let round = 0; round < 12; round++) {
-    isStalled = !isStalled;
-    diskOf(lead).isStalled = isStalled;
+    if (round % 2 === 0) diskOf(lead).stall();
+    else diskOf(lead).unstall();
     await write(cluster, lead.name, 60);
     await cluster.advance(700);
     const durable = machineOf(lead).store.durableIndex();
@@ -123,7 +122,7 @@ test("a member with a lagging disk pauses apply at its memory limit, then resume
   const cluster = await start({ bufferedBytesMax: 40_000, flushBytes: 10_000 });
   const [host] = cluster.followers();
   assert.ok(host);
-  diskOf(host).isStalled = true;
+  diskOf(host).stall();
   await write(cluster, "a", 50);
   await cluster.advance(200);
   let most = 0;
@@ -136,7 +135,7 @@ test("a member with a lagging disk pauses apply at its memory limit, then resume
   // A slice of 256 entries may begin below the bound.
   assert.ok(most < 40_000 + 256 * 1000, `${most} bytes were buffered`);
   assert.equal(await cluster.run(host.running.read(() => 1, { consistency: "stale" })), 1);
-  diskOf(host).isStalled = false;
+  diskOf(host).unstall();
   assert.equal((await cluster.converged()).length, 2050);
 });
 
@@ -181,7 +180,7 @@ test("no older entry is applied once the leader's snapshot is being installed", 
   const [host] = cluster.followers();
   assert.ok(host);
   const lead = await cluster.leader();
-  diskOf(host).isStalled = true;
+  diskOf(host).stall();
   await write(cluster, lead.name, 100);
   const joiner = cluster.startJoiner("d");
   const info = { id: joiner.id, name: "d", addresses: ["d:7000"] };
@@ -201,7 +200,7 @@ test("no older entry is applied once the leader's snapshot is being installed", 
       ({ member, sourced: { event } }) => member === host.name && event.kind === "log-restoring",
     );
   assert.ok(await cluster.clock.until(isRestoring, 10_000));
-  diskOf(host).isStalled = false;
+  diskOf(host).unstall();
   assert.equal((await cluster.converged()).length, 420);
   assert.equal(cluster.events.of("snapshot-restored", host.name).length, 1);
   assert.equal(changes(), 0, "it came with the snapshot");
@@ -273,7 +272,7 @@ test("a member restarts correctly after a crash at any step of installing a snap
       throw new Error("this process is dead");
     };
     away.disk.onOperation = () => {
-      if (left-- === 0) cluster.clock.at(0, crash);
+      if (left-- === 0) cluster.clock.setTimer(crash, 0);
       return null;
     };
     away.start();

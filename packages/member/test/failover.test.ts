@@ -23,7 +23,7 @@ test("a leader crash under load loses no acknowledged write and duplicates none"
         },
       );
     }
-    if (sent < 900) cluster.clock.at(3, load);
+    if (sent < 900) cluster.clock.setTimer(load, 3);
   };
   load();
   await cluster.advance(300);
@@ -105,7 +105,7 @@ test("members that sleep between heartbeats wait a whole election timeout from t
     const lead = await cluster.leader();
     let heardAtMs = 0;
     cluster.loses = ({ from, kind, lane }) => {
-      if (from === lead.id && kind === "message" && lane === "urgent") heardAtMs = cluster.clock.nowMs;
+      if (from === lead.id && kind === "message" && lane === "urgent") heardAtMs = cluster.clock.now();
       return false;
     };
     await cluster.advance(1000 + 10 * seed);

@@ -60,7 +60,7 @@ test("a successor that dies during the transfer is replaced by another", async (
   const stop = lead.running.subscribe(({ source, event }) => {
     if (source !== "raft" || event.kind !== "transfer-started") return;
     stop();
-    cluster.clock.at(0, () => first.crash());
+    cluster.clock.setTimer(() => first.crash(), 0);
   });
   void lead.stop();
   await assertWritableWithin(cluster, lead, electionMinMs / 2);

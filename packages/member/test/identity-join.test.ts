@@ -25,21 +25,13 @@ function ask(cluster: VirtualCluster, self: string, asking: Asking = {}): Promis
     addresses,
     self: [`${self}:7000`],
     timeoutMs,
-    clock: {
-      now: () => cluster.clock.nowMs,
-      setTimer: (callback, delayMs) => {
-        const timer = cluster.clock.at(delayMs, callback);
-        return () => {
-          timer.isCancelled = true;
-        };
-      },
-    },
+    clock: cluster.clock,
     ask: async (address, question) => {
       const host = cluster.hosts.get(address.split(":")[0] ?? "");
       if (host === undefined) return { ok: false, isOtherCluster: false, text: "nobody there" };
       if (others.includes(host.name)) return { ok: false, isOtherCluster: true, text: "cluster 1 is not 2" };
       try {
-        return { ok: true, bytes: await cluster.network.inquire(host.id, question) };
+        return { ok: true, bytes: await cluster.network.memory.inquire(host.id, question) };
       } catch (error) {
         return { ok: false, isOtherCluster: false, text: error instanceof Error ? error.message : "" };
       }

@@ -53,7 +53,7 @@ class LeaseTrial {
       const { transport, random } = seams;
       const stats = transport.stats.bind(transport);
       transport.stats = (peer) => {
-        if (host !== this.leader) this.lookedAtMs = this.cluster.clock.nowMs;
+        if (host !== this.leader) this.lookedAtMs = this.cluster.clock.now();
         return stats(peer);
       };
       const below = (limit: number): number =>
@@ -67,7 +67,7 @@ class LeaseTrial {
     const { cluster, followers } = this;
     const beforeLookMs = 0.5;
     const nextLookMs = this.lookedAtMs + pollIntervalMs;
-    await cluster.advance(nextLookMs - beforeLookMs - cluster.clock.nowMs);
+    await cluster.advance(nextLookMs - beforeLookMs - cluster.clock.now());
     for (const host of followers) host.pause();
     await cluster.advance(delayMs);
     for (const host of followers) host.resume();
@@ -78,11 +78,11 @@ class LeaseTrial {
   async silence(delayMs: number): Promise<void> {
     const { cluster, leader } = this;
     cluster.cutOff(leader);
-    const until = cluster.clock.nowMs + 150;
+    const until = cluster.clock.now() + 150;
     let isReplaced = false;
     const takeOver = (): void => {
       const next = this.followers.find((host) => host.running.isLeader);
-      if (next === undefined) cluster.clock.at(0.1, takeOver);
+      if (next === undefined) cluster.clock.setTimer(takeOver, 0.1);
       else
         void next.running.propose(text("after")).then((count) => {
           this.written = count;
@@ -90,7 +90,7 @@ class LeaseTrial {
         });
     };
     takeOver();
-    while (cluster.clock.nowMs < until) {
+    while (cluster.clock.now() < until) {
       leader.pause();
       await cluster.advance(delayMs - runsMs);
       leader.arrive(() => this.read());

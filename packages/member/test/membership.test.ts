@@ -25,7 +25,7 @@ function load(cluster: VirtualCluster): () => string[] {
       () => acknowledged.push(value),
       () => undefined,
     );
-    cluster.clock.at(5, next);
+    cluster.clock.setTimer(next, 5);
   };
   next();
   return () => {

@@ -141,7 +141,7 @@ test("a proposal sent to a crashed leader is superseded once a new leader commit
   assert.ok(asker !== undefined);
   // The leader hears everything and is heard by nobody: it appends the proposal, and that is all that comes of it.
   for (const other of cluster.hosts.values()) if (other !== lead) cluster.cutOneWay(lead, other);
-  const begunAtMs = cluster.clock.nowMs;
+  const begunAtMs = cluster.clock.now();
   const call = asker.running.propose(text("lost"));
   call.catch(() => undefined);
   await cluster.advance(20);
@@ -150,7 +150,7 @@ test("a proposal sent to a crashed leader is superseded once a new leader commit
   const error = await cluster.rejection(call);
   assert.ok(error instanceof MemberError);
   assert.deepEqual([error.code, error.definite], ["superseded", true]);
-  assert.ok(cluster.clock.nowMs - begunAtMs < 4 * electionTimeoutMs);
+  assert.ok(cluster.clock.now() - begunAtMs < 4 * electionTimeoutMs);
   assert.equal(await cluster.propose(asker.name, "again"), 1);
   lead.start();
   assert.deepEqual(await cluster.converged(), ["again"]);
@@ -185,9 +185,9 @@ test("calls waiting for an unresponsive leader do not block calls to its success
   }
   const next = await cluster.leader(silent);
   await cluster.clock.until(() => busy.running.lead === next.id, 1000);
-  const fromMs = cluster.clock.nowMs;
+  const fromMs = cluster.clock.now();
   await cluster.propose(busy.name, "next");
-  assert.ok(cluster.clock.nowMs - fromMs < electionTimeoutMs, `${cluster.clock.nowMs - fromMs} ms`);
+  assert.ok(cluster.clock.now() - fromMs < electionTimeoutMs, `${cluster.clock.now() - fromMs} ms`);
   silent.resume();
   await cluster.run(Promise.all(lost));
   const texts = await cluster.converged();

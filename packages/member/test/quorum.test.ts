@@ -20,10 +20,10 @@ test("without a quorum requests fail at once and definitely, stale reads work, a
   for (const host of dead) host.crash();
   await cluster.clock.until(() => survivor.running.status().hasLostQuorum, 10_000);
   assert.ok(survivor.running.status().hasLostQuorum);
-  const beforeMs = cluster.clock.nowMs;
+  const beforeMs = cluster.clock.now();
   assertCode(await cluster.rejection(survivor.running.propose(text("x"))), "no-quorum", true);
   assertCode(await cluster.rejection(survivor.running.read(() => 0)), "no-quorum", true);
-  assert.equal(cluster.clock.nowMs, beforeMs, "they failed at once");
+  assert.equal(cluster.clock.now(), beforeMs, "they failed at once");
   const count = (): number => survivor.machine.texts.length;
   assert.equal(await cluster.run(survivor.running.read(count, { consistency: "stale" })), 1);
   for (const host of dead) host.start();
@@ -96,9 +96,9 @@ test("a step-down is quicker than an election", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.advance(500);
-  const beforeMs = cluster.clock.nowMs;
+  const beforeMs = cluster.clock.now();
   await cluster.run(lead.running.stepDown());
-  assert.ok(cluster.clock.nowMs - beforeMs < electionTimeoutMs / 2);
+  assert.ok(cluster.clock.now() - beforeMs < electionTimeoutMs / 2);
 });
 
 test("a voter that has died just now gets no leadership, and writes go on while that is found out", async () => {
@@ -122,9 +122,9 @@ test("a voter that has died just now gets no leadership, and writes go on while 
       ),
     ]);
     await cluster.advance(1);
-    const beforeMs = cluster.clock.nowMs;
+    const beforeMs = cluster.clock.now();
     await cluster.propose(lead.name, "meanwhile");
-    assert.ok(cluster.clock.nowMs - beforeMs < electionTimeoutMs / 2);
+    assert.ok(cluster.clock.now() - beforeMs < electionTimeoutMs / 2);
     const [plan, stepDown, transfer] = await cluster.run(asked);
     assert.deepEqual(plan.objections, [`member ${id} does not respond to heartbeats`]);
     assert.equal(plan.to, living.id);
@@ -240,7 +240,7 @@ test("a member stops under load, and its disk has what it acknowledged", async (
           () => undefined,
         );
       }
-      cluster.clock.at(3, () => load(count + 1));
+      cluster.clock.setTimer(() => load(count + 1), 3);
     };
     load(0);
     await cluster.advance(50 + seed);

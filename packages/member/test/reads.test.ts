@@ -46,9 +46,9 @@ test("a lease read at the leader contacts no peer", async () => {
   await cluster.propose(lead.name, "one");
   await cluster.advance(200);
   cluster.cutOff(lead);
-  const beforeMs = cluster.clock.nowMs;
+  const beforeMs = cluster.clock.now();
   assert.equal(await cluster.run(count(lead, "lease")), 1);
-  assert.equal(cluster.clock.nowMs, beforeMs);
+  assert.equal(cluster.clock.now(), beforeMs);
   await cluster.rejection(count(lead, "linearizable", 1000));
 });
 
@@ -151,7 +151,7 @@ function watchFreshness(
         (error: unknown) => assert.ok(error instanceof MemberError),
       );
     }
-    cluster.clock.at(2, poll);
+    cluster.clock.setTimer(poll, 2);
   };
   poll();
   return { stale, seen: () => seen };
@@ -199,7 +199,7 @@ test("a leader whose timers are late does not trust its lease for longer than re
     const lead = await cluster.leader();
     let acknowledged = 0;
     const { stale } = watchFreshness(cluster, lead, () => acknowledged);
-    lead.lateMs = 45;
+    lead.clock.lateByUs = 45_000;
     await cluster.advance(1000 + 3 * seed);
     cluster.cutOff(lead);
     const other = await cluster.leader(lead);
@@ -235,7 +235,7 @@ test("many slow reads run in slices, so that the leader keeps its followers", as
   const { running: member } = await cluster.leader();
   const { term } = member;
   const slow = (): number => {
-    cluster.clock.nowMs += 1;
+    cluster.clock.freeze(1);
     return cluster.events.countOfCore("message-queued", member.name);
   };
   const sentBefore = await cluster.run(Promise.all(Array.from({ length: 2000 }, () => member.read(slow))));

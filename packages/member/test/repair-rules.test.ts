@@ -5,14 +5,14 @@ import { test } from "node:test";
 import { type Entry, EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
 import { DamagedLog, type LogFragment, LogStore, MemoryDisk } from "@quorate/storage";
 import { until } from "@quorate/testkit";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { text } from "@quorate/testkit/fixtures/member/tally";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import { MemoryNetwork } from "@quorate/transport";
 import { LogChain, sourceOf } from "../src/repair/log-chain.ts";
 import { Witness } from "../src/repair/witness.ts";
 
 /** The logs of successive leaders, each of which starts from a prefix of an earlier one. */
-function branchingLogs(random: SeededRandom): readonly (readonly Entry[])[] {
+function branchingLogs(random: RandomStream): readonly (readonly Entry[])[] {
   const logs: (readonly Entry[])[] = [[makeEntry(EntryType.normal, 1, 1, text("first"))]];
   for (let term = 2; term < 7; term++) {
     const parent = logs[random.below(logs.length)] ?? [];
@@ -27,7 +27,7 @@ function branchingLogs(random: SeededRandom): readonly (readonly Entry[])[] {
 test("fragments of conflicting logs are only merged into the log that has the last entry", () => {
   let complete = 0;
   for (let seed = 1; seed <= 2000; seed++) {
-    const random = new SeededRandom(seed, "logs");
+    const random = randomStream(seed, "logs");
     const logs = branchingLogs(random);
     const pieces = Array.from({ length: 30 }, (): LogFragment => {
       const log = logs[random.below(logs.length)] ?? [];

@@ -6,14 +6,15 @@ import { StoreTally } from "@quorate/testkit/fixtures/member/store-tally";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { VirtualCluster } from "@quorate/testkit/fixtures/member/virtual-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import { VirtualStateDisk } from "@quorate/testkit/fixtures/member/virtual-state-disk";
+import { StateDisk } from "@quorate/testkit/machine";
+import { ProcessGate } from "@quorate/testkit/process-gate";
 
 const index = 7;
 
 /** A machine's disk with texts on it, as a restore leaves it. */
-function backupOf(...texts: readonly string[]): VirtualStateDisk {
-  const disk = new VirtualStateDisk();
-  const machine = new StoreTally(disk.attach((callback) => callback()));
+function backupOf(...texts: readonly string[]): StateDisk {
+  const disk = new StateDisk();
+  const machine = new StoreTally(disk.attach(new ProcessGate()));
   machine.apply(texts.map((value, at) => ({ index: at + 1, term: 1, data: text(value) })));
   machine.store.advance(index, 3);
   machine.store.flush();
@@ -140,16 +141,19 @@ test("restored members bootstrap from the backup, for any start order and crashe
     const { random, clock } = cluster;
     for (const host of cluster.hosts.values()) {
       host.syncMs = 1 + random.below(30);
-      host.landsCommits = () => random.once(2);
+      host.landsCommits = () => random.oneIn(2);
       const atMs = random.below(random.pick([20, 200, 6000]));
       const start = (): void => {
         if (!host.isUp) host.start();
       };
-      clock.at(atMs, start);
-      clock.at(atMs + random.below(random.pick([100, 4000])), () => {
-        if (host.isUp) host.crash();
-      });
-      clock.at(atMs + 4000 + random.below(4000), start);
+      clock.setTimer(start, atMs);
+      clock.setTimer(
+        () => {
+          if (host.isUp) host.crash();
+        },
+        atMs + random.below(random.pick([100, 4000])),
+      );
+      clock.setTimer(start, atMs + 4000 + random.below(4000));
     }
     await cluster.advance(14_000);
     await cluster.ready(30_000);

@@ -13,7 +13,7 @@ test("a session's commands take effect once, in order, while responses are lost"
     const sessions = await cluster.run(
       Promise.all([...cluster.hosts.values()].map(({ running }) => running.openSession())),
     );
-    cluster.loses = ({ kind }) => (kind === "request" || kind === "response") && random.once(5);
+    cluster.loses = ({ kind }) => (kind === "request" || kind === "response") && random.oneIn(5);
     const calls = sessions.flatMap((session, position) =>
       Array.from({ length: 10 }, (_, count) =>
         session.propose(text(`${position} ${count}`), { timeoutMs: 30_000 }),

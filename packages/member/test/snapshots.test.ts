@@ -65,11 +65,11 @@ test("an interrupted snapshot transfer resumes and completes", async () => {
   const lead = await cluster.leader();
   for (let count = 0; count < 60; count++) await cluster.propose(lead.name, `${count} ${"x".repeat(4000)}`);
   await cluster.advance(500);
-  cluster.snapshotCutAtBytes = 100_000;
+  cluster.network.snapshotCutAtBytes = 100_000;
   away.start();
   await cluster.advance(3000);
   assert.equal(cluster.events.of("snapshot-restored", away.name).length, 0);
-  cluster.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
+  cluster.network.snapshotCutAtBytes = Number.POSITIVE_INFINITY;
   await cluster.converged();
   assert.ok(cluster.events.of("snapshot-restored", away.name).length > 0);
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import { randomStream } from "@quorate/testkit/random";
 import {
   checkStateMachine,
   defineMachine,
@@ -77,7 +77,7 @@ test("entries and snapshots of format 1 are written and read byte for byte", () 
 
 test("damaged entries are rejected before the log, and later formats stop the member", () => {
   const runner = new MachineRunner(holder);
-  const random = new SeededRandom(1, "damage");
+  const random = randomStream(1, "damage");
   for (let round = 0; round < 2000; round++) {
     const bytes = Buffer.from(fixture.entry, "hex");
     bytes[random.below(bytes.length)] = random.below(round % 2 === 0 ? 20 : 256);
@@ -162,7 +162,7 @@ function play(state: State, script: Script): unknown {
 test("random commands act as on plain objects, change nothing if they throw, and survive snapshots", () => {
   const machine = defineMachine({ initial: initial(), commands: { play } });
   for (let seed = 1; seed <= 20; seed++) {
-    const random = new SeededRandom(seed, "commands");
+    const random = randomStream(seed, "commands");
     let runner = new MachineRunner(machine);
     const plain = initial();
     for (let round = 0; round < 100; round++) {

@@ -4,6 +4,7 @@
  * No clock, no text encoder, no console: time is a loop of ticks, randomness comes from a seed.
  */
 
+import { randomStream } from "@quorate/testkit/random";
 import {
   EntryType,
   MemoryStorage,
@@ -14,7 +15,6 @@ import {
   RawNode,
   Role,
 } from "../src/index.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 /** What the group came to. */
 export type GroupResult = {
@@ -59,7 +59,7 @@ function startMember(id: NodeId): Member {
   };
   storage.applySnapshot({ metadata: { index: 1, term: 1, confState }, data: noData });
   storage.setHardState({ term: 1, vote: none, commit: 1 });
-  const random = new SeededRandom(id);
+  const random = randomStream(id);
   const node = new RawNode({ id, electionTicks: 10, heartbeatTicks: 1, storage, random });
   return { id, node, storage, applied: [] };
 }

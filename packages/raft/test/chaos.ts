@@ -5,6 +5,7 @@
  */
 
 import assert from "node:assert/strict";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import {
   type ConfChangeSingle,
   ConfChangeType,
@@ -17,7 +18,6 @@ import {
 } from "../src/index.ts";
 import { Member, type MemberSettings, makeDisk, text } from "./member.ts";
 import { SafetyChecker } from "./oracle/safety-checker.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 const electionTicks = 6;
 
@@ -37,7 +37,7 @@ type Weights = {
 export class Chaos {
   readonly members = new Map<NodeId, Member>();
   readonly checker = new SafetyChecker(this.members);
-  private readonly random: SeededRandom;
+  private readonly random: RandomStream;
   private readonly settings: MemberSettings;
   private readonly weights: Weights;
   private readonly cuts = new Set<string>();
@@ -50,27 +50,27 @@ export class Chaos {
   private readonly inLockstep: boolean;
 
   constructor(seed: number) {
-    this.random = new SeededRandom(seed);
+    this.random = randomStream(seed);
     const { random } = this;
     const size = 3 + random.below(3);
     this.ids = [1, 2, 3, 4, 5, 6].slice(0, Math.min(6, size + 1));
-    this.inLockstep = random.chance(50);
+    this.inLockstep = this.chance(50);
     this.settings = {
       electionTicks,
       heartbeatTicks: 1,
       random,
-      asyncStorageWrites: random.chance(50),
-      preVote: random.chance(70),
-      checkQuorum: this.inLockstep || random.chance(70),
+      asyncStorageWrites: this.chance(50),
+      preVote: this.chance(70),
+      checkQuorum: this.inLockstep || this.chance(70),
       readMode: this.inLockstep ? "lease" : "safe",
       leaseMarginTicks: 2,
       freshSnapshots: true,
-      stepDownOnRemoval: random.chance(80),
+      stepDownOnRemoval: this.chance(80),
       messageBytesMax: random.pick([0, 40, 100_000]),
       applyBytesMax: random.pick([0, 60, 100_000]),
       inflightMessagesMax: random.pick([1, 3, 100]),
     };
-    const often = (percent: number): number => (random.chance(60) ? random.below(percent + 1) : 0);
+    const often = (percent: number): number => (this.chance(60) ? random.below(percent + 1) : 0);
     this.weights = {
       loss: often(25),
       repeat: often(20),
@@ -110,19 +110,19 @@ export class Chaos {
   private step(): void {
     const { random, weights } = this;
     if (this.inLockstep) {
-      if (random.chance(25)) for (const member of this.up()) tick(member);
-    } else if (random.chance(60)) {
-      for (const member of this.up()) if (random.chance(40)) tick(member);
+      if (this.chance(25)) for (const member of this.up()) tick(member);
+    } else if (this.chance(60)) {
+      for (const member of this.up()) if (this.chance(40)) tick(member);
     }
     this.deliver();
-    if (random.chance(30)) this.request();
-    if (random.chance(weights.change)) this.changeMembers();
-    if (random.chance(weights.transfer)) this.pickUp()?.node.transferLeadership(random.pick(this.ids));
-    if (random.chance(weights.compact)) this.compact(this.pickUp());
-    if (random.chance(weights.partition)) this.shuffleLinks();
-    if (random.chance(weights.crash)) this.crash(random.pick([...this.members.values()]));
-    for (const member of this.up()) if (random.chance(70)) this.work(member);
-    for (const member of this.members.values()) if (!member.isUp && random.chance(8)) this.restart(member);
+    if (this.chance(30)) this.request();
+    if (this.chance(weights.change)) this.changeMembers();
+    if (this.chance(weights.transfer)) this.pickUp()?.node.transferLeadership(random.pick(this.ids));
+    if (this.chance(weights.compact)) this.compact(this.pickUp());
+    if (this.chance(weights.partition)) this.shuffleLinks();
+    if (this.chance(weights.crash)) this.crash(random.pick([...this.members.values()]));
+    for (const member of this.up()) if (this.chance(70)) this.work(member);
+    for (const member of this.members.values()) if (!member.isUp && this.chance(8)) this.restart(member);
   }
 
   // --- the network
@@ -130,19 +130,19 @@ export class Chaos {
   private send(member: Member, messages: readonly Message[]): void {
     for (const message of messages) {
       this.checker.checkSent(member, message);
-      if (this.random.chance(this.weights.loss)) {
+      if (this.chance(this.weights.loss)) {
         this.reportSnapshot(message, false);
         continue;
       }
       this.network.push(message);
-      if (this.random.chance(this.weights.repeat)) this.network.push(message);
+      if (this.chance(this.weights.repeat)) this.network.push(message);
     }
   }
 
   private deliver(): void {
     const { random } = this;
     for (let budget = random.below(8); budget > 0 && this.network.length > 0; budget--) {
-      const place = random.chance(this.weights.reorder) ? random.below(this.network.length) : 0;
+      const place = this.chance(this.weights.reorder) ? random.below(this.network.length) : 0;
       const [message] = this.network.splice(place, 1);
       if (message === undefined) continue;
       const receiver = this.members.get(message.to);
@@ -166,19 +166,23 @@ export class Chaos {
     if (type === MessageType.MsgSnap && sender?.isUp === true) sender.node.reportSnapshot(to, isDelivered);
   }
 
+  private chance(percent: number): boolean {
+    return this.random.below(100) < percent;
+  }
+
   private shuffleLinks(): void {
     const { random, ids } = this;
     this.cuts.clear();
-    if (random.chance(25)) return;
-    if (random.chance(50)) {
-      const isLeft = new Set(ids.filter(() => random.chance(40)));
+    if (this.chance(25)) return;
+    if (this.chance(50)) {
+      const isLeft = new Set(ids.filter(() => this.chance(40)));
       for (const from of ids)
         for (const to of ids) if (isLeft.has(from) !== isLeft.has(to)) this.cuts.add(`${from}>${to}`);
       return;
     }
     const percent = random.pick([20, 50]);
     for (const from of ids) {
-      for (const to of ids) if (from !== to && random.chance(percent)) this.cuts.add(`${from}>${to}`);
+      for (const to of ids) if (from !== to && this.chance(percent)) this.cuts.add(`${from}>${to}`);
     }
   }
 
@@ -186,27 +190,26 @@ export class Chaos {
 
   /** Does one piece of a member's work, and may crash it in the middle. */
   private work(member: Member): void {
-    const { random } = this;
-    const crashes = random.chance(this.weights.crash);
+    const crashes = this.chance(this.weights.crash);
     const ready = member.take();
     if (ready !== null) {
       if (!member.isAsync) this.checker.checkStored(member, ready.entries);
       const messages = ready.messages.filter(({ to }) => !isLocalTarget(to));
       this.look(member);
-      if (crashes && random.chance(50)) return this.crash(member);
+      if (crashes && this.chance(50)) return this.crash(member);
       this.send(member, messages);
       if (crashes) return this.crash(member);
       if (!member.isAsync) member.finish(ready);
     }
     if (!member.isAsync) return this.look(member);
-    if (random.chance(60)) {
+    if (this.chance(60)) {
       const entries = member.appendWork[0]?.entries ?? [];
       const responses = member.runAppend();
       this.checker.checkStored(member, entries);
       if (crashes) return this.crash(member);
       this.send(member, responses);
     }
-    if (random.chance(60)) member.runApply();
+    if (this.chance(60)) member.runApply();
     this.look(member);
   }
 
@@ -237,12 +240,12 @@ export class Chaos {
   private request(): void {
     const member = this.pickUp();
     if (member === undefined) return;
-    if (this.random.chance(50)) {
+    if (this.chance(50)) {
       member.node.propose(text(`value ${this.nextValue++}`));
     } else {
       const requestId = this.nextRead++;
       this.checker.beginRead(member, requestId);
-      member.node.readIndex(requestId, this.random.chance(20) ? "safe" : undefined);
+      member.node.readIndex(requestId, this.chance(20) ? "safe" : undefined);
     }
     this.look(member);
   }
@@ -255,7 +258,7 @@ export class Chaos {
       changes.push({ type: random.pick(types), nodeId: random.pick(this.ids) });
     }
     const transition = random.pick([0, 0, 1, 2] as const);
-    const leave = random.chance(20);
+    const leave = this.chance(20);
     this.pickUp()?.node.proposeConfChange({
       transition: leave ? 0 : transition,
       changes: leave ? [] : changes,

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { randomStream } from "@quorate/testkit/random";
 import { resolveConfig } from "../src/config.ts";
 import { type RaftConfig, RawNode } from "../src/index.ts";
 import { makeDisk } from "./member.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 function base(extra: Partial<RaftConfig> = {}): RaftConfig {
   const storage = makeDisk({ voters: [1, 2, 3] });
-  return { id: 1, electionTicks: 10, heartbeatTicks: 1, storage, random: new SeededRandom(1), ...extra };
+  return { id: 1, electionTicks: 10, heartbeatTicks: 1, storage, random: randomStream(1), ...extra };
 }
 
 describe("defaults", () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { randomStream } from "@quorate/testkit/random";
 import { MemoryStorage, MessageType, makeEntry, makeMessage, type RaftEvent, RawNode } from "../src/index.ts";
 import { Chaos } from "./chaos.ts";
 import { assertRefused, Cluster, changeOf } from "./cluster.ts";
 import { type Member, makeDisk, text } from "./member.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 type Kind = RaftEvent["kind"];
 
@@ -205,7 +205,7 @@ describe("Raft events", () => {
         electionTicks: 5,
         heartbeatTicks: 1,
         storage,
-        random: new SeededRandom(1),
+        random: randomStream(1),
         events,
       });
       const readies: unknown[] = [];

@@ -5,6 +5,7 @@
  * `MemoryStorage`; of what was written without being synced, a crash keeps nothing (see {@link Member.crash}).
  */
 
+import { randomStream } from "@quorate/testkit/random";
 import {
   appendThread,
   applyThread,
@@ -33,7 +34,6 @@ import {
   type Snapshot,
   type Storage,
 } from "../src/index.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 /** Settings of a member under test; ids, storage and randomness are given elsewhere. */
 export type MemberSettings = Partial<Omit<RaftConfig, "id" | "storage" | "events">> & {
@@ -139,7 +139,7 @@ export class Member {
     return new RawNode({
       electionTicks: 10,
       heartbeatTicks: 1,
-      random: new SeededRandom(seed ?? this.id),
+      random: randomStream(seed ?? this.id),
       applied: this.appliedIndex,
       ...config,
       id: this.id,

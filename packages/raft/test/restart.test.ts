@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { randomStream } from "@quorate/testkit/random";
 import { MemoryStorage, MessageType, RaftError, RawNode, Role } from "../src/index.ts";
 import { Cluster, changeOf } from "./cluster.ts";
 import { Member, type MemberSettings, makeDisk, text } from "./member.ts";
-import { SeededRandom } from "./seeded-random.ts";
 
 const settings: MemberSettings = { preVote: false, checkQuorum: false };
 
@@ -223,7 +223,7 @@ describe("crashes between the steps of a Ready (Raft §5.3)", () => {
 test("incarnations with different random numbers use different read nonces", () => {
   const disk = makeDisk({ voters: [1, 2, 3] });
   const nonceOf = (seed: number): number => {
-    const random = new SeededRandom(seed);
+    const random = randomStream(seed);
     const node = new RawNode({ id: 1, electionTicks: 10, heartbeatTicks: 1, storage: disk, random });
     return node["raft"].readRequest(1, "safe").contextNonce;
   };

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import { bare, RegistryCluster, reporting } from "@quorate/testkit/fixtures/registry-cluster";
+import { randomStream } from "@quorate/testkit/random";
 import { keyOf, type RegisterOptions, type Registration } from "../src/index.ts";
 
 async function settled(count = 3, seed = 1): Promise<RegistryCluster> {
@@ -58,9 +58,9 @@ describe("an acknowledgement", () => {
     const cluster = await settled();
     cluster.isolate(1);
     const tookMs = async (id: string): Promise<number> => {
-      const startMs = cluster.clock.nowMs;
+      const startMs = cluster.clock.now();
       await register(cluster, 1, bare(id));
-      return cluster.clock.nowMs - startMs;
+      return cluster.clock.now() - startMs;
     };
     assert.equal(await tookMs("a"), 500);
     await cluster.clock.advance(600);
@@ -89,17 +89,17 @@ describe("an acknowledgement", () => {
       assert.equal(agreed(cluster)?.checks[0]?.status, status);
     }
     cluster.member(1).syncMs = 300;
-    const startMs = cluster.clock.nowMs;
+    const startMs = cluster.clock.now();
     await cluster.clock.run(cluster.node(1).report([{ ...beat, status: "passing" }]));
-    assert.equal(cluster.clock.nowMs, startMs);
+    assert.equal(cluster.clock.now(), startMs);
   });
 
   test("waits for the disk, and fails if that takes too long", async () => {
     const cluster = await settled(1);
     cluster.member(1).syncMs = 300;
-    const startMs = cluster.clock.nowMs;
+    const startMs = cluster.clock.now();
     await register(cluster, 1, bare("a"));
-    assert.equal(cluster.clock.nowMs - startMs, 300);
+    assert.equal(cluster.clock.now() - startMs, 300);
     cluster.member(1).syncMs = 60_000;
     await assert.rejects(register(cluster, 1, bare("b")), /not synced within 5 s/);
   });
@@ -208,7 +208,7 @@ describe("across a partition", () => {
 
   test("the last acknowledged operation wins in random histories", async () => {
     for (let seed = 1; seed <= 60; seed++) {
-      const random = new SeededRandom(seed, "history");
+      const random = randomStream(seed, "history");
       const cluster = await settled(3, seed);
       let port: number | undefined;
       for (let step = 1; step <= 12; step++) {

@@ -661,13 +661,13 @@ describe("a drain", () => {
       name: "a follower",
       onChange: () => {
         const index = directory.serviceIndex("default", "web");
-        cluster.clock.at(300, () => following.confirm(index));
+        cluster.clock.setTimer(() => following.confirm(index), 300);
       },
     });
-    const startedAtMs = cluster.clock.nowMs;
+    const startedAtMs = cluster.clock.now();
     const report = await cluster.clock.run(cluster.node(3).drain("default", "a", 5000));
     assert.deepEqual(report, { isKnown: true, unconfirmed: [] });
-    assert.ok(cluster.clock.nowMs - startedAtMs >= 300);
+    assert.ok(cluster.clock.now() - startedAtMs >= 300);
     assert.equal(cluster.seen(1, "web", isOffered), "");
   });
 

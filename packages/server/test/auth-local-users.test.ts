@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { authService, kvService } from "@quorate/etcd-api";
 import { authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
-import { bytesOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf } from "@quorate/testkit/text";
 import { Callers } from "../src/services/callers.ts";
 
 const rita = `rita:${passwordOf("rita")}`;
@@ -27,18 +27,18 @@ async function partitioned() {
 
 test("a partitioned member authenticates registry requests within a second, and no others", async () => {
   const { kit, server, admit } = await partitioned();
-  const beganMs = kit.time.nowMs;
+  const beganMs = kit.time.now();
   const callers = await kit.time.run(Promise.all(Array.from({ length: 30 }, () => admit(rita))));
-  assert.ok(kit.time.nowMs - beganMs < 1000);
+  assert.ok(kit.time.now() - beganMs < 1000);
   assert.throws(() => callers[0]?.registry.demand("write", bytesOf("z"), bytesOf("")), /permission denied/);
   for (const [credentials, error] of [
     ["rita:wrong", /authentication failed/],
     ["nobody:secret", /authentication failed/],
     [null, /user name is empty/],
   ] as const) {
-    const askedMs = kit.time.nowMs;
+    const askedMs = kit.time.now();
     await assert.rejects(kit.time.run(admit(credentials)), error);
-    assert.ok(kit.time.nowMs - askedMs < 1000);
+    assert.ok(kit.time.now() - askedMs < 1000);
   }
   await assert.rejects(kit.time.run(admit(rita, false)));
   const metadata = { authorization: `Basic ${Buffer.from(rita).toString("base64")}` };

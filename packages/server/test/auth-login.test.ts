@@ -6,8 +6,9 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { authService, kvService } from "@quorate/etcd-api";
 import { addUsers, authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
-import { bytesOf, ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
+import { bytesOf } from "@quorate/testkit/text";
 import { type AuthSettings, authSettingsDefault } from "../src/auth/auth-settings.ts";
 
 const { authenticate, authDisable, authEnable, userAdd, userChangePassword, userDelete, userGrantRole } =

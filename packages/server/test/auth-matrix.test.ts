@@ -27,8 +27,9 @@ import {
 } from "@quorate/etcd-api";
 import type { RpcError } from "@quorate/rpc";
 import { authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
-import { bytesOf, type ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import { type ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
+import { bytesOf } from "@quorate/testkit/text";
 import { accessRow } from "../src/auth/access-table.ts";
 import { toRpcError } from "../src/protocol/error-table.ts";
 import { create } from "./watch-messages.ts";

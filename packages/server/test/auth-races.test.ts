@@ -7,7 +7,8 @@ import { describe, it } from "node:test";
 import { authService, clusterService, maintenanceService } from "@quorate/etcd-api";
 import { putRequest } from "@quorate/store";
 import { authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
-import { bytesOf, failureOf, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { failureOf, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf } from "@quorate/testkit/text";
 import { Callers } from "../src/services/callers.ts";
 
 const { roleAdd, userChangePassword, userGrantRole } = authService.methods;

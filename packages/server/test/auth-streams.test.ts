@@ -14,8 +14,9 @@ import {
   watchService,
 } from "@quorate/etcd-api";
 import { addUsers, authKit, grant, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
-import { bytesOf, failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
 import type { CallOptions } from "@quorate/testkit/fixtures/server/test-call";
+import { bytesOf } from "@quorate/testkit/text";
 import { create, eventsOf, takeEvents, type WatchCall } from "./watch-messages.ts";
 
 const { watch } = watchService.methods;

@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, test } from "node:test";
 import type { ClusterHistory, ClusterView } from "@quorate/dashboard";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
-import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { PeerQueries } from "../src/dashboard/peer-queries.ts";
 import type { Server } from "../src/index.ts";
 import type { ServerSettings } from "../src/settings.ts";
@@ -101,28 +101,27 @@ test("with authentication enabled, anonymous callers get no data and users only 
 
 describe("members that a dashboard does not reach", () => {
   test("are queried through another member", async () => {
-    const kit = await ServerKit.started({ names: ["a", "b", "c"] });
-    const [a, b, c] = ["a", "b", "c"].map((name) => kit.server(name));
-    assert.ok(a !== undefined && b !== undefined && c !== undefined);
-    const all = [a, b, c].map(
-      ({ name, storeMember }) => new PeerQueries(storeMember, async () => ({ name })),
-    );
+    const stores = await StoreCluster.started();
+    const { cluster } = stores;
+    const [a, b, c] = [cluster.host("a"), cluster.host("b"), cluster.host("c")];
+    const all = [a, b, c].map((host) => new PeerQueries(stores.on(host), async () => ({ name: host.name })));
     const [colleagues] = all;
     assert.ok(colleagues !== undefined);
     const askAll = () => colleagues.ask(() => ({ kind: "view", afterMs: 0 }));
-    kit.cutLink(a, b);
-    const answers = await kit.time.run(askAll());
-    const told = [a, b, c].map(({ storeMember }) => {
-      const answered = answers.get(storeMember.member.id);
+    cluster.cutOneWay(a, b);
+    cluster.cutOneWay(b, a);
+    const answers = await cluster.run(askAll());
+    const told = [a, b, c].map(({ id }) => {
+      const answered = answers.get(id);
       return answered?.ok === true ? [answered.answer.name, answered.via] : null;
     });
     assert.deepEqual(told, [
-      ["a", a.storeMember.member.id],
-      ["b", c.storeMember.member.id],
-      ["c", c.storeMember.member.id],
+      ["a", a.id],
+      ["b", c.id],
+      ["c", c.id],
     ]);
-    kit.cutOff(b);
-    const later = await kit.time.run(askAll());
-    assert.equal(later.get(b.storeMember.member.id)?.ok, false);
+    cluster.cutOff(b);
+    const later = await cluster.run(askAll());
+    assert.equal(later.get(b.id)?.ok, false);
   });
 });

@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { decodeCommand, encryptValue, MemoryBackend, rangeRequest, Store } from "@quorate/store";
-import { bytesOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf } from "@quorate/testkit/text";
 import { parseKeys } from "../src/encryption/key-file.ts";
 import { ValueCipher } from "../src/encryption/value-cipher.ts";
 

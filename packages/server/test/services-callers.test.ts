@@ -7,12 +7,8 @@ import { it } from "node:test";
 import { authService } from "@quorate/etcd-api";
 import { putRequest, systemPrincipal } from "@quorate/store";
 import { addUsers, authKit, loginAs, passwordOf } from "@quorate/testkit/fixtures/server/auth-kit";
-import {
-  bytesOf,
-  failureOf,
-  ServerKit as Kit,
-  type ServerKit,
-} from "@quorate/testkit/fixtures/server/server-kit";
+import { failureOf, ServerKit as Kit, type ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf } from "@quorate/testkit/text";
 import { authSettingsDefault, readJwtKeys } from "../src/auth/auth-settings.ts";
 import { Callers } from "../src/services/callers.ts";
 

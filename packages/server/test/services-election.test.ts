@@ -5,13 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { electionService, leaseService } from "@quorate/etcd-api";
-import {
-  bytesOf,
-  failureOf,
-  ServerKit,
-  type TestServer,
-  textOf,
-} from "@quorate/testkit/fixtures/server/server-kit";
+import { failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { campaign, proclaim, leader, observe, resign } = electionService.methods;
 const { leaseGrant, leaseRevoke } = leaseService.methods;

@@ -13,7 +13,8 @@ import {
   maintenanceService,
   watchService,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf } from "@quorate/testkit/text";
 import { all, create } from "./watch-messages.ts";
 
 const { range, put } = kvService.methods;
@@ -123,12 +124,12 @@ describe("hasleader", () => {
     await kit.time.advance(50);
     kit.cutOff(leader);
     await kit.until(() => !leader.core.hasLeader);
-    const fromMs = kit.time.nowMs;
+    const fromMs = kit.time.now();
     for (const stream of insisting) {
       const status = await kit.time.run(stream.ended);
       assert.equal(`${status?.code} ${status?.message}`, "14 etcdserver: no leader");
     }
-    const tookMs = kit.time.nowMs - fromMs;
+    const tookMs = kit.time.now() - fromMs;
     assert.ok(tookMs >= 3000 && tookMs <= 4100, `${tookMs} ms; an election timeout is 300`);
     assert.equal(patient.isEnded, false);
     assert.equal(leader.openWatches, 1);
@@ -142,9 +143,9 @@ describe("hasleader", () => {
     await kit.take(stream);
     kit.cutOff(leader);
     await kit.until(() => !leader.core.hasLeader);
-    const fromMs = kit.time.nowMs;
+    const fromMs = kit.time.now();
     await kit.time.run(stream.ended);
-    assert.ok(kit.time.nowMs - fromMs >= 7500);
+    assert.ok(kit.time.now() - fromMs >= 7500);
   });
 
   it("tolerates a short election", async () => {
@@ -184,12 +185,12 @@ describe("timeouts", () => {
     const { leader } = kit;
     assert.equal(leader.core.requestTimeoutMs, 5600);
     for (const server of kit.followers) kit.cutOff(server);
-    const fromMs = kit.time.nowMs;
+    const fromMs = kit.time.now();
     const key = bytesOf("k");
     const short = leader.begin(put, { key }, { timeoutMs: 100 });
     await kit.time.run(short.response.catch(() => undefined));
-    assert.ok(kit.time.nowMs - fromMs <= 200, `${kit.time.nowMs - fromMs} ms`);
+    assert.ok(kit.time.now() - fromMs <= 200, `${kit.time.now() - fromMs} ms`);
     assert.match(await leader.failure(put, { key }), /^14 etcdserver: /);
-    assert.ok(kit.time.nowMs - fromMs <= 6000, `${kit.time.nowMs - fromMs} ms`);
+    assert.ok(kit.time.now() - fromMs <= 6000, `${kit.time.now() - fromMs} ms`);
   });
 });

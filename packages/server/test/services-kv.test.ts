@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, SortOrder, SortTarget } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf, textsOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit, textsOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { put, range, deleteRange, compact } = kvService.methods;
 const everything = { key: bytesOf("\0"), rangeEnd: bytesOf("\0") };

@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, leaseService } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { leaseGrant, leaseRevoke, leaseTimeToLive, leaseLeases, leaseKeepAlive } = leaseService.methods;
 

@@ -5,13 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, leaseService, lockService } from "@quorate/etcd-api";
-import {
-  bytesOf,
-  failureOf,
-  ServerKit,
-  type TestServer,
-  textOf,
-} from "@quorate/testkit/fixtures/server/server-kit";
+import { failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { lock, unlock } = lockService.methods;
 const { leaseGrant, leaseRevoke, leaseTimeToLive } = leaseService.methods;

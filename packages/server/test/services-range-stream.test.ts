@@ -12,7 +12,8 @@ import {
   SortOrder,
   SortTarget,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, type TestServer, textOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { range, rangeStream, compact } = kvService.methods;
 const wide = { key: bytesOf("k"), rangeEnd: bytesOf("l") };

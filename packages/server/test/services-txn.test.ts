@@ -15,13 +15,8 @@ import {
   type RequestOp,
   TxnRequest,
 } from "@quorate/etcd-api";
-import {
-  bytesOf,
-  ServerKit,
-  type TestServer,
-  textOf,
-  textsOf,
-} from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit, type TestServer, textsOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { txn } = kvService.methods;
 

@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { kvService, type RequestOp, type WatchResponse, watchService } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf } from "@quorate/testkit/text";
 import { watchesMax } from "../src/services/watch.ts";
 import { all, askProgress, cancel, create, eventsOf, takeEvents } from "./watch-messages.ts";
 
@@ -115,11 +116,11 @@ describe("periodic progress", () => {
     assertProgress(first, 0n, 1);
     await server.put("k", "v");
     await takeEvents(kit, stream, 2);
-    const fromMs = kit.time.nowMs;
+    const fromMs = kit.time.now();
     const [second] = await kit.take(stream);
     assertProgress(second, 0n, 2);
     // The report after the event was left out, so that this is the one after the next.
-    assert.ok(kit.time.nowMs - fromMs > 1000, `after ${kit.time.nowMs - fromMs} ms`);
+    assert.ok(kit.time.now() - fromMs > 1000, `after ${kit.time.now() - fromMs} ms`);
   });
 
   it("keeps its interval, with up to 10 % jitter and a minimum of 100 ms", async () => {
@@ -133,9 +134,9 @@ describe("periodic progress", () => {
         .stream(watch)
         .send(create({ ...all, progressNotify: true }));
       await kit.take(stream, 2);
-      const fromMs = kit.time.nowMs;
+      const fromMs = kit.time.now();
       await kit.take(stream, 10);
-      const eachMs = (kit.time.nowMs - fromMs) / 10;
+      const eachMs = (kit.time.now() - fromMs) / 10;
       assert.ok(eachMs >= lowMs && eachMs <= highMs, `${eachMs} ms`);
       stream.cancel();
     }

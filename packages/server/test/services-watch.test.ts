@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { FilterType, kvService, watchService } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import { all, cancel, create, eventsOf, takeEvents } from "./watch-messages.ts";
 
 const { watch } = watchService.methods;

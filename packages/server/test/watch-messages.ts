@@ -8,8 +8,9 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from "@quorate/etcd-api";
-import { bytesOf, type ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { type ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import type { StreamCall } from "@quorate/testkit/fixtures/server/test-call";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 /** A watch stream. */
 export type WatchCall = StreamCall<WatchRequest, WatchResponse>;

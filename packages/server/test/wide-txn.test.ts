@@ -12,7 +12,8 @@ import {
   RangeRequest,
   type RequestOp,
 } from "@quorate/etcd-api";
-import { bytesOf, ServerKit, textOf } from "@quorate/testkit/fixtures/server/server-kit";
+import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 
 const { range, txn } = kvService.methods;
 

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Entry, HardState } from "@quorate/raft";
+import { randomStream } from "@quorate/testkit/random";
 import fc from "fast-check";
 import { type Kept, type LogStore, MemoryDisk, type UnsyncedChange } from "../src/index.ts";
 import { createStore, describeEntry, entry, metadata, openStore } from "./fixture.ts";
@@ -198,11 +199,10 @@ class Run {
 
 /** Decides by a number what survives: nothing, everything, or some sectors. */
 function keeper(luck: number): (change: UnsyncedChange) => Kept {
-  let state = luck;
+  const random = randomStream(luck);
   return () => {
-    state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0;
-    const kind = (state >>> 8) % 4;
-    const pattern = state >>> 10;
+    const kind = random.below(4);
+    const pattern = random.next();
     if (kind === 0) return "none";
     if (kind === 1) return "all";
     return kind === 2

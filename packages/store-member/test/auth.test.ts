@@ -13,11 +13,11 @@ import {
   txnRequest,
 } from "@quorate/store";
 import {
-  bytesOf,
   responseOf,
   StoreCluster,
   type StoreClusterOptions,
 } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import type { AuthListener, StoreMember } from "../src/index.ts";
 
 const root: Principal = { kind: "user", name: "root", authRevision: Number.MAX_SAFE_INTEGER };

@@ -9,7 +9,8 @@ import type { TestContext } from "node:test";
 import type { MemberEvent } from "@quorate/member";
 import { putRequest, rangeRequest } from "@quorate/store";
 import { freePorts, until } from "@quorate/testkit";
-import { bytesOf, responseOf, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { responseOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 import { type StartStoreSettings, startStoreMember } from "../src/node.ts";
 

@@ -6,9 +6,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Command, CompareTarget, compare, putRequest, txnRequest } from "@quorate/store";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
-import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
+import { bytesOf } from "@quorate/testkit/text";
 import type { EncryptionSettings, StoreMember } from "../src/index.ts";
 import { ToyKeys } from "./toy-keys.ts";
 
@@ -19,7 +20,7 @@ const marker = "in the clear";
 type Expected = { acknowledged: string; readonly unknown: Set<string> };
 
 class Chaos {
-  private readonly random: SeededRandom;
+  private readonly random: RandomStream;
   private readonly rings = names.map(() => new ToyKeys("k0"));
   private readonly all: StoreCluster;
   private readonly expected = new Map<string, Expected>();
@@ -28,7 +29,7 @@ class Chaos {
   acknowledged = 0;
 
   constructor(seed: number) {
-    this.random = new SeededRandom(seed, "encryption chaos");
+    this.random = randomStream(seed, "encryption chaos");
     const prefixes = [bytesOf("secrets/")];
     const told = this.rings.map((keys): EncryptionSettings => ({ keys, prefixes }));
     const encryptionOf = Object.fromEntries(names.map((name, at) => [name, told[at] as EncryptionSettings]));
@@ -53,7 +54,7 @@ class Chaos {
 
   private async restart(host: VirtualHost): Promise<void> {
     if (host.member === null) return;
-    if (this.random.once(2)) host.crash();
+    if (this.random.oneIn(2)) host.crash();
     else host.kill();
     await this.all.cluster.advance(this.random.below(2000));
     host.start();
@@ -78,7 +79,7 @@ class Chaos {
       ...{ key: bytesOf(key), target: CompareTarget.value },
       value: bytesOf(before.acknowledged),
     });
-    const isCompared = before.acknowledged !== "" && this.random.once(2);
+    const isCompared = before.acknowledged !== "" && this.random.oneIn(2);
     const command: Command = isCompared ? txnRequest({ compare: [isOld], success: [put] }) : put;
     before.unknown.add(value);
     const written = this.all.on(host).execute(command, { timeoutMs: 1500 });

@@ -14,9 +14,9 @@ import {
   rangeRequest,
   Store,
 } from "@quorate/store";
-import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
 import { command, range } from "@quorate/testkit/fixtures/store/arbitrary";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
+import { bytesOf } from "@quorate/testkit/text";
 import fc from "fast-check";
 import { encryptPut, encryptTxn, finishTxn } from "../src/encryption/encrypted-commands.ts";
 import { ToyKeys, toyName } from "./toy-keys.ts";

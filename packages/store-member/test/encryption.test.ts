@@ -13,7 +13,8 @@ import {
   SortTarget,
   txnRequest,
 } from "@quorate/store";
-import { bytesOf, responseOf, StoreCluster, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { EncryptionSettings, StoreMember } from "../src/index.ts";
 import { ToyKeys } from "./toy-keys.ts";
 

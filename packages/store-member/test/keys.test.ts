@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { MemberClock } from "@quorate/member";
 import { AlarmType, putRequest, type RangeResponse, rangeRequest, txnRequest } from "@quorate/store";
-import { bytesOf, responseOf, StoreCluster, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 import { LongReads } from "../src/long-reads.ts";
 import { RangePages } from "../src/range-pages.ts";
@@ -71,7 +71,7 @@ test("large values are read in batches", async () => {
     responseOf(await all.run(storeMember.execute(putRequest({ key: bytesOf(`k${at}`), value }))));
   }
   const request = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
-  const pages = new RangePages(storeMember.store, turnsOf(all), 100, new LongReads(turnsOf(all)));
+  const pages = new RangePages(storeMember.store, all.cluster.clock, 100, new LongReads(all.cluster.clock));
   const first = pages.first(request);
   assert.ok(first.ok && "kvs" in first.response);
   assert.ok(first.response.kvs.length < 6, `${first.response.kvs.length} values in one turn`);
@@ -84,7 +84,7 @@ test("a range read restarts if its revision is compacted meanwhile, unless it na
   const storeMember = all.on(all.cluster.host("a"));
   const { store } = storeMember;
   await fillRange(all, storeMember, 150);
-  const pages = new RangePages(store, turnsOf(all), 100, new LongReads(turnsOf(all)));
+  const pages = new RangePages(store, all.cluster.clock, 100, new LongReads(all.cluster.clock));
   const newest = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
   const older = { ...newest, revision: store.revision };
   const calls = [newest, older].map((request) => {
@@ -97,20 +97,6 @@ test("a range read restarts if its revision is compacted meanwhile, unless it na
   assert.ok(again?.ok && again.response.kvs.length === 151);
   assert.equal(late?.ok, false);
 });
-
-/** The test's time, as a member sees it. */
-function turnsOf({ cluster: { clock } }: StoreCluster): MemberClock {
-  return {
-    now: () => clock.nowMs,
-    setTimer: (callback, delayMs) => {
-      const timer = clock.at(delayMs, callback);
-      return () => {
-        timer.isCancelled = true;
-      };
-    },
-    defer: (callback) => void clock.at(0, callback),
-  };
-}
 
 /** What a test compares of a range. */
 function rowsOf({ revision, more, count, kvs }: RangeResponse): readonly unknown[] {

@@ -5,7 +5,8 @@ import { test } from "node:test";
 import { MemberError } from "@quorate/member";
 import { type Command, deleteRangeRequest, putRequest, rangeRequest, txnRequest } from "@quorate/store";
 import { electionTimeoutMs } from "@quorate/testkit/fixtures/member/virtual-cluster";
-import { bytesOf, responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { responseOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 
 const keys = process.env["QUORATE_LONG_TESTS"] === undefined ? 25_000 : 40_000;
@@ -50,7 +51,7 @@ for (const [at, [name, makeCommand]] of large.entries()) {
     const lease = await all.grant(leader, 1000);
     await fill(all, leader, lease);
     await all.cluster.advance(1000);
-    for (const host of all.cluster.hosts.values()) host.lateMs = 35;
+    for (const host of all.cluster.hosts.values()) host.clock.lateByUs = 35_000;
     const { term } = leader;
     const begunAtMs = all.nowMs;
     const seen = new Set<number>();
@@ -79,7 +80,7 @@ test("a slow command and those queued behind it complete, unless the caller's ow
   const follower = all.follower();
   await fill(all, leader, 0n);
   await all.cluster.advance(1000);
-  for (const host of all.cluster.hosts.values()) host.lateMs = 35;
+  for (const host of all.cluster.hosts.values()) host.clock.lateByUs = 35_000;
   const begunAtMs = all.nowMs;
   const deleted = follower.execute(slowDelete);
   await all.cluster.advance(200);

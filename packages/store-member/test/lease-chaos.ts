@@ -4,9 +4,9 @@
  */
 
 import assert from "node:assert/strict";
-import { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
-import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
+import { RandomFaults } from "@quorate/testkit/fixtures/member/random-faults";
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import type { StoreMember } from "../src/index.ts";
 
 /** What one run came to. */
@@ -31,40 +31,47 @@ const holdersMax = 8;
 /** One run; throws if a promise did not hold. */
 export class LeaseChaos {
   private readonly seed: number;
-  private readonly random: SeededRandom;
+  private readonly random: RandomStream;
   private readonly all: StoreCluster;
   private readonly holders: Holder[] = [];
   private readonly problems: string[] = [];
   private renewals = 0;
-  private faults = 0;
   private isOver = false;
 
   constructor(seed: number) {
     this.seed = seed;
-    this.random = new SeededRandom(seed, "lease chaos");
+    this.random = randomStream(seed, "lease chaos");
     this.all = new StoreCluster({
       seed,
       keepsEvents: false,
       settings: { limits: { quorumLossMs: 1500 } },
       // Half of the runs with checkpoints, which make elections harder to get right.
-      store: { leaseCheckpointMs: this.random.once(2) ? 700 : 0 },
+      store: { leaseCheckpointMs: this.random.oneIn(2) ? 700 : 0 },
     });
   }
 
   /** Runs `forMs` of virtual time, lets everything come to rest, and checks. */
   async run(forMs: number): Promise<LeaseChaosReport> {
     const { cluster } = this.all;
-    cluster.delayMs = () => 1 + (this.random.once(20) ? this.random.below(60) : this.random.below(3));
+    const faults = new RandomFaults(cluster, {
+      kinds: ["crash", "pause", "pause", "partition", "one-way", "stalled-disk", "forced-step-down"],
+      gapMs: [300, 1800],
+      shortMs: 700,
+      longMs: 6000,
+      prefersLeader: true,
+    });
     cluster.startAll();
     await cluster.ready();
     this.beginHolders();
-    this.beginFaults();
+    faults.start();
     await cluster.advance(forMs);
     this.isOver = true;
-    await this.rest();
+    await faults.heal(3000);
+    // Without renewals, every lease expires within the longest TTL plus an election's extension.
+    await cluster.advance(10_000);
     this.check();
     const lost = this.holders.filter(({ isOver }) => isOver).length;
-    return { leases: this.holders.length, renewals: this.renewals, lost, faults: this.faults };
+    return { leases: this.holders.length, renewals: this.renewals, lost, faults: faults.count };
   }
 
   // --- holders
@@ -73,7 +80,7 @@ export class LeaseChaos {
     const next = (): void => {
       if (this.isOver) return;
       if (this.holders.filter(({ isOver }) => !isOver).length < holdersMax) this.grant();
-      this.all.cluster.clock.at(200 + this.random.below(600), next);
+      this.all.cluster.clock.setTimer(next, 200 + this.random.below(600));
     };
     next();
   }
@@ -82,7 +89,7 @@ export class LeaseChaos {
     const { clock } = this.all.cluster;
     const ttlSeconds = 1 + this.random.below(4);
     const id = BigInt(this.holders.length + this.random.below(1000) * 1000 + 1);
-    const sentAtMs = clock.nowMs;
+    const sentAtMs = clock.now();
     this.atSome((storeMember) => {
       storeMember.grantLease(id, ttlSeconds, { timeoutMs: 1000 }).then(
         (outcome) => {
@@ -99,10 +106,10 @@ export class LeaseChaos {
   /** Sends keep-alives, mostly in time; some holders are lazy and live on the edge. */
   private keepAlive(holder: Holder): void {
     const { clock } = this.all.cluster;
-    const pace = this.random.once(4) ? 0.95 : 0.3;
+    const pace = this.random.oneIn(4) ? 0.95 : 0.3;
     const next = (): void => {
       if (this.isOver || holder.isOver) return;
-      const sentAtMs = clock.nowMs;
+      const sentAtMs = clock.now();
       this.atSome((storeMember) => {
         storeMember.keepLeaseAlive(holder.id, { timeoutMs: 1500 }).then(
           ({ ttlSeconds }) => {
@@ -112,7 +119,7 @@ export class LeaseChaos {
           () => undefined,
         );
       });
-      clock.at(holder.ttlMs * pace * (0.5 + this.random.below(50) / 100), next);
+      clock.setTimer(next, holder.ttlMs * pace * (0.5 + this.random.below(50) / 100));
     };
     next();
   }
@@ -130,78 +137,6 @@ export class LeaseChaos {
     if (host.member === null) return;
     const storeMember = this.all.on(host);
     host.arrive(() => call(storeMember));
-  }
-
-  // --- faults
-
-  private beginFaults(): void {
-    const next = (): void => {
-      if (this.isOver) return;
-      this.faults++;
-      this.inject();
-      this.all.cluster.clock.at(300 + this.random.below(1500), next);
-    };
-    this.all.cluster.clock.at(500, next);
-  }
-
-  private inject(): void {
-    const { cluster } = this.all;
-    const { random } = this;
-    const lead = cluster.findLeader();
-    const anybody = random.pick([...cluster.hosts.values()]);
-    const host = lead !== null && random.once(2) ? lead : anybody;
-    const forMs = 50 + random.below(random.once(3) ? 6000 : 700);
-    const later = (undo: () => void): void => void cluster.clock.at(forMs, undo);
-    switch (random.below(7)) {
-      case 0:
-        if (host.isUp && random.once(2)) host.crash();
-        else if (host.isUp) host.kill();
-        later(() => this.bringUp(host));
-        break;
-      case 1:
-      case 2:
-        if (host.isUp) host.pause();
-        later(() => host.resume());
-        break;
-      case 3:
-        cluster.cutOff(host);
-        later(() => cluster.heal());
-        break;
-      case 4: {
-        const other = random.pick([...cluster.hosts.values()]);
-        if (other !== host) cluster.cutOneWay(host, other);
-        later(() => cluster.heal());
-        break;
-      }
-      case 5:
-        host.stallDisk();
-        later(() => host.unstallDisk());
-        break;
-      case 6:
-        host.member?.stepDown({ force: true }).catch(() => undefined);
-        break;
-    }
-  }
-
-  private bringUp(host: VirtualHost): void {
-    if (host.isUp) return;
-    if (host.failure !== null) this.problems.push(`${host.name} ended: ${host.failure.message}`);
-    host.start();
-  }
-
-  private async rest(): Promise<void> {
-    const { cluster } = this.all;
-    cluster.heal();
-    for (const host of cluster.hosts.values()) {
-      host.unstallDisk();
-      if (host.isPaused) host.resume();
-      this.bringUp(host);
-    }
-    await cluster.advance(3000);
-    for (const host of cluster.hosts.values()) this.bringUp(host);
-    await cluster.ready();
-    // Nobody renews any more: with the longest TTL, and an election's extension, all must be over by then.
-    await cluster.advance(10_000);
   }
 
   private check(): void {

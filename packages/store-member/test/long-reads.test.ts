@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemberError } from "@quorate/member";
 import { putRequest, rangeRequest, SortOrder, SortTarget, systemPrincipal, txnRequest } from "@quorate/store";
-import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 import { longReadLimits, slotWaitMs, snapshotStallMs } from "../src/long-reads.ts";
 

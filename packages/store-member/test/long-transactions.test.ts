@@ -12,7 +12,8 @@ import {
   SortOrder,
   txnRequest,
 } from "@quorate/store";
-import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import { ToyKeys } from "./toy-keys.ts";
 
 const options = { timeout: 60_000 };
@@ -51,7 +52,7 @@ test("many encrypted values are decrypted over several event-loop iterations", o
   let [inTurn, most] = [0, 0];
   const open = keys.open.bind(keys);
   keys.open = (...given) => {
-    if (inTurn++ === 0) all.cluster.clock.at(0, () => (inTurn = 0));
+    if (inTurn++ === 0) all.cluster.clock.setTimer(() => (inTurn = 0), 0);
     most = Math.max(most, inTurn);
     return open(...given);
   };

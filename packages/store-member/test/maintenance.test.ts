@@ -12,8 +12,9 @@ import {
   Store,
   txnRequest,
 } from "@quorate/store";
-import { bytesOf, StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { replaceText } from "@quorate/testkit/fixtures/store/stored-state";
+import { bytesOf } from "@quorate/testkit/text";
 import { blame } from "../src/corruption-check.ts";
 import { asServer, type StoreMember } from "../src/index.ts";
 

@@ -8,7 +8,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { putRequest, rangeRequest } from "@quorate/store";
 import { freePort } from "@quorate/testkit";
-import { bytesOf, responseOf, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { responseOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { StoreMember } from "../src/index.ts";
 import { startStoreMember } from "../src/node.ts";
 

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { rangeRequest } from "@quorate/store";
 import { until } from "@quorate/testkit";
-import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import { DamagedCluster } from "./damaged-cluster.ts";
 
 /** Lets each member find its damaged key, and stops it. */

@@ -17,7 +17,7 @@ import {
 } from "@quorate/store";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import { type Mutator, varint } from "@quorate/testkit/fixtures/fuzz/mutator";
-import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 import { elementBytes, fnv, headerBytes } from "../src/snapshots/bolt-file.ts";
 import { BoltWriter } from "../src/snapshots/bolt-writer.ts";
 import { exportEtcd } from "../src/snapshots/etcd-export.ts";

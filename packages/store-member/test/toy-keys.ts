@@ -2,7 +2,7 @@
 
 import { equalBytes, joinBytes } from "@quorate/bytes";
 import type { EncryptionKeyName, ValueKeys } from "@quorate/store";
-import { bytesOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf } from "@quorate/testkit/text";
 
 export class ToyKeys implements ValueKeys {
   names: readonly EncryptionKeyName[];

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { WatchRequest } from "@quorate/store";
-import { bytesOf, StoreCluster, textOf } from "@quorate/testkit/fixtures/member/virtual-store";
+import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
+import { bytesOf, textOf } from "@quorate/testkit/text";
 import type { OpenWatch, StoreMember } from "../src/index.ts";
 
 const everything: WatchRequest = {
@@ -97,7 +98,7 @@ test("delivery to many watchers is split over several event-loop iterations", as
   const host = all.cluster.host("a");
   const followers = Array.from({ length: 1000 }, () => follow(all.on(host)));
   // From now on turns are late, so that each of them can be seen.
-  host.lateMs = 10;
+  host.clock.lateByUs = 10_000;
   const told = (): number => followers.filter(({ seen }) => seen.length > 0).length;
   const steps = new Set<number>();
   const put = all.put(all.on(host), "key", "value");

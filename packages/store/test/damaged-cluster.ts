@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { randomStream } from "@quorate/testkit/random";
 import {
   type Backend,
   type Command,
@@ -25,11 +26,8 @@ import { feed, snapshotBytes } from "./harness.ts";
 export type Below = (bound: number) => number;
 
 export function seeded(seed: number): Below {
-  let state = Math.imul(seed, 0x9e3779b1) >>> 0;
-  return (bound) => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
-    return Math.floor(((Math.imul(state ^ (state >>> 15), 0x85ebca6b) >>> 0) / 2 ** 32) * bound);
-  };
+  const random = randomStream(seed);
+  return (bound) => random.below(Math.max(1, bound));
 }
 
 export function pick<Item>(below: Below, items: readonly Item[]): Item {

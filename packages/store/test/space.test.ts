@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
+import { randomStream } from "@quorate/testkit/random";
 import { rangeRequest, type Store } from "../src/index.ts";
 import { Driver } from "./driver.ts";
 import { openLmdb } from "./temp-folder.ts";
@@ -34,9 +35,9 @@ test("under steady overwrites and compaction, the file stays within twice the li
   const { store } = driver;
   const [keys, value] = [5000, "v".repeat(1000)];
   for (let number = 0; number < keys; number++) driver.put(`key/${number}`, value);
-  for (let round = 0, state = 1; round < 30; round++) {
-    for (let left = keys / 10; left > 0; left--)
-      driver.put(`key/${(state = (state * 48271) % 0x7fffffff) % keys}`, value);
+  const random = randomStream(1);
+  for (let round = 0; round < 30; round++) {
+    for (let left = keys / 10; left > 0; left--) driver.put(`key/${random.below(keys)}`, value);
     driver.compact(store.revision);
     while (!store.compactStep()) await commit(store);
     await commit(store);

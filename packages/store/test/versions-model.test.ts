@@ -6,6 +6,7 @@ import { tuning } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b, text } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import { allRecords, indexedKeys, storedVersions } from "@quorate/testkit/fixtures/store/stored-state";
+import { randomStream } from "@quorate/testkit/random";
 import fc from "fast-check";
 import {
   type Command,
@@ -38,11 +39,8 @@ class Run {
   private compacted = 0;
 
   constructor(seed: number, sizes: Partial<StorageTuning>) {
-    let state = seed >>> 0 || 1;
-    this.below = (bound) => {
-      state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
-      return Math.floor((state / 2 ** 32) * bound);
-    };
+    const random = randomStream(seed);
+    this.below = (bound) => random.below(Math.max(1, bound));
     this.tuning = sizes;
     this.store = this.open();
   }

@@ -6,4 +6,4 @@ export { freePort, freePorts } from "./free-ports.ts";
 export { scratch, type TestScope } from "./processes/cleanup.ts";
 export { type Exit, isInstalled, Subprocess } from "./processes/subprocess.ts";
 export { type Launch, SupervisedProcess } from "./processes/supervised-process.ts";
-export { until } from "./until.ts";
+export { iterations, until } from "./until.ts";

@@ -5,24 +5,24 @@
 
 import { toError } from "@quorate/foundation";
 
-/** A resumed process handles its input in the event loop's order: timers, I/O, deferred callbacks. */
+/** A resumed process handles its queued input in this order, like an event loop: timers, sockets, then the rest. */
 type EventSource = "timers" | "arrivals" | "turns";
 
 /** One incarnation of a process. */
 export class ProcessGate {
   isAlive = true;
   isPaused = false;
-  /** Keyed by number, which is faster to look up than a function. */
+  /** In the order of registration. Numbers are faster keys than functions. */
   private readonly deathListeners = new Map<number, () => void>();
-  private lastListener = 0;
+  private lastListenerId = 0;
   private held: Record<EventSource, (() => void)[]> = { timers: [], arrivals: [], turns: [] };
 
-  /** Whether what enters now runs at once. */
+  /** Whether input is handled at once. */
   get isOpen(): boolean {
     return this.isAlive && !this.isPaused;
   }
 
-  /** Runs a callback in the process: now, after it resumes, or never if it is dead. */
+  /** Runs a callback in the process: now, when it resumes, or never. */
   enter(source: EventSource, callback: () => void): void {
     if (!this.isAlive) return;
     if (this.isPaused) this.held[source].push(callback);
@@ -43,9 +43,9 @@ export class ProcessGate {
 
   /** Calls back when the process dies, unless the returned function was called before. */
   onDeath(callback: () => void): () => void {
-    const key = ++this.lastListener;
-    this.deathListeners.set(key, callback);
-    return () => this.deathListeners.delete(key);
+    const id = ++this.lastListenerId;
+    this.deathListeners.set(id, callback);
+    return () => this.deathListeners.delete(id);
   }
 
   /** Settles with `call`, or rejects with `makeError()` if the process dies before. */

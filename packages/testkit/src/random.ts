@@ -41,6 +41,11 @@ export class RandomStream {
     return perMillion > 0 && this.below(1_000_000) < perMillion;
   }
 
+  /** True once in `times`, on average. */
+  oneIn(times: number): boolean {
+    return this.below(times) === 0;
+  }
+
   /** A random item. */
   pick<Item>(items: readonly Item[]): Item {
     return items[this.below(items.length)] as Item;
@@ -93,6 +98,11 @@ export class RandomStreams {
     }
     return new RandomStream(mix(low), mix(high ^ Math.imul(this.seed >>> 0, 0x27d4_eb2f)));
   }
+}
+
+/** One stream of a seed. The same seed and name give the same numbers. */
+export function randomStream(seed: number, name = ""): RandomStream {
+  return new RandomStreams(seed).stream(name);
 }
 
 /** Mixes 32 bits thoroughly (the finalizer of MurmurHash3). */

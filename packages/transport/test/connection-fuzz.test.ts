@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
+import { iterations, until } from "@quorate/testkit";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
 import { FrameType, makeFrame, type Unit } from "../src/wire/frame.ts";
 import { Lane } from "../src/wire/lane.ts";
 import * as payloads from "../src/wire/payload.ts";
-import { eventually, turns } from "./eventually.ts";
 import { checksumOf, MemorySink, MemorySource } from "./memory-snapshots.ts";
 import { snapshotMessage } from "./messages.ts";
 import { RawAcceptor, RawDialer } from "./raw-peer.ts";
@@ -78,15 +78,15 @@ fuzz("peer-acceptor", { cases: 50 }, () => async (mutator) => {
   const dialer = new RawDialer(member.tcp.port);
   try {
     dialer.hello({ lane, versions: { min: 1, max: 2 } });
-    await eventually(() => dialer.answer() !== null);
+    await until(() => dialer.answer() !== null);
     assert.equal(dialer.answer()?.kind, "welcome");
     for (const chunk of mutator.chunks(mutatedFrames(mutator, lane, units))) {
       dialer.socket.write(chunk);
-      await turns(3);
+      await iterations(3);
     }
-    member.clock.advance(mutator.pick([0, 60_000]));
+    member.clock.advanceSync(mutator.pick([0, 60_000]));
     dialer.socket.end();
-    await eventually(() => dialer.closed && sink.openWriters === 0);
+    await until(() => dialer.closed && sink.openWriters === 0);
   } finally {
     dialer.socket.destroy();
     await network.close();
@@ -103,7 +103,7 @@ fuzz("peer-dialer", { cases: 50 }, () => async (mutator) => {
     member.transport.send([snapshotMessage(1, 2)]);
     const lane = mutator.pick([Lane.urgent, Lane.snapshot]);
     const find = () => acceptor.incoming.find(({ hello, units }) => hello.lane === lane && units.length > 0);
-    await eventually(() => find() !== undefined);
+    await until(() => find() !== undefined);
     const [sentAtMs = 0, sentWallMs = 0, receivedWallMs = 0, answeredWallMs = 0] = [
       member.clock.now(),
       1,
@@ -132,14 +132,14 @@ fuzz("peer-dialer", { cases: 50 }, () => async (mutator) => {
           ];
     for (const chunk of mutator.chunks(mutatedFrames(mutator, lane, units))) {
       find()?.socket.write(chunk);
-      await turns(3);
+      await iterations(3);
     }
     // Timeouts are derived from these.
     JSON.stringify(member.transport.stats(2), (name, value: unknown) => {
       assert.ok(typeof value !== "number" || Number.isFinite(value), `${name} is ${String(value)}`);
       return value;
     });
-    member.clock.advance(2000);
+    member.clock.advanceSync(2000);
     await request;
   } finally {
     await network.close();

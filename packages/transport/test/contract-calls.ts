@@ -83,10 +83,10 @@ function failureTests(test: Test): void {
       errors.push(e),
     );
     await network.settle(() => asked === 1);
-    one.clock.advance(49);
+    one.clock.advanceSync(49);
     await network.exhaust();
     assert.equal(errors.length, 0);
-    one.clock.advance(1);
+    one.clock.advanceSync(1);
     await network.settle(() => errors.length === 1);
     assert.equal(errors[0]?.code, "timeout");
     assert.equal(errors[0]?.indefinite, true);
@@ -211,7 +211,7 @@ export function measurementTests(test: Test): void {
     const one = await network.add(1, { wallAheadMs: 0 });
     const two = await network.add(2, { wallAheadMs: 5000 });
     await introduce(network, one, two);
-    one.clock.advance(100);
+    one.clock.advanceSync(100);
     await network.settle(() => one.transport.stats(2)?.srttMs !== null);
     const stats = one.transport.stats(2);
     assert.ok(stats !== null && stats.srttMs !== null && stats.rttvarMs !== null);

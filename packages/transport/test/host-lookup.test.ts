@@ -6,12 +6,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { TestClock } from "@quorate/testkit/clock";
 import { lookUpHost } from "../src/connections/host-lookup.ts";
 import { nodeSockets } from "../src/sockets.ts";
-import { ManualClock } from "./manual-clock.ts";
 
 function nameServer() {
-  const clock = new ManualClock();
+  const clock = new TestClock(1000);
   const queries: PromiseWithResolvers<readonly string[]>[] = [];
   const sockets = {
     ...nodeSockets,
@@ -28,7 +28,7 @@ function nameServer() {
 test("host look-up: concurrent dials share one query, however long it takes", async () => {
   const { clock, queries, lookUp } = nameServer();
   const results = Promise.all([lookUp(), lookUp()]);
-  clock.advance(5000);
+  clock.advanceSync(5000);
   assert.equal(queries.length, 1);
   queries[0]?.resolve(["10.0.0.1"]);
   assert.deepEqual(await results, [["10.0.0.1"], ["10.0.0.1"]]);
@@ -40,7 +40,7 @@ test("host look-up: keeps the last addresses while the name server is slow or do
   queries[0]?.resolve(["10.0.0.1"]);
   await first;
   const slow = lookUp();
-  clock.advance(100);
+  clock.advanceSync(100);
   assert.deepEqual(await slow, ["10.0.0.1"]);
   const failed = lookUp();
   queries[1]?.reject({ code: "EAI_AGAIN" });

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { createServer, type Server, type Socket } from "node:net";
 import { describe, it } from "node:test";
+import { iterations, until } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
 import { MemoryNetwork } from "../src/memory/memory-network.ts";
 import { Inquirer, type InquiryResponse } from "../src/tcp/inquiry.ts";
 import { TransportError } from "../src/transport-error.ts";
 import { encodeHandshake, inquiryBytesMax, replyBytesMax } from "../src/wire/handshake.ts";
-import { eventually, turns } from "./eventually.ts";
-import { ManualClock } from "./manual-clock.ts";
 import { RawDialer } from "./raw-peer.ts";
 import { RecordingMember } from "./recording-member.ts";
 import { clusterId, type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
@@ -18,9 +18,9 @@ const question = Uint8Array.of(1, 2, 3);
 /** Asks at an address; the clock is for its timeout. */
 async function ask(
   address: string,
-  options: { readonly cluster?: bigint; readonly bytes?: Uint8Array; readonly clock?: ManualClock } = {},
+  options: { readonly cluster?: bigint; readonly bytes?: Uint8Array; readonly clock?: TestClock } = {},
 ): Promise<InquiryResponse> {
-  const clock = options.clock ?? new ManualClock();
+  const clock = options.clock ?? new TestClock(1000);
   const cluster = options.cluster ?? clusterId;
   const inquirer = await Inquirer.open({ clusterId: cluster, tls: null, clock, wallNow: () => 0 });
   return inquirer.ask(address, options.bytes ?? question).finally(() => inquirer.close());
@@ -39,7 +39,7 @@ function test(
       await body(one, async () => {
         const dialer = new RawDialer(one.tcp.port);
         dialers.push(dialer);
-        await eventually(() => dialer.connected || dialer.closed);
+        await until(() => dialer.connected || dialer.closed);
         return dialer;
       });
     } finally {
@@ -98,7 +98,7 @@ describe("inquiries (requests without a member ID)", () => {
     assert.equal((await ask(one.address)).ok, true);
     const third = await ask(one.address);
     assert.deepEqual(third, { ok: false, cause: "notNow", text: "too many inquiries at this member" });
-    one.clock.advance(1000);
+    one.clock.advanceSync(1000);
     assert.equal((await ask(one.address)).ok, true);
   });
 
@@ -110,7 +110,7 @@ describe("inquiries (requests without a member ID)", () => {
       return promise;
     };
     const first = ask(one.address);
-    await eventually(() => isAsked);
+    await until(() => isAsked);
     const second = await ask(one.address);
     assert.equal(second.ok ? "" : second.cause, "notNow");
     resolve(question);
@@ -127,10 +127,10 @@ describe("inquiries (requests without a member ID)", () => {
         asked++;
         return new Promise(() => {});
       };
-      const clock = new ManualClock();
+      const clock = new TestClock(1000);
       const answer = ask(one.address, { clock });
-      await eventually(() => asked === 1);
-      clock.advance(3000);
+      await until(() => asked === 1);
+      clock.advanceSync(3000);
       assert.deepEqual(await answer, {
         ok: false,
         cause: null,
@@ -139,19 +139,19 @@ describe("inquiries (requests without a member ID)", () => {
       });
       const dialer = await dial();
       dialer.socket.write(inquiry());
-      await eventually(() => asked === 2);
-      one.clock.advance(699);
-      await turns();
+      await until(() => asked === 2);
+      one.clock.advanceSync(699);
+      await iterations();
       assert.equal(dialer.closed, false);
-      one.clock.advance(1);
-      await eventually(() => dialer.closed);
+      one.clock.advanceSync(1);
+      await until(() => dialer.closed);
     },
   );
 
   test("must not be followed by more data", {}, async (one, dial) => {
     const dialer = await dial();
     dialer.socket.write(Buffer.concat([inquiry(), Buffer.from("more")]));
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
     const late = await dial();
     const { promise, resolve } = Promise.withResolvers<Uint8Array>();
@@ -161,10 +161,10 @@ describe("inquiries (requests without a member ID)", () => {
       return promise;
     };
     late.socket.write(inquiry());
-    await eventually(() => isAsked);
+    await until(() => isAsked);
     late.hello();
     resolve(question);
-    await eventually(() => late.closed);
+    await until(() => late.closed);
     assert.equal(one.of("connected").length, 0, "who asked cannot become a peer on the same connection");
     assert.deepEqual(one.transport.peers(), []);
   });
@@ -180,7 +180,7 @@ describe("inquiries (requests without a member ID)", () => {
     for (const bytes of [corrupt, oversized, reply, welcome]) {
       const dialer = await dial();
       dialer.socket.write(bytes);
-      await eventually(() => dialer.closed);
+      await until(() => dialer.closed);
       assert.equal(dialer.received.length, 0);
     }
     assert.deepEqual(
@@ -196,9 +196,9 @@ describe("inquiries (requests without a member ID)", () => {
     async (one, dial) => {
       const dialer = await dial();
       dialer.socket.write(inquiry().subarray(0, 20));
-      await turns();
-      one.clock.advance(500);
-      await eventually(() => dialer.closed);
+      await iterations();
+      one.clock.advanceSync(500);
+      await until(() => dialer.closed);
       assert.equal(one.of("stranger-dropped")[0]?.cause, "timeout");
     },
   );
@@ -227,7 +227,7 @@ describe("inquiries (requests without a member ID)", () => {
 
   it("on the memory network get a response only from the addressed member", async () => {
     const network = new MemoryNetwork();
-    const clock = new ManualClock();
+    const clock = new TestClock(1000);
     const transport = network.attach({ self: 1, incarnation: 1, clock, wallNow: () => 0 });
     const member = new RecordingMember(1, transport, clock);
     transport.start(member);

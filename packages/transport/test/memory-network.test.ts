@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import type { NodeId } from "@quorate/raft";
+import { iterations, until } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
 import type { Envelope } from "../src/memory/memory-links.ts";
 import { MemoryNetwork } from "../src/memory/memory-network.ts";
 import { TransportError } from "../src/transport-error.ts";
 import type { ContractMemberOptions, ContractNetwork } from "./contract-network.ts";
-import { eventually, turns } from "./eventually.ts";
-import { ManualClock } from "./manual-clock.ts";
 import { contentOf, MemorySink, MemorySource } from "./memory-snapshots.ts";
 import { heartbeat, snapshotMessage } from "./messages.ts";
 import { RecordingMember } from "./recording-member.ts";
@@ -17,7 +17,7 @@ class MemoryContractNetwork implements ContractNetwork {
   readonly members: Map<NodeId, RecordingMember> = new Map();
 
   async add(id: NodeId, options: ContractMemberOptions = {}): Promise<RecordingMember> {
-    const clock = new ManualClock();
+    const clock = new TestClock(1000);
     const { incarnation = id, limits = {}, tombstones = [], wallAheadMs = 0 } = options;
     const wallNow = (): number => 1_000_000 + clock.now() + wallAheadMs;
     const transport = this.network.attach({ self: id, incarnation, clock, wallNow, limits, tombstones });
@@ -31,14 +31,14 @@ class MemoryContractNetwork implements ContractNetwork {
     return new Map([...this.members.keys()].map((id) => [id, [`member-${id}:1`]]));
   }
 
-  settle(condition: () => boolean): Promise<void> {
-    return eventually(condition, () => this.move());
+  async settle(condition: () => boolean): Promise<void> {
+    await until(condition, undefined, () => this.move());
   }
 
   async exhaust(): Promise<void> {
     for (let round = 0; round < 5; round++) {
       this.move();
-      await turns(5);
+      await iterations(5);
     }
   }
 
@@ -52,7 +52,7 @@ class MemoryContractNetwork implements ContractNetwork {
       if (envelope.kind === "snapshot") void this.network.deliverSnapshot(envelope);
       else this.network.deliver(envelope);
     }
-    for (const member of this.members.values()) member.clock.advance(0);
+    for (const member of this.members.values()) member.clock.advanceSync(0);
   }
 }
 
@@ -75,7 +75,7 @@ describe("memory network", () => {
   it("delivers nothing until the caller requests it", async () => {
     const { network, one, two } = await pair();
     one.transport.send([heartbeat(1, 2, 1)]);
-    await turns();
+    await iterations();
     assert.equal(two.messages.length, 0);
     assert.deepEqual(
       network.inFlight().map(({ kind, from, to, lane }) => ({ kind, from, to, lane })),
@@ -104,11 +104,11 @@ describe("memory network", () => {
     one.transport.send([heartbeat(1, 2, 1), heartbeat(1, 2, 2)]);
     const [first, second] = network.inFlight() as [Envelope, Envelope];
     network.drop(first, { report: false });
-    one.clock.advance(0);
+    one.clock.advanceSync(0);
     assert.deepEqual(one.unreachable, []);
     network.drop(second);
     assert.deepEqual(one.unreachable, [], "not from inside the call");
-    one.clock.advance(0);
+    one.clock.advanceSync(0);
     assert.deepEqual(one.unreachable, [2]);
   });
 
@@ -117,7 +117,7 @@ describe("memory network", () => {
     network.block(1, 2);
     one.transport.send([heartbeat(1, 2, 1)]);
     two.transport.send([heartbeat(2, 1, 1)]);
-    one.clock.advance(0);
+    one.clock.advanceSync(0);
     assert.deepEqual(one.unreachable, [2]);
     assert.equal(one.transport.stats(2)?.connected, false);
     assert.equal(two.transport.stats(1)?.connected, true);
@@ -137,7 +137,7 @@ describe("memory network", () => {
     };
     ask();
     network.drop(network.inFlight()[0] as Envelope);
-    await eventually(() => codes.length === 1);
+    await until(() => codes.length === 1);
     let asked = 0;
     two.handler = async (_peer, _kind, bytes) => {
       asked++;
@@ -145,9 +145,9 @@ describe("memory network", () => {
     };
     ask();
     network.deliver(network.inFlight()[0] as Envelope);
-    await eventually(() => network.inFlight().length === 1);
+    await until(() => network.inFlight().length === 1);
     network.drop(network.inFlight()[0] as Envelope);
-    await eventually(() => codes.length === 2);
+    await until(() => codes.length === 2);
     assert.deepEqual(codes, ["unreachable true", "unreachable true"]);
     assert.equal(asked, 1);
     await all.close();
@@ -188,7 +188,7 @@ describe("memory network", () => {
   it("reports every envelope as it is sent", async () => {
     const seen: Envelope[] = [];
     const network = new MemoryNetwork({ onEnvelope: (envelope) => seen.push(envelope) });
-    const clock = new ManualClock();
+    const clock = new TestClock(1000);
     const transports = [1, 2].map((self) =>
       network.attach({ self, incarnation: 1, clock, wallNow: () => clock.now() }),
     );

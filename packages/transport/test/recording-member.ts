@@ -1,15 +1,15 @@
 /** A member that only records its transport's callbacks. */
 
 import type { Message, NodeId } from "@quorate/raft";
+import type { TestClock } from "@quorate/testkit/clock";
 import type { SnapshotSink, SnapshotSource, Transport, TransportHandlers } from "../src/transport.ts";
-import type { ManualClock } from "./manual-clock.ts";
 
 export type RequestHandler = TransportHandlers["onRequest"];
 
 export class RecordingMember implements TransportHandlers {
   readonly id: NodeId;
   readonly transport: Transport;
-  readonly clock: ManualClock;
+  readonly clock: TestClock;
   readonly messages: Message[] = [];
   /** Of each: the peer, how many messages were there before it, and what it says. */
   readonly notes: (readonly number[])[] = [];
@@ -23,7 +23,7 @@ export class RecordingMember implements TransportHandlers {
   constructor(
     id: NodeId,
     transport: Transport,
-    clock: ManualClock,
+    clock: TestClock,
     snapshots: { readonly source?: SnapshotSource; readonly sink?: SnapshotSink } = {},
   ) {
     this.id = id;

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { TestClock } from "@quorate/testkit/clock";
 import { RequestTable } from "../src/requests.ts";
-import { ManualClock } from "./manual-clock.ts";
 
 test("pending requests to an unresponsive peer do not use up the limit for other peers", async () => {
-  const table = new RequestTable(new ManualClock(), 2);
+  const table = new RequestTable(new TestClock(1000), 2);
   const ask = (peer: number): Promise<string> =>
     table
       .open(

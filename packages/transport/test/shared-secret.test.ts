@@ -8,10 +8,10 @@ import { type TestContext, test } from "node:test";
 import { createServer } from "node:tls";
 import { inspect } from "node:util";
 import { MessageType } from "@quorate/raft";
+import { until } from "@quorate/testkit";
 import { keepSelfSigned } from "../src/certificates/certificate-maker.ts";
 import { makeNodeClock, nodeWallClock } from "../src/node-seams.ts";
 import { Inquirer } from "../src/tcp/inquiry.ts";
-import { eventually } from "./eventually.ts";
 import { heartbeat } from "./messages.ts";
 import { clusterId, TcpNetwork } from "./tcp-network.ts";
 
@@ -31,9 +31,9 @@ test("peers accept a member's new address if it has the shared secret", {
   const two = await network.add(2, { secret, followsMoves: true });
   one.transport.setPeers(new Map([[2, ["127.0.0.1:1"]]]));
   two.transport.setPeers(new Map([[1, [one.address]]]));
-  await eventually(() => one.transport.stats(2)?.connected === true);
+  await until(() => one.transport.stats(2)?.connected === true);
   one.transport.send([heartbeat(1, 2, 0)]);
-  await eventually(() => two.messages.length === 1);
+  await until(() => two.messages.length === 1);
   assert.doesNotMatch(inspect(one.tcp, { depth: 6 }), /secret of these/);
 });
 
@@ -44,12 +44,12 @@ test("a second process with a connected member's ID is refused, and gets none of
   const one = await network.add(1, { secret, followsMoves: true });
   const two = await network.add(2, { secret });
   one.transport.setPeers(network.addresses());
-  await eventually(() => one.transport.stats(2)?.connected === true);
+  await until(() => one.transport.stats(2)?.connected === true);
   const copy = await networkFor(context).add(2, { secret, incarnation: 99 });
   copy.transport.setPeers(network.addresses());
-  await eventually(() => copy.of("refused-by-peer").some(({ cause }) => cause === "identity"));
+  await until(() => copy.of("refused-by-peer").some(({ cause }) => cause === "identity"));
   one.transport.send([heartbeat(1, 2, 0)]);
-  await eventually(() => two.messages.length === 1);
+  await until(() => two.messages.length === 1);
   assert.deepEqual(one.tcp.addressesOf(2), [two.address]);
 });
 
@@ -65,7 +65,7 @@ for (const [what, other] of [
     const stranger = await network.add(2, other);
     one.transport.setPeers(new Map([[2, ["127.0.0.1:1"]]]));
     stranger.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => stranger.of("dial-failed").length > 0 && one.of("stranger-dropped").length > 0);
+    await until(() => stranger.of("dial-failed").length > 0 && one.of("stranger-dropped").length > 0);
     assert.match(one.of("stranger-dropped")[0]?.text ?? "", /another shared secret, or none/);
     assert.deepEqual(one.of("connected"), []);
     assert.deepEqual(one.tcp.addressesOf(2), ["127.0.0.1:1"]);
@@ -122,10 +122,10 @@ test("without a shared secret, an unlisted address is accepted only for a leader
   const [returning, moved] = [await network.add(1), await network.add(2)];
   returning.transport.setPeers(new Map([[2, ["127.0.0.1:1"]]]));
   moved.transport.setPeers(new Map([[1, [returning.address]]]));
-  await eventually(() => moved.transport.stats(1)?.connected === true);
+  await until(() => moved.transport.stats(1)?.connected === true);
   moved.transport.send([{ ...heartbeat(2, 1, 0), type: MessageType.MsgHeartbeatResp }]);
-  await eventually(() => returning.messages.length === 1);
+  await until(() => returning.messages.length === 1);
   assert.deepEqual(returning.tcp.addressesOf(2), ["127.0.0.1:1"]);
   moved.transport.send([heartbeat(2, 1, 0)]);
-  await eventually(() => returning.transport.stats(2)?.connected === true);
+  await until(() => returning.transport.stats(2)?.connected === true);
 });

@@ -2,11 +2,10 @@
 
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { iterations, until } from "@quorate/testkit";
 import { FrameType, makeFrame } from "../src/wire/frame.ts";
 import { Lane } from "../src/wire/lane.ts";
 import { decodePosition, encodeSnapshotChunk, encodeSnapshotOffer } from "../src/wire/payload.ts";
-
-import { eventually, turns } from "./eventually.ts";
 import { contentOf, MemorySink, MemorySource } from "./memory-snapshots.ts";
 import { heartbeat, snapshotMessage } from "./messages.ts";
 import { RawDialer } from "./raw-peer.ts";
@@ -63,14 +62,13 @@ describe("snapshot transfer", () => {
       two.transport.isolate(false);
     };
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(
-      () => cutAtBytes > 0 && one.of("disconnected").some((event) => event.lane === "snapshot"),
-    );
-    await turns();
+    await until(() => cutAtBytes > 0 && one.of("disconnected").some((event) => event.lane === "snapshot"));
+    await iterations();
     assert.deepEqual(two.messages, []);
-    await eventually(
+    await until(
       () => one.snapshotResults.length === 1,
-      () => one.clock.advance(1),
+      undefined,
+      () => one.clock.advanceSync(1),
     );
     assert.equal(one.snapshotResults[0]?.ok, true);
     // Chunks that had arrived before the cut are kept as well.
@@ -83,7 +81,7 @@ describe("snapshot transfer", () => {
     assertStored(sink, source);
     assert.equal(two.messages.length, 1);
     assert.equal(source.opened, 1, "the same open content over both connections");
-    await eventually(() => (one.transport.stats(2)?.sentBytes ?? 0) >= source.content.length);
+    await until(() => (one.transport.stats(2)?.sentBytes ?? 0) >= source.content.length);
   });
 
   test("resumes after the receiver restarted", async (network) => {
@@ -98,14 +96,15 @@ describe("snapshot transfer", () => {
       if (storedBytes >= mebibyte) closings.push(two.tcp.close());
     };
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => one.of("disconnected").some((event) => event.lane === "snapshot"));
+    await until(() => one.of("disconnected").some((event) => event.lane === "snapshot"));
     await Promise.all(closings);
     assert.equal(sink.openWriters, 0);
     sink.afterWrite = async () => {};
     const again = await network.add(2, { sink, port, incarnation: 12 });
-    await eventually(
+    await until(
       () => one.snapshotResults.length === 1,
-      () => one.clock.advance(1),
+      undefined,
+      () => one.clock.advanceSync(1),
     );
     assert.equal(one.snapshotResults[0]?.ok, true);
     assert.ok((sink.offsets.at(-1) ?? 0) >= mebibyte);
@@ -127,9 +126,10 @@ describe("snapshot transfer", () => {
       assert.ok(storedBytes <= bytesPerSecond * (0.1 + elapsedMs / 1000) + 1);
     };
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(
+    await until(
       () => one.snapshotResults.length === 1,
-      () => one.clock.advance(1),
+      undefined,
+      () => one.clock.advanceSync(1),
     );
     assert.equal(one.snapshotResults[0]?.ok, true);
     assert.ok(one.clock.now() - startedAtMs >= 900);
@@ -142,7 +142,7 @@ describe("snapshot transfer", () => {
     await network.add(2, { sink: new MemorySink() });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => one.snapshotResults.length === 1);
+    await until(() => one.snapshotResults.length === 1);
     assert.deepEqual(one.progress, [0, mebibyte, 2 * mebibyte, 3 * mebibyte]);
   });
 
@@ -155,15 +155,15 @@ describe("snapshot transfer", () => {
     const two = await network.add(2, { sink });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => sink.openWriters === 1);
+    await until(() => sink.openWriters === 1);
     one.transport.send([heartbeat(1, 2, 1)]);
-    await eventually(() => two.messages.length === 1);
-    await turns(2000);
+    await until(() => two.messages.length === 1);
+    await iterations(2000);
     assert.deepEqual(one.snapshotResults, []);
     // What the sink does not take is not even read: only the window and the sockets' buffers are full.
     assert.ok(source.reads.length < 1024);
     gate.open();
-    await eventually(() => one.snapshotResults.length === 1);
+    await until(() => one.snapshotResults.length === 1);
   });
 
   test("fails when the receiver stops making progress", async (network) => {
@@ -175,16 +175,16 @@ describe("snapshot transfer", () => {
     const two = await network.add(2, { sink });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => sink.openWriters === 1);
-    await turns();
-    one.clock.advance(1000);
-    await eventually(() => one.of("disconnected").some((event) => event.lane === "snapshot"));
-    await turns();
-    one.clock.advance(50);
-    await eventually(() => two.of("connected").filter((event) => event.lane === "snapshot").length === 2);
-    await turns();
-    one.clock.advance(1000);
-    await eventually(() => one.snapshotResults.length === 1);
+    await until(() => sink.openWriters === 1);
+    await iterations();
+    one.clock.advanceSync(1000);
+    await until(() => one.of("disconnected").some((event) => event.lane === "snapshot"));
+    await iterations();
+    one.clock.advanceSync(50);
+    await until(() => two.of("connected").filter((event) => event.lane === "snapshot").length === 2);
+    await iterations();
+    one.clock.advanceSync(1000);
+    await until(() => one.snapshotResults.length === 1);
     assert.deepEqual(one.snapshotResults, [{ peer: 2, ok: false }]);
     assert.match(one.of("snapshot-failed")[0]?.text ?? "", /gave up after 2 connections/);
     assert.deepEqual(two.messages, []);
@@ -200,12 +200,12 @@ describe("snapshot transfer", () => {
     const two = await network.add(2, { sink });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2, 100)]);
-    await eventually(() => sink.openWriters === 1);
+    await until(() => sink.openWriters === 1);
     source.id = "snapshot-2";
     one.transport.send([snapshotMessage(1, 2, 200)]);
     sink.afterWrite = async () => {};
     gate.open();
-    await eventually(() => one.snapshotResults.length === 1 && source.closed === 2);
+    await until(() => one.snapshotResults.length === 1 && source.closed === 2);
     assert.deepEqual(one.snapshotResults, [{ peer: 2, ok: true }]);
     assert.deepEqual(
       two.messages.map((message) => message.snapshot?.metadata.index),
@@ -223,13 +223,13 @@ describe("snapshot transfer", () => {
     const three = await network.add(3, { source });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => sink.openWriters === 1);
+    await until(() => sink.openWriters === 1);
     three.transport.send([snapshotMessage(3, 2)]);
-    await eventually(() => three.snapshotResults.length === 1);
+    await until(() => three.snapshotResults.length === 1);
     assert.equal(three.snapshotResults[0]?.ok, false);
     assert.match(three.of("snapshot-failed")[0]?.text ?? "", /another peer is already sending this snapshot/);
     gate.open();
-    await eventually(() => one.snapshotResults.length === 1);
+    await until(() => one.snapshotResults.length === 1);
     assert.equal(one.snapshotResults[0]?.ok, true);
   });
 
@@ -242,15 +242,15 @@ describe("snapshot transfer", () => {
     const two = await network.add(2, { sink, limits });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => sink.finishing === 1);
+    await until(() => sink.finishing === 1);
     for (let round = 1; round <= 10; round++) {
-      two.clock.advance(250);
-      await turns();
-      one.clock.advance(250);
+      two.clock.advanceSync(250);
+      await iterations();
+      one.clock.advanceSync(250);
     }
     assert.deepEqual(one.of("disconnected"), []);
     gate.open();
-    await eventually(() => one.snapshotResults.length === 1);
+    await until(() => one.snapshotResults.length === 1);
     assert.deepEqual(one.snapshotResults, [{ peer: 2, ok: true }]);
   });
 
@@ -263,14 +263,14 @@ describe("snapshot transfer", () => {
     const two = await network.add(2, { sink });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => sink.partial.get(source.id)?.length === 1);
+    await until(() => sink.partial.get(source.id)?.length === 1);
     await one.tcp.close();
     assert.equal(source.closed, 1);
     let isClosed = false;
     const closing = two.tcp.close().then(() => {
       isClosed = true;
     });
-    await turns();
+    await iterations();
     assert.equal(isClosed, false);
     gate.open();
     await closing;
@@ -283,7 +283,7 @@ describe("snapshot transfer", () => {
     await network.add(2, { sink: new MemorySink() });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => one.snapshotResults.length === 1);
+    await until(() => one.snapshotResults.length === 1);
     assert.equal(one.snapshotResults[0]?.ok, false);
     assert.equal(one.of("snapshot-failed")[0]?.text, "file is gone");
   });
@@ -297,9 +297,9 @@ describe("snapshot transfer", () => {
     await network.add(2, { sink });
     introduce(network);
     one.transport.send([snapshotMessage(1, 2)]);
-    await eventually(() => sink.openWriters === 1);
+    await until(() => sink.openWriters === 1);
     one.transport.tombstone(2);
-    await eventually(() => one.snapshotResults.length === 1 && source.closed === 1);
+    await until(() => one.snapshotResults.length === 1 && source.closed === 1);
     assert.deepEqual(one.snapshotResults, [{ peer: 2, ok: false }]);
     gate.open();
   });
@@ -313,18 +313,18 @@ describe("snapshot transfer", () => {
       dialer.socket.write(makeFrame(type, Lane.snapshot, 0, sequence++, payload, 0, payload.length));
     };
     dialer.hello({ lane: Lane.snapshot });
-    await eventually(() => dialer.answer() !== null);
+    await until(() => dialer.answer() !== null);
     const checksum = Uint8Array.of(1, 2, 3, 4);
     const message = snapshotMessage(2, 1);
     write(FrameType.snapshotOffer, encodeSnapshotOffer({ id: "x", totalBytes: 100, checksum, message }));
-    await eventually(() => dialer.units(Lane.snapshot).length === 1);
+    await until(() => dialer.units(Lane.snapshot).length === 1);
     const [resume] = dialer.units(Lane.snapshot);
     assert.equal(resume?.type, FrameType.snapshotResume);
     assert.equal(decodePosition(resume?.payload ?? new Uint8Array(0)), 0);
     write(FrameType.snapshotChunk, encodeSnapshotChunk(0, new Uint8Array(10)));
-    await eventually(() => sink.partial.get("x")?.length === 1);
+    await until(() => sink.partial.get("x")?.length === 1);
     write(FrameType.snapshotChunk, encodeSnapshotChunk(11, new Uint8Array(10)));
-    await eventually(() => dialer.closed && sink.openWriters === 0);
+    await until(() => dialer.closed && sink.openWriters === 0);
     assert.equal(one.of("disconnected").find((event) => event.lane === "snapshot")?.cause, "corrupt");
     assert.equal(sink.partial.get("x")?.length, 1);
     assert.deepEqual(one.messages, []);

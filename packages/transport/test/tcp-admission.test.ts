@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { MessageType } from "@quorate/raft";
+import { iterations, until } from "@quorate/testkit";
 import { remedyOf } from "../src/connections/admission.ts";
 import { FrameType, frameHeaderBytes } from "../src/wire/frame.ts";
 import { handshakeBytesMax } from "../src/wire/handshake.ts";
 import { Lane } from "../src/wire/lane.ts";
-import { eventually, turns } from "./eventually.ts";
 import { heartbeat } from "./messages.ts";
 import { RawDialer } from "./raw-peer.ts";
 import { type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
@@ -23,7 +23,7 @@ function test(title: string, options: TcpMemberOptions, body: Body): void {
       await body(network, one, async () => {
         const dialer = new RawDialer(one.tcp.port);
         dialers.push(dialer);
-        await eventually(() => dialer.connected || dialer.closed);
+        await until(() => dialer.connected || dialer.closed);
         return dialer;
       });
     } finally {
@@ -40,7 +40,7 @@ describe("TCP admission", () => {
     async (network, one) => {
       const two = await network.add(2, { clusterId: 0xbadn });
       two.transport.setPeers(new Map([[1, [one.address]]]));
-      await eventually(() => one.of("peer-refused").length > 0 && two.of("refused-by-peer").length > 0);
+      await until(() => one.of("peer-refused").length > 0 && two.of("refused-by-peer").length > 0);
       const refused = one.of("peer-refused")[0];
       const refusal = two.of("refused-by-peer")[0];
       assert.deepEqual([refused?.peer, refused?.cause], [2, "wrongCluster"]);
@@ -49,7 +49,7 @@ describe("TCP admission", () => {
       assert.equal(refusal?.text, refused?.text);
       assert.equal(refused?.remedy, remedyOf("wrongCluster"));
       assert.equal(refusal?.remedy, remedyOf("wrongCluster"));
-      await eventually(() => two.of("dial-failed").length === 2);
+      await until(() => two.of("dial-failed").length === 2);
       assert.deepEqual(
         two.of("dial-failed").map(({ cause, retryMs }) => ({ cause, retryMs })),
         [
@@ -63,7 +63,7 @@ describe("TCP admission", () => {
   test("a removed ID is refused", { tombstones: [2] }, async (network, one) => {
     const two = await network.add(2);
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => two.of("refused-by-peer").length > 0);
+    await until(() => two.of("refused-by-peer").length > 0);
     assert.equal(one.of("peer-refused")[0]?.cause, "removed");
     assert.equal(two.of("refused-by-peer")[0]?.cause, "removed");
     assert.match(two.of("refused-by-peer")[0]?.remedy ?? "", /under its old ID/);
@@ -72,13 +72,13 @@ describe("TCP admission", () => {
   test("an address that leads to another member is refused", {}, async (network, one) => {
     const two = await network.add(2);
     two.transport.setPeers(new Map([[3, [one.address]]]));
-    await eventually(() => two.of("refused-by-peer").length > 0);
+    await until(() => two.of("refused-by-peer").length > 0);
     assert.equal(two.of("refused-by-peer")[0]?.cause, "wrongTarget");
   });
 
   test("an address that leads back to the member itself is refused", {}, async (_network, one) => {
     one.transport.setPeers(new Map([[3, [one.address]]]));
-    await eventually(() => one.of("refused-by-peer").length > 0);
+    await until(() => one.of("refused-by-peer").length > 0);
     assert.equal(one.of("refused-by-peer")[0]?.cause, "ownId");
   });
 
@@ -88,7 +88,7 @@ describe("TCP admission", () => {
     async (network, one) => {
       const two = await network.add(2, { versions: { min: 1, max: 1 } });
       two.transport.setPeers(new Map([[1, [one.address]]]));
-      await eventually(() => two.of("refused-by-peer").length > 0);
+      await until(() => two.of("refused-by-peer").length > 0);
       assert.equal(one.of("peer-refused")[0]?.cause, "noCommonVersion");
       assert.equal(one.of("peer-refused")[0]?.text, "versions 1-1 and 2-3");
     },
@@ -97,7 +97,7 @@ describe("TCP admission", () => {
   test("the highest common version is spoken", { versions: { min: 1, max: 3 } }, async (network, one) => {
     const two = await network.add(2, { versions: { min: 2, max: 7 } });
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => two.of("connected").length > 0 && one.of("connected").length > 0);
+    await until(() => two.of("connected").length > 0 && one.of("connected").length > 0);
     assert.equal(two.of("connected")[0]?.version, 3);
     assert.equal(one.of("connected")[0]?.version, 3);
     assert.equal(two.transport.stats(1)?.protocolVersion, 3);
@@ -106,10 +106,10 @@ describe("TCP admission", () => {
   test("a peer whose version lacks message annotations gets only the messages", {}, async (network, one) => {
     const two = await network.add(2, { versions: { min: 1, max: 1 } });
     one.transport.setPeers(new Map([[2, [two.address]]]));
-    await eventually(() => one.transport.stats(2)?.connected === true);
+    await until(() => one.transport.stats(2)?.connected === true);
     one.transport.note(2, MessageType.MsgHeartbeat, Uint8Array.of(1));
     one.transport.send([heartbeat(1, 2, 7)]);
-    await eventually(() => two.messages.length === 1);
+    await until(() => two.messages.length === 1);
     assert.deepEqual(two.notes, []);
     assert.equal(one.transport.stats(2)?.connected, true);
   });
@@ -117,7 +117,7 @@ describe("TCP admission", () => {
   test("garbage closes the connection at its first byte", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.socket.write("G");
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     assert.equal(one.of("stranger-dropped")[0]?.cause, "garbage");
     assert.equal(dialer.received.length, 0);
   });
@@ -128,13 +128,13 @@ describe("TCP admission", () => {
     async (_network, one, dial) => {
       const dialer = await dial();
       dialer.socket.write("QRM1");
-      await turns();
-      one.clock.advance(499);
+      await iterations();
+      one.clock.advanceSync(499);
       dialer.socket.write(Uint8Array.of(1));
-      await turns();
+      await iterations();
       assert.equal(one.of("stranger-dropped").length, 0);
-      one.clock.advance(1);
-      await eventually(() => dialer.closed);
+      one.clock.advanceSync(1);
+      await until(() => dialer.closed);
       assert.equal(one.of("stranger-dropped")[0]?.cause, "timeout");
     },
   );
@@ -142,7 +142,7 @@ describe("TCP admission", () => {
   test("a hello that declares an excessive length closes the connection", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.socket.write(Buffer.from([0x51, 0x52, 0x4d, 0x31, 1, 0, 0xff, 0xff]));
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     assert.equal(one.of("stranger-dropped")[0]?.cause, "oversized");
   });
 
@@ -152,7 +152,7 @@ describe("TCP admission", () => {
     dialer.hello();
     dialer.socket.write(Buffer.alloc(handshakeBytesMax));
     dialer.socket.uncork();
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
   });
 
@@ -161,17 +161,17 @@ describe("TCP admission", () => {
     { limits: { unauthenticatedMax: 2 } },
     async (_network, one, dial) => {
       const [first, second] = [await dial(), await dial()];
-      await turns();
+      await iterations();
       const third = await dial();
-      await eventually(() => third.closed);
+      await until(() => third.closed);
       assert.equal(one.of("stranger-dropped")[0]?.cause, "too-much");
       assert.deepEqual([first.closed, second.closed], [false, false]);
       // Whoever is let in makes room.
       first.hello();
-      await eventually(() => first.answer() !== null);
+      await until(() => first.answer() !== null);
       const fourth = await dial();
       fourth.hello({ from: 3 });
-      await eventually(() => fourth.answer() !== null);
+      await until(() => fourth.answer() !== null);
       assert.equal(fourth.answer()?.kind, "welcome");
     },
   );
@@ -179,11 +179,11 @@ describe("TCP admission", () => {
   test("a frame with a wrong checksum ends the connection", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.hello();
-    await eventually(() => dialer.answer() !== null);
+    await until(() => dialer.answer() !== null);
     const frame = dialer.frame(FrameType.ping, new Uint8Array(16));
     frame[frameHeaderBytes] = 1;
     dialer.socket.write(frame);
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     const disconnected = one.of("disconnected").find((event) => event.direction === "in");
     assert.deepEqual([disconnected?.peer, disconnected?.lane, disconnected?.cause], [2, "urgent", "corrupt"]);
   });
@@ -191,11 +191,11 @@ describe("TCP admission", () => {
   test("an oversized frame is rejected by its header", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.hello();
-    await eventually(() => dialer.answer() !== null);
+    await until(() => dialer.answer() !== null);
     const header = dialer.frame(FrameType.messages, new Uint8Array(1)).subarray(0, frameHeaderBytes);
     header.writeUInt32LE(0x7fff_ffff, 4);
     dialer.socket.write(header);
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     assert.equal(one.of("disconnected").find((event) => event.direction === "in")?.cause, "oversized");
   });
 
@@ -209,11 +209,11 @@ describe("TCP admission", () => {
     ]) {
       const dialer = await dial();
       dialer.hello();
-      await eventually(() => dialer.answer() !== null);
+      await until(() => dialer.answer() !== null);
       const writer = new ByteWriter();
       encodeBatched(writer, message);
       dialer.socket.write(dialer.frame(FrameType.messages, writer.copy()));
-      await eventually(() => dialer.closed);
+      await until(() => dialer.closed);
     }
     const causes = one.of("disconnected").filter((event) => event.direction === "in");
     assert.deepEqual(
@@ -235,9 +235,9 @@ describe("TCP admission", () => {
       ]) {
         const dialer = await dial();
         dialer.hello();
-        await eventually(() => dialer.answer() !== null);
+        await until(() => dialer.answer() !== null);
         dialer.socket.write(dialer.frame(type, new Uint8Array(32)));
-        await eventually(() => dialer.closed);
+        await until(() => dialer.closed);
       }
       assert.equal(one.of("disconnected").filter((event) => event.cause === "forbidden").length, 4);
     },
@@ -246,10 +246,10 @@ describe("TCP admission", () => {
   test("a new connection of a peer supersedes the one before", {}, async (_network, one, dial) => {
     const first = await dial();
     first.hello({ incarnation: 5 });
-    await eventually(() => first.answer() !== null);
+    await until(() => first.answer() !== null);
     const second = await dial();
     second.hello({ incarnation: 6 });
-    await eventually(() => second.answer() !== null && first.closed);
+    await until(() => second.answer() !== null && first.closed);
     assert.equal(second.closed, false);
     assert.equal(one.of("disconnected").find((event) => event.direction === "in")?.cause, "superseded");
     assert.deepEqual(one.transport.peers(), [2], "the end of the old one does not end the peer");
@@ -258,28 +258,28 @@ describe("TCP admission", () => {
     ]);
     const other = await dial();
     other.hello({ incarnation: 6, lane: Lane.bulk });
-    await eventually(() => other.answer() !== null);
-    await turns();
+    await until(() => other.answer() !== null);
+    await iterations();
     assert.equal(second.closed, false);
   });
 
   test("an unlisted peer is forgotten when its connections close", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.hello({ addresses: ["nonsense", "127.0.0.1:1"] });
-    await eventually(() => one.transport.peers().length === 1);
+    await until(() => one.transport.peers().length === 1);
     dialer.socket.destroy();
-    await eventually(() => one.transport.peers().length === 0);
+    await until(() => one.transport.peers().length === 0);
   });
 
   test("marking a peer as removed closes its connections", {}, async (_network, one, dial) => {
     const dialer = await dial();
     dialer.hello();
-    await eventually(() => dialer.answer() !== null);
+    await until(() => dialer.answer() !== null);
     one.transport.tombstone(2);
-    await eventually(() => dialer.closed);
+    await until(() => dialer.closed);
     const again = await dial();
     again.hello();
-    await eventually(() => again.answer() !== null);
+    await until(() => again.answer() !== null);
     const answer = again.answer();
     assert.equal(answer?.kind === "refusal" ? answer.cause : 0, 4);
   });

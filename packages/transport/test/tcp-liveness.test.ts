@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { createServer, type Socket } from "node:net";
 import { describe, it } from "node:test";
+import { iterations, until } from "@quorate/testkit";
 import { TransportError } from "../src/transport-error.ts";
 import { FrameType, makeFrame } from "../src/wire/frame.ts";
 import { Lane } from "../src/wire/lane.ts";
@@ -14,7 +15,6 @@ import {
   encodeResponse,
   ResponseStatus,
 } from "../src/wire/payload.ts";
-import { eventually, turns } from "./eventually.ts";
 import { append, heartbeat } from "./messages.ts";
 import { RawAcceptor, RawDialer } from "./raw-peer.ts";
 import { type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
@@ -38,17 +38,17 @@ function test(title: string, options: TcpMemberOptions, body: Body): void {
 
 async function connect(one: TcpMember, acceptor: RawAcceptor): Promise<void> {
   one.transport.setPeers(new Map([[2, [acceptor.address]]]));
-  await eventually(() => one.of("connected").length === 2 && acceptor.incoming.length === 2);
+  await until(() => one.of("connected").length === 2 && acceptor.incoming.length === 2);
 }
 
 describe("TCP liveness", () => {
   test("a ping goes out at once and then every period", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     const urgent = acceptor.lane(Lane.urgent);
-    await eventually(() => urgent?.units.length === 1);
-    one.clock.advance(100);
-    one.clock.advance(100);
-    await eventually(() => urgent?.units.length === 3);
+    await until(() => urgent?.units.length === 1);
+    one.clock.advanceSync(100);
+    one.clock.advanceSync(100);
+    await until(() => urgent?.units.length === 3);
     assert.deepEqual(
       urgent?.units.map(({ type, payload }) => [type, decodePing(payload).sentAtMs]),
       [
@@ -62,13 +62,13 @@ describe("TCP liveness", () => {
   test("a pong gives round trip and clock offset", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     const urgent = acceptor.lane(Lane.urgent);
-    await eventually(() => urgent?.units.length === 1);
+    await until(() => urgent?.units.length === 1);
     const ping = decodePing(urgent?.units[0]?.payload ?? new Uint8Array(0));
-    one.clock.advance(40);
+    one.clock.advanceSync(40);
     const peerWallMs = ping.sentWallMs + 20 + 7;
     const pong = encodePong({ ...ping, receivedWallMs: peerWallMs, answeredWallMs: peerWallMs });
     urgent?.socket.write(makeFrame(FrameType.pong, Lane.urgent, 0, 0, pong, 0, pong.length));
-    await eventually(() => one.transport.stats(2)?.srttMs !== null);
+    await until(() => one.transport.stats(2)?.srttMs !== null);
     const stats = one.transport.stats(2);
     assert.deepEqual([stats?.srttMs, stats?.rttvarMs, stats?.clockOffsetMs], [40, 20, 7]);
     assert.equal(stats?.clockUncertaintyMs, 21);
@@ -81,9 +81,9 @@ describe("TCP liveness", () => {
 
   test("both connections to a silent peer are closed and redialed", {}, async (one, acceptor) => {
     await connect(one, acceptor);
-    for (let atMs = 0; atMs < 1500; atMs += 100) one.clock.advance(100);
+    for (let atMs = 0; atMs < 1500; atMs += 100) one.clock.advanceSync(100);
     assert.equal(one.of("disconnected").length, 0);
-    one.clock.advance(100);
+    one.clock.advanceSync(100);
     assert.deepEqual(
       one.of("disconnected").map(({ lane, cause }) => [lane, cause]),
       [
@@ -91,29 +91,29 @@ describe("TCP liveness", () => {
         ["bulk", "silent"],
       ],
     );
-    await eventually(() => one.unreachable.includes(2));
-    one.clock.advance(50);
-    await eventually(() => one.of("connected").length === 4);
+    await until(() => one.unreachable.includes(2));
+    one.clock.advanceSync(50);
+    await until(() => one.of("connected").length === 4);
   });
 
   test("a peer is not timed out for silence while this process was paused", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     one.clock.jump(60_000);
     assert.equal(one.of("disconnected").length, 0);
-    for (let atMs = 0; atMs < 1500; atMs += 100) one.clock.advance(100);
+    for (let atMs = 0; atMs < 1500; atMs += 100) one.clock.advanceSync(100);
     assert.equal(one.of("disconnected").length, 0);
-    one.clock.advance(100);
+    one.clock.advanceSync(100);
     assert.equal(one.of("disconnected").length, 2);
   });
 
   test("a dead address is dialed again with growing delays", {}, async (one, acceptor) => {
     const address = acceptor.address;
     acceptor.close();
-    await turns();
+    await iterations();
     one.transport.setPeers(new Map([[2, [address]]]));
     for (let failures = 1; failures <= 8; failures++) {
-      await eventually(() => one.of("dial-failed").length === 2 * failures);
-      one.clock.advance(one.of("dial-failed").at(-1)?.retryMs ?? 0);
+      await until(() => one.of("dial-failed").length === 2 * failures);
+      one.clock.advanceSync(one.of("dial-failed").at(-1)?.retryMs ?? 0);
     }
     const delays = one.of("dial-failed").filter((event) => event.lane === "urgent");
     assert.deepEqual(
@@ -129,13 +129,13 @@ describe("TCP liveness", () => {
     one.transport.setPeers(new Map([[2, [acceptor.address]]]));
     for (const livedMs of [0, 999, 10, 1000]) {
       const open = (): number => acceptor.incoming.filter((each) => !each.isClosed).length;
-      await eventually(() => open() === 2 && one.of("connected").length === 2 * (delays.length + 1));
-      one.clock.advance(livedMs);
+      await until(() => open() === 2 && one.of("connected").length === 2 * (delays.length + 1));
+      one.clock.advanceSync(livedMs);
       for (const { socket } of acceptor.incoming) socket.destroy();
-      await eventually(() => open() === 0 && one.of("disconnected").length === 2 * (delays.length + 1));
+      await until(() => open() === 0 && one.of("disconnected").length === 2 * (delays.length + 1));
       const nextMs = one.clock.nextInMs();
       delays.push(nextMs);
-      one.clock.advance(nextMs ?? 0);
+      one.clock.advanceSync(nextMs ?? 0);
     }
     assert.deepEqual(delays, [50, 100, 200, 50]);
   });
@@ -149,25 +149,25 @@ describe("TCP liveness", () => {
       // The peer's own connection stays open throughout, as that of a paused process does.
       const dialer = new RawDialer(one.tcp.port);
       dialer.hello();
-      await eventually(() => dialer.answer() !== null);
+      await until(() => dialer.answer() !== null);
       const ping = async (): Promise<void> => {
         const pongs = dialer.units().length;
         dialer.socket.write(dialer.frame(FrameType.ping, encodePing({ sentAtMs: 0, sentWallMs: 0 })));
-        await eventually(() => dialer.units().length > pongs);
+        await until(() => dialer.units().length > pongs);
       };
       const delays = (): number[] => one.of("dial-failed").map(({ retryMs }) => retryMs);
       await ping();
       one.transport.setPeers(new Map([[2, [address]]]));
       for (const [failures, delayMs] of [50, 100, 200, 400, 800, 1600, 0].entries()) {
-        await eventually(() => delays().length === 2 * (failures + 1));
-        one.clock.advance(delayMs);
+        await until(() => delays().length === 2 * (failures + 1));
+        one.clock.advanceSync(delayMs);
       }
       assert.deepEqual(delays().slice(12), [2000, 2000]);
 
       await ping();
-      await eventually(() => delays().length === 16);
+      await until(() => delays().length === 16);
       await ping();
-      await turns(100);
+      await iterations(100);
       assert.deepEqual(delays().slice(14), [50, 50], "further pings do not shorten the delays");
     },
   );
@@ -175,11 +175,11 @@ describe("TCP liveness", () => {
   test("a send to a peer known to be down fails at once", {}, async (one, acceptor) => {
     const address = acceptor.address;
     acceptor.close();
-    await turns();
+    await iterations();
     one.transport.setPeers(new Map([[2, [address]]]));
-    await eventually(() => one.of("dial-failed").length === 2);
+    await until(() => one.of("dial-failed").length === 2);
     one.transport.send([heartbeat(1, 2, 1), append(1, 2, 1)]);
-    await eventually(() => one.unreachable.length > 0);
+    await until(() => one.unreachable.length > 0);
     assert.equal(one.transport.stats(2)?.droppedMessages, 2);
     await assert.rejects(one.transport.request(2, 1, Uint8Array.of(1)), (error) => {
       return error instanceof TransportError && error.code === "unreachable" && !error.indefinite;
@@ -194,9 +194,9 @@ describe("TCP liveness", () => {
     const address = silent.address();
     const port = typeof address === "object" && address !== null ? address.port : 0;
     one.transport.setPeers(new Map([[2, [`127.0.0.1:${port}`]]]));
-    await eventually(() => sockets.length === 2);
-    await turns();
-    one.clock.advance(500);
+    await until(() => sockets.length === 2);
+    await iterations();
+    one.clock.advanceSync(500);
     assert.deepEqual(
       one.of("dial-failed").map((event) => event.cause),
       ["timeout", "timeout"],
@@ -208,11 +208,11 @@ describe("TCP liveness", () => {
   test("a peer to which connecting takes longer than the timeout is reached", {}, async (one, acceptor) => {
     one.transport.setPeers(new Map([[2, [acceptor.address]]]));
     // Sockets connect between the turns of this test: what the clock is moved by before that is what it takes.
-    one.clock.advance(200);
+    one.clock.advanceSync(200);
     assert.equal(one.of("dial-failed").length, 2);
-    one.clock.advance(50 + 300);
+    one.clock.advanceSync(50 + 300);
     assert.equal(one.of("dial-failed").length, 2);
-    await eventually(() => one.of("connected").length === 2);
+    await until(() => one.of("connected").length === 2);
   });
 
   test(
@@ -224,13 +224,13 @@ describe("TCP liveness", () => {
           .of("dial-failed")
           .flatMap(({ lane, text }) => (lane === "urgent" ? (/\d+ ms/.exec(text) ?? []) : []));
       one.transport.setPeers(new Map([[2, [acceptor.address]]]));
-      one.clock.advance(200 + 50 + 400 + 100 + 800 + 200 + 800 + 400);
+      one.clock.advanceSync(200 + 50 + 400 + 100 + 800 + 200 + 800 + 400);
       assert.deepEqual(timeouts(), ["200 ms", "400 ms", "800 ms", "800 ms"]);
-      await eventually(() => one.of("connected").length === 2);
-      one.clock.advance(1000);
+      await until(() => one.of("connected").length === 2);
+      one.clock.advanceSync(1000);
       for (const { socket } of acceptor.incoming) socket.destroy();
-      await eventually(() => one.of("disconnected").length === 2);
-      one.clock.advance(50 + 200);
+      await until(() => one.of("disconnected").length === 2);
+      one.clock.advanceSync(50 + 200);
       assert.deepEqual(timeouts().slice(4), ["200 ms"]);
     },
   );
@@ -238,7 +238,7 @@ describe("TCP liveness", () => {
   test("a refusal from a newer protocol version is still recognized", {}, async (one, acceptor) => {
     acceptor.answer = () => ({ kind: "refusal", cause: 99, detail: "of a later version" });
     one.transport.setPeers(new Map([[2, [acceptor.address]]]));
-    await eventually(() => one.of("refused-by-peer").length === 2);
+    await until(() => one.of("refused-by-peer").length === 2);
     assert.deepEqual(
       one.of("refused-by-peer").map(({ cause, text }) => [cause, text]),
       [
@@ -252,15 +252,15 @@ describe("TCP liveness", () => {
     const dead = await RawAcceptor.listen();
     const deadAddress = dead.address;
     dead.close();
-    await turns();
+    await iterations();
     one.transport.setPeers(new Map([[2, [deadAddress, acceptor.address]]]));
-    await eventually(() => one.of("dial-failed").length === 2);
-    one.clock.advance(50);
-    await eventually(() => acceptor.incoming.length === 2);
+    await until(() => one.of("dial-failed").length === 2);
+    one.clock.advanceSync(50);
+    await until(() => acceptor.incoming.length === 2);
     for (const { socket } of acceptor.incoming) socket.destroy();
-    await eventually(() => one.of("disconnected").length === 2);
-    one.clock.advance(100);
-    await eventually(() => acceptor.incoming.length === 4);
+    await until(() => one.of("disconnected").length === 2);
+    one.clock.advanceSync(100);
+    await until(() => acceptor.incoming.length === 4);
     assert.equal(one.of("dial-failed").length, 2);
   });
 
@@ -268,9 +268,9 @@ describe("TCP liveness", () => {
     await connect(one, acceptor);
     const other = await RawAcceptor.listen();
     one.transport.setPeers(new Map([[2, [other.address]]]));
-    one.clock.advance(50);
-    await eventually(() => other.incoming.length === 2);
-    await eventually(() => acceptor.incoming.every((each) => each.isClosed));
+    one.clock.advanceSync(50);
+    await until(() => other.incoming.length === 2);
+    await until(() => acceptor.incoming.every((each) => each.isClosed));
     other.close();
   });
 
@@ -280,10 +280,10 @@ describe("TCP liveness", () => {
     const address = two.address;
     await two.tcp.close();
     one.transport.setPeers(new Map([[2, [address]]]));
-    await eventually(() => one.of("dial-failed").length === 2);
+    await until(() => one.of("dial-failed").length === 2);
     const again = await network.add(2, { port: Number(address.split(":")[1]), incarnation: 3 });
     again.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => one.transport.stats(2)?.connected === true);
+    await until(() => one.transport.stats(2)?.connected === true);
   });
 
   test("a request in flight at a disconnect has an unknown outcome", {}, async (one, acceptor) => {
@@ -292,7 +292,7 @@ describe("TCP liveness", () => {
       return error instanceof TransportError && error.code === "unreachable" && error.indefinite;
     });
     const urgent = acceptor.lane(Lane.urgent);
-    await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.request) === true);
+    await until(() => urgent?.units.some((unit) => unit.type === FrameType.request) === true);
     urgent?.socket.destroy();
     await failed;
   });
@@ -312,14 +312,14 @@ describe("TCP liveness", () => {
       const urgent = acceptor.lane(Lane.urgent);
       const requests = (): Uint8Array[] =>
         (urgent?.units ?? []).filter(({ type }) => type === FrameType.request).map(({ payload }) => payload);
-      await eventually(() => requests().length === 2);
+      await until(() => requests().length === 2);
       one.clock.jump(60_000);
       const { id } = decodeRequest(requests()[0] ?? new Uint8Array(0));
       const answer = encodeResponse({ id, status: ResponseStatus.ok, bytes: Uint8Array.of(1) });
       urgent?.socket.write(makeFrame(FrameType.response, Lane.urgent, 0, 0, answer, 0, answer.length));
-      await eventually(() => ends.length === 1);
-      one.clock.advance(0);
-      await eventually(() => ends.length === 2);
+      await until(() => ends.length === 1);
+      one.clock.advanceSync(0);
+      await until(() => ends.length === 2);
       assert.deepEqual(ends, ["answered: ok", "lost: timeout"]);
     },
   );
@@ -327,14 +327,14 @@ describe("TCP liveness", () => {
   test("setting the same peers again changes nothing", {}, async (one, acceptor) => {
     const address = acceptor.address;
     acceptor.close();
-    await turns();
+    await iterations();
     one.transport.setPeers(new Map([[2, [address]]]));
-    await eventually(() => one.of("dial-failed").length === 2);
+    await until(() => one.of("dial-failed").length === 2);
     one.transport.setPeers(new Map([[2, [address]]]));
-    await turns(100);
+    await iterations(100);
     assert.equal(one.of("dial-failed").length, 2, "the back-off goes on");
-    one.clock.advance(50);
-    await eventually(() => one.of("dial-failed").length === 4);
+    one.clock.advanceSync(50);
+    await until(() => one.of("dial-failed").length === 4);
   });
 
   test(
@@ -355,7 +355,7 @@ describe("TCP liveness", () => {
     const answer = encodeResponse({ id: 77, status: ResponseStatus.ok, bytes: Uint8Array.of(1) });
     urgent?.socket.write(makeFrame(FrameType.response, Lane.urgent, 0, 0, answer, 0, answer.length));
     one.transport.send([heartbeat(1, 2, 1)]);
-    await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.messages) === true);
+    await until(() => urgent?.units.some((unit) => unit.type === FrameType.messages) === true);
     assert.equal(one.of("disconnected").length, 0);
   });
 });
@@ -369,14 +369,14 @@ describe("TCP lanes", () => {
     for (let index = 1; index <= 50; index++) one.transport.send([append(1, 2, index, mebibyte)]);
     one.transport.send([heartbeat(1, 2, 42)]);
     const urgent = acceptor.lane(Lane.urgent);
-    await eventually(() => urgent?.units.some((unit) => unit.type === FrameType.messages) === true);
+    await until(() => urgent?.units.some((unit) => unit.type === FrameType.messages) === true);
     const bulk = acceptor.lane(Lane.bulk);
     assert.equal(bulk?.units.length, 0, "not one bulk frame was read when the heartbeat came");
     // 50 MiB are more than sockets buffer: the rest waits where it is counted and bounded.
     assert.ok((one.transport.stats(2)?.bulkQueue.bytes ?? 0) > 0);
     // Once it is read, everything arrives in order.
     bulk?.socket.resume();
-    await eventually(() => bulk?.units.length === 50);
+    await until(() => bulk?.units.length === 50);
     assert.equal(one.transport.stats(2)?.bulkQueue.messages, 0);
     assert.equal(one.transport.stats(2)?.droppedMessages, 0);
   });
@@ -385,7 +385,7 @@ describe("TCP lanes", () => {
     acceptor.reads = (lane) => lane !== Lane.bulk;
     await connect(one, acceptor);
     for (let index = 1; index <= 50; index++) one.transport.send([append(1, 2, index, 1 << 20)]);
-    await turns();
+    await iterations();
     const urgent = acceptor.lane(Lane.urgent);
     let sequence = 0;
     // The urgent lane lives: whatever is said there keeps it from being silent.
@@ -393,8 +393,8 @@ describe("TCP lanes", () => {
       const pong = encodePong({ sentAtMs: 0, sentWallMs: 0, receivedWallMs: 0, answeredWallMs: 0 });
       const heardAtMs = one.transport.stats(2)?.lastHeardAtMs;
       urgent?.socket.write(makeFrame(FrameType.pong, Lane.urgent, 0, sequence++, pong, 0, pong.length));
-      await eventually(() => one.transport.stats(2)?.lastHeardAtMs !== heardAtMs);
-      one.clock.advance(100);
+      await until(() => one.transport.stats(2)?.lastHeardAtMs !== heardAtMs);
+      one.clock.advanceSync(100);
     }
     assert.deepEqual(
       one.of("disconnected").map(({ lane, cause }) => [lane, cause]),
@@ -406,8 +406,8 @@ describe("TCP lanes", () => {
     await connect(one, acceptor);
     one.transport.send(Array.from({ length: 100 }, (_, at) => append(1, 2, at + 1)));
     const bulk = acceptor.lane(Lane.bulk);
-    await eventually(() => bulk?.units.length === 1);
-    await turns();
+    await until(() => bulk?.units.length === 1);
+    await iterations();
     assert.equal(bulk?.units.length, 1);
   });
 });

@@ -3,13 +3,13 @@
  */
 
 import type { NodeId, Random } from "@quorate/raft";
+import { iterations, until } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
 import type { TlsOptions } from "../src/certificates/tls-identity.ts";
 import type { TransportEvent } from "../src/event.ts";
 import { TcpTransport, type TcpTransportOptions } from "../src/tcp/tcp-transport.ts";
 import type { Transport } from "../src/transport.ts";
 import type { ContractMember, ContractMemberOptions, ContractNetwork } from "./contract-network.ts";
-import { eventually, turns } from "./eventually.ts";
-import { ManualClock } from "./manual-clock.ts";
 import { RecordingMember, type RequestHandler } from "./recording-member.ts";
 
 export const clusterId = 0xdead_beef_0123_4567n;
@@ -31,7 +31,7 @@ export class TcpMember implements ContractMember {
   readonly id: NodeId;
   readonly tcp: TcpTransport;
   readonly transport: Transport;
-  readonly clock: ManualClock;
+  readonly clock: TestClock;
   readonly events: TransportEvent[];
   readonly messages: RecordingMember["messages"];
   readonly notes: RecordingMember["notes"];
@@ -81,7 +81,7 @@ export class TcpNetwork implements ContractNetwork {
   readonly members: Map<NodeId, TcpMember> = new Map();
 
   async add(id: NodeId, options: TcpMemberOptions = {}): Promise<TcpMember> {
-    const clock = new ManualClock();
+    const clock = new TestClock(1000);
     const events: TransportEvent[] = [];
     const { incarnation = id, limits = {}, tombstones = [], wallAheadMs = 0, port = 0 } = options;
     const tcp = await TcpTransport.listen({
@@ -111,12 +111,12 @@ export class TcpNetwork implements ContractNetwork {
     return new Map([...this.members.values()].map((member) => [member.id, [member.address]]));
   }
 
-  settle(condition: () => boolean): Promise<void> {
-    return eventually(condition);
+  async settle(condition: () => boolean): Promise<void> {
+    await until(condition);
   }
 
   exhaust(): Promise<void> {
-    return turns();
+    return iterations();
   }
 
   async close(): Promise<void> {

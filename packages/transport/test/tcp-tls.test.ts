@@ -7,12 +7,12 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { iterations, until } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
 import { type CertificateFields, TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
 import type { TlsOptions } from "../src/certificates/tls-identity.ts";
 import { Inquirer, type InquiryResponse } from "../src/tcp/inquiry.ts";
 import type { ContractNetwork } from "./contract-network.ts";
-import { eventually, turns } from "./eventually.ts";
-import { ManualClock } from "./manual-clock.ts";
 import { append, heartbeat } from "./messages.ts";
 import { RawDialer } from "./raw-peer.ts";
 import { clusterId, type TcpMember, type TcpMemberOptions, TcpNetwork } from "./tcp-network.ts";
@@ -88,10 +88,10 @@ describe("TLS", () => {
   test("members with certificates from one CA exchange messages", async (network) => {
     const [one, two] = [await network.add(1), await network.add(2)];
     dialEachOther(one, two);
-    await eventually(() => one.transport.stats(2)?.connected === true);
+    await until(() => one.transport.stats(2)?.connected === true);
     const large = append(1, 2, 1, 5 << 20);
     one.transport.send([heartbeat(1, 2, 1), large]);
-    await eventually(() => two.messages.length === 2);
+    await until(() => two.messages.length === 2);
     assert.deepEqual(two.messages.at(-1), large);
   });
 
@@ -103,7 +103,7 @@ describe("TLS", () => {
       const inquirer = await Inquirer.open({
         clusterId,
         tls: files,
-        clock: new ManualClock(),
+        clock: new TestClock(1000),
         wallNow: Date.now,
       });
       try {
@@ -134,7 +134,7 @@ describe("TLS", () => {
     const tls = await network.files("stranger", otherAuthority, local, authority.cert);
     const two = await network.add(2, { tls });
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => one.of("stranger-dropped").length > 0 && two.of("dial-failed").length > 0);
+    await until(() => one.of("stranger-dropped").length > 0 && two.of("dial-failed").length > 0);
     assert.equal(one.of("connected").length, 0);
     assert.equal(two.of("connected").length, 0);
   });
@@ -144,7 +144,7 @@ describe("TLS", () => {
     const one = await network.add(1, { tls });
     const two = await network.add(2);
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => two.of("dial-failed").length > 0);
+    await until(() => two.of("dial-failed").length > 0);
     assert.equal(two.of("dial-failed")[0]?.cause, "error");
     assert.match(two.of("dial-failed")[0]?.text ?? "", /certificate|self.signed|verify/i);
   });
@@ -165,7 +165,7 @@ describe("TLS", () => {
       );
       const other = await network.add(2 + at, { tls });
       other.transport.setPeers(new Map([[1, [one.address]]]));
-      await eventually(() => other.of("refused-by-peer").length > 0);
+      await until(() => other.of("refused-by-peer").length > 0);
       assert.match(other.of("refused-by-peer")[0]?.text ?? "", reason);
       assert.equal(other.of("refused-by-peer")[0]?.cause, "certificate");
       const told = one.of("stranger-dropped").find(({ text }) => text.includes(`[CN=${commonName}]. `));
@@ -185,11 +185,11 @@ describe("TLS", () => {
     assert.match(one.of("tls-warning")[0]?.text ?? "", /crl has been out of date since 1970/);
     const [two, three] = [await network.add(2, { tls: bad }), await network.add(3)];
     dialEachOther(one, two, three);
-    await eventually(() => two.of("refused-by-peer").length > 0 && one.of("dial-failed").length > 0);
+    await until(() => two.of("refused-by-peer").length > 0 && one.of("dial-failed").length > 0);
     assert.match(two.of("refused-by-peer")[0]?.text ?? "", /was revoked/);
     assert.equal(one.of("dial-failed")[0]?.peer, 2);
     assert.match(one.of("dial-failed")[0]?.text ?? "", /was revoked/);
-    await eventually(
+    await until(
       () => one.transport.stats(3)?.connected === true && three.transport.stats(1)?.connected === true,
     );
   });
@@ -205,7 +205,7 @@ describe("TLS", () => {
       await network.add(2, { tls }),
     ];
     dialEachOther(one, two);
-    await eventually(
+    await until(
       () => one.transport.stats(2)?.connected === true && two.transport.stats(1)?.connected === true,
     );
   });
@@ -227,7 +227,7 @@ describe("TLS", () => {
         member.transport.setPeers(new Map([[to.id, [to.address]]]));
         const before = member.of("refused-by-peer").length;
         const isIn = (): boolean => member.transport.stats(to.id)?.connected === true;
-        await eventually(() => isIn() || member.of("refused-by-peer").length > before);
+        await until(() => isIn() || member.of("refused-by-peer").length > before);
         told.push(isIn() ? "in" : "out");
       }
       return told.join(" ");
@@ -243,7 +243,7 @@ describe("TLS", () => {
     });
     const two = await network.add(2);
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => two.of("dial-failed").length > 0);
+    await until(() => two.of("dial-failed").length > 0);
     assert.match(two.of("dial-failed")[0]?.text ?? "", /127\.0\.0\.1/);
   });
 
@@ -251,18 +251,18 @@ describe("TLS", () => {
     const one = await network.add(1);
     const dialer = new RawDialer(one.tcp.port);
     dialer.hello();
-    await eventually(() => dialer.closed);
-    await eventually(() => one.of("stranger-dropped").length === 1);
+    await until(() => dialer.closed);
+    await until(() => one.of("stranger-dropped").length === 1);
     assert.equal(one.of("connected").length, 0);
   });
 
   test("a peer that never starts the TLS handshake times out", async (network) => {
     const one = await network.add(1);
     const dialer = new RawDialer(one.tcp.port);
-    await eventually(() => dialer.connected);
-    await turns();
-    one.clock.advance(500);
-    await eventually(() => dialer.closed);
+    await until(() => dialer.connected);
+    await iterations();
+    one.clock.advanceSync(500);
+    await until(() => dialer.closed);
     assert.equal(one.of("stranger-dropped")[0]?.cause, "timeout");
   });
 
@@ -277,9 +277,9 @@ describe("TLS", () => {
       tls: await named("dns", { commonName: "x", dnsNames: ["good.example"] }),
     });
     for (const member of [bad, common, dns]) member.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => bad.of("refused-by-peer").length > 0);
+    await until(() => bad.of("refused-by-peer").length > 0);
     assert.equal(bad.of("refused-by-peer")[0]?.cause, "certificateName");
-    await eventually(() => [common, dns].every((member) => member.transport.stats(1)?.connected === true));
+    await until(() => [common, dns].every((member) => member.transport.stats(1)?.connected === true));
   });
 
   test("without requireClientCert a peer needs no certificate from the CA", async (network) => {
@@ -289,7 +289,7 @@ describe("TLS", () => {
       tls: await network.files("two", otherAuthority, local, authority.cert),
     });
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => two.transport.stats(1)?.connected === true);
+    await until(() => two.transport.stats(1)?.connected === true);
   });
 
   test("a new CA and new certificates are used without a restart, found by polling", async (network) => {
@@ -298,12 +298,12 @@ describe("TLS", () => {
     const both = authority.cert + otherAuthority.cert;
     for (const member of [one, two]) {
       await network.files(`member-${member.id}`, otherAuthority, { ...local, commonName: "renewed" }, both);
-      member.clock.advance(10_000);
-      await eventually(() => member.of("tls-reloaded").length === 1);
+      member.clock.advanceSync(10_000);
+      await until(() => member.of("tls-reloaded").length === 1);
     }
     assert.match(one.of("tls-reloaded")[0]?.subject ?? "", /renewed/);
     dialEachOther(one, two);
-    await eventually(
+    await until(
       () => one.transport.stats(2)?.connected === true && two.transport.stats(1)?.connected === true,
     );
     // Who trusts only the new authority gets in as well.
@@ -311,7 +311,7 @@ describe("TLS", () => {
       tls: await network.files("three", otherAuthority, local, otherAuthority.cert),
     });
     three.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => three.transport.stats(1)?.connected === true);
+    await until(() => three.transport.stats(1)?.connected === true);
   });
 
   test("a CA that was removed from the trusted set is rejected after a reload", async (network) => {
@@ -319,7 +319,7 @@ describe("TLS", () => {
     await network.files("member-1", authority, local, otherAuthority.cert);
     assert.equal(await one.tcp.reloadTls(), true);
     two.transport.setPeers(new Map([[1, [one.address]]]));
-    await eventually(() => two.of("dial-failed").length > 0 && one.of("stranger-dropped").length > 0);
+    await until(() => two.of("dial-failed").length > 0 && one.of("stranger-dropped").length > 0);
     assert.equal(one.of("connected").length, 0);
   });
 
@@ -329,18 +329,18 @@ describe("TLS", () => {
     const { key } = authority.issue(local);
     await writeFile(keyFile, key);
     const { timers } = one.clock;
-    one.clock.advance(10_000);
-    await eventually(() => one.of("tls-reload-failed").length === 1);
+    one.clock.advanceSync(10_000);
+    await until(() => one.of("tls-reload-failed").length === 1);
     assert.match(one.of("tls-reload-failed")[0]?.text ?? "", /is not the key of .*the old files stay in use/);
     // Twice more the files are looked at, and found as they were.
     for (let look = 0; look < 2; look++) {
-      await eventually(() => one.clock.timers === timers);
-      one.clock.advance(10_000);
+      await until(() => one.clock.timers === timers);
+      one.clock.advanceSync(10_000);
     }
-    await eventually(() => one.clock.timers === timers);
+    await until(() => one.clock.timers === timers);
     assert.equal(one.of("tls-reload-failed").length, 1);
     dialEachOther(one, two);
-    await eventually(() => two.transport.stats(1)?.connected === true);
+    await until(() => two.transport.stats(1)?.connected === true);
     assert.equal(await one.tcp.reloadTls(), false);
   });
 

@@ -2,7 +2,7 @@
  * Random requests for the differential test. They draw on a few names, so that they often meet what earlier ones left.
  */
 
-import type { SeededRandom } from "@quorate/testkit/fixtures/member/seeded-random";
+import type { RandomStream } from "@quorate/testkit/random";
 import type { RecordType } from "dns-packet";
 import { ownNode } from "./agents.ts";
 
@@ -53,11 +53,11 @@ function put(path: string, body?: unknown): Write {
 
 /** Draws requests. */
 export class Requests {
-  private readonly random: SeededRandom;
+  private readonly random: RandomStream;
   /** The service name that each node has last been given for each ID. */
   private readonly names = new Map<string, string>();
 
-  constructor(random: SeededRandom) {
+  constructor(random: RandomStream) {
     this.random = random;
   }
 
@@ -134,7 +134,7 @@ export class Requests {
       { Checks: [this.ttl(), this.ttl()] },
     ]);
     const body = { Name: name, ...this.service(ownNode, id, name), ...checks };
-    if (!isRenamed && this.random.once(2)) return [put("agent/service/register", body)];
+    if (!isRenamed && this.random.oneIn(2)) return [put("agent/service/register", body)];
     // See "Registering again" in differences.ts.
     return [
       put(`agent/service/maintenance/${id}?enable=false`),
@@ -144,7 +144,7 @@ export class Requests {
 
   private agentWrite(id: string): Write {
     const check = this.pick([`service:${id}`, `service:${id}`, `service:${id}:1`, "disk", `extra-${id}`]);
-    const maintenance = `?enable=${this.random.once(3)}&reason=upgrade`;
+    const maintenance = `?enable=${this.random.oneIn(3)}&reason=upgrade`;
     return this.pick([
       put(`agent/service/deregister/${id}`),
       put(`agent/service/maintenance/${id}${maintenance}`),
@@ -165,7 +165,7 @@ export class Requests {
   private catalogWrites(id: string): readonly Write[] {
     const Node = this.pick(externalNodes);
     const Status = this.pick([...states, "passing"]);
-    if (this.random.once(4)) {
+    if (this.random.oneIn(4)) {
       const part = this.pick([{}, { ServiceID: id }, { CheckID: this.pick(["ping", `of-${id}`]) }]);
       return [put("catalog/deregister", { Node, ...part })];
     }
@@ -173,7 +173,7 @@ export class Requests {
       Node,
       Address: this.pick([`10.1.0.${Node.at(-1)}`, `10.1.0.${Node.at(-1)}`, "10.1.0.9", "fd00::9"]),
       ...this.optional({ NodeMeta: { rack: this.pick(["r1", "r2"]) }, TaggedAddresses: { wan: "10.2.0.1" } }),
-      ...(this.random.once(5) ? { SkipNodeUpdate: true } : {}),
+      ...(this.random.oneIn(5) ? { SkipNodeUpdate: true } : {}),
       ...this.pick([
         {},
         { Check: { CheckID: "ping", Name: "ping", Status } },
@@ -181,7 +181,7 @@ export class Requests {
         { Check: { CheckID: `of-${id}`, Name: "of", ServiceID: id, Status, Output: this.pick(["", "out"]) } },
       ]),
     };
-    if (this.random.once(4)) return [put("catalog/register", node)];
+    if (this.random.oneIn(4)) return [put("catalog/register", node)];
     const { name, isRenamed } = this.nameFor(Node, id);
     return [
       ...(isRenamed ? [put("catalog/deregister", { Node, CheckID: `of-${id}` })] : []),
@@ -230,7 +230,7 @@ export class Requests {
   private nameFor(node: string, id: string): { readonly name: string; readonly isRenamed: boolean } {
     const former = this.names.get(`${node} ${id}`) ?? id.replace(/-.*/, "");
     // Not `db`, whose watch has a filter: Consul fails to wake the watchers of the name that an instance had before.
-    const name = former !== "db" && this.random.once(8) ? this.pick(["web", "api"]) : former;
+    const name = former !== "db" && this.random.oneIn(8) ? this.pick(["web", "api"]) : former;
     this.names.set(`${node} ${id}`, name);
     return { name, isRenamed: name !== former };
   }
@@ -244,8 +244,8 @@ export class Requests {
     const Port = 80 + 10 * nodes.indexOf(node) + serviceIds.indexOf(id);
     const Address = this.pick(["10.0.0.1", "10.0.0.2", "fd00::1", "host.example.com"]);
     // Often the same as the last time: a registration that changes nothing must wake nobody.
-    if (this.random.once(3)) return { ID: id, Port };
-    if (this.random.once(8)) {
+    if (this.random.oneIn(3)) return { ID: id, Port };
+    if (this.random.oneIn(8)) {
       const [v4, v6] = ["10.0.0.3", "fd00::3"].map((each) => ({ Address: each, Port }));
       return { ID: id, ...v6, TaggedAddresses: { lan_ipv4: v4, lan_ipv6: v6 } };
     }
@@ -257,7 +257,7 @@ export class Requests {
         Tags: this.some(tags, 2),
         Meta: { version: this.pick(["1", "2", null]) },
         Weights: { Passing: 5, Warning: this.pick([0, 2]) },
-        EnableTagOverride: this.random.once(4),
+        EnableTagOverride: this.random.oneIn(4),
         TaggedAddresses: { wan: { Address: "10.2.0.2", Port: 8080 } },
       }),
     };
@@ -273,7 +273,7 @@ export class Requests {
 
   /** Each choice with a chance of one in `times`. */
   private some<Value>(choices: readonly Value[], times: number): readonly Value[] {
-    return choices.filter(() => this.random.once(times));
+    return choices.filter(() => this.random.oneIn(times));
   }
 
   private optional(fields: object): object {

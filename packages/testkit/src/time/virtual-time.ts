@@ -115,13 +115,18 @@ export class VirtualTime {
     });
   }
 
+  /** Runs the entries up to `untilUs` within this call, so no promise continues between them. */
+  runSync(untilUs: number): void {
+    while (this.runSlice(untilUs, () => false, null) === null);
+  }
+
   /** Call when no more entries will run, so that the memory of the run can be freed. */
   end(): void {
     this.signals.release();
   }
 
   /** Runs some entries; null: there are more. */
-  private runSlice(untilUs: number, isDone: () => boolean): boolean | null {
+  private runSlice(untilUs: number, isDone: () => boolean, drain = drainPromises): boolean | null {
     for (let count = 0; count < sliceEntries; ) {
       if (isDone()) return true;
       const next = this.take(untilUs);
@@ -132,12 +137,12 @@ export class VirtualTime {
       const { run } = next;
       if (run === null) continue;
       next.run = null;
-      this.nowUs = next.atUs;
+      if (next.atUs > this.nowUs) this.nowUs = next.atUs;
       this.steps++;
       count++;
       run();
       this.isDraining = true;
-      drainPromises?.();
+      drain?.();
       this.isDraining = false;
     }
     return null;
