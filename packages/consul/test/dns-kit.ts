@@ -61,7 +61,7 @@ export class DnsKit implements DnsSource {
 
   /** Takes a host out of service, with all that runs there. */
   async maintainHost(name: string): Promise<void> {
-    await this.registry.setMaintenance(nodeNamespace, name, "new disks");
+    await this.clock.run(this.registry.setMaintenance(nodeNamespace, name, "new disks"));
   }
 
   /** The code, and a line for each record: those that go with the answers in brackets. */

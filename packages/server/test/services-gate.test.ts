@@ -75,6 +75,8 @@ describe("a member that was added as a voter", () => {
     await leader.put("k", "v");
     const { member } = await leader.call(clusterService.methods.memberAdd, { peerURLs: ["http://b:2380"] });
     const peers = [{ id: Number(leader.id), name: "a", addresses: ["a:2380"] }];
+    // The promotion cannot commit while the only voter's disk is stalled.
+    kit.cluster.host("a").stallDisk();
     await kit.time.run(kit.start("b", { peers, join: true, id: Number(member?.id) }));
     const added = kit.server("b");
     const hasVote = (): boolean => added.storeMember.member.status().config.voters.includes(Number(added.id));
@@ -82,6 +84,7 @@ describe("a member that was added as a voter", () => {
     assert.equal(hasVote(), false);
     assert.equal((await added.call(maintenanceService.methods.status, {})).isLearner, false);
     assert.equal((await added.call(range, { key: bytesOf("k") })).count, 1);
+    kit.cluster.host("a").unstallDisk();
     await added.call(put, { key: bytesOf("k"), value: bytesOf("w") });
     await kit.until(hasVote);
   });

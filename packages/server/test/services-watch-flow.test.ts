@@ -150,7 +150,10 @@ describe("periodic progress", () => {
       .send(create({ ...all, progressNotify: true }));
     await kit.take(stream);
     stream.makeRoom(1);
-    await kit.time.advance(60_000);
+    // The period has jitter. Waiting for a multiple of it keeps the next regular notification out of the last 500 ms.
+    const startMs = kit.time.now();
+    await kit.until(() => stream.received.length === 1);
+    await kit.time.advance(60 * (kit.time.now() - startMs) + 100);
     assert.equal(stream.received.length, 1);
     stream.makeRoom();
     await kit.time.advance(500);

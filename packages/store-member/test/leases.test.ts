@@ -252,7 +252,8 @@ async function endingDuringTransfer(): Promise<{
   const [behind] = all.cluster.followers();
   assert.ok(behind);
   const id = await all.grant(all.on(lead), 2);
-  await all.cluster.advance(1800);
+  // Raft abandons a transfer after each election timeout. The lessor must not poll just before the next attempt.
+  await all.cluster.advance(1850);
   all.cluster.loses = ({ from, to, lane }) => from === lead.id && to === behind.id && lane === "bulk";
   await all.put(all.on(lead), "key", "value");
   const transfer = lead.running.transferLeadership(behind.id).catch((error: unknown) => error);

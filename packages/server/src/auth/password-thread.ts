@@ -101,10 +101,3 @@ export class WorkerThread implements PasswordThread {
     this.waiting.clear();
   }
 }
-
-/** Runs jobs on the calling thread, for simulations. */
-export const ownThread: PasswordThread = {
-  run: (job) => Promise.resolve(runPasswordJob(job)),
-  prepare: () => undefined,
-  close: () => undefined,
-};
