@@ -12,7 +12,7 @@ import { until } from "@quorate/testkit";
 import { ConsulCluster } from "@quorate/testkit/fixtures/consul/consul-cluster";
 import type { VirtualHost } from "@quorate/testkit/fixtures/member/virtual-host";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
-import { startGuardedServer } from "@quorate/testkit/fixtures/server/guarded-server";
+import { startGuardedServer } from "@quorate/testkit/fixtures/server/auth-json-server";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { consulEnv, consulProgram, skipWithoutConsul } from "./real-consul.ts";
 

@@ -9,8 +9,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NoReply, RealCluster, type RealMember } from "./counter-cluster.ts";
 import { randomStream } from "@quorate/testkit/random";
+import { NoReply, RealCluster, type RealMember } from "./counter-cluster.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
 const seed = Number(process.env["QUORATE_SEED"] ?? 1);

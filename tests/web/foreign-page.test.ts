@@ -8,7 +8,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { type TestContext, test } from "node:test";
 import { join } from "@quorate/quorate";
-import { handshake } from "@quorate/testkit/fixtures/server/guarded-server";
+import { handshake } from "@quorate/testkit/fixtures/server/auth-json-server";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { Browser, noChromium } from "../support/browser.ts";

@@ -11,6 +11,7 @@ import { resolve } from "node:path";
 import { before, describe, test } from "node:test";
 import { ConsulServer, Fields, type Route } from "@quorate/consul";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { type GuardedServer, startGuardedServer } from "@quorate/testkit/fixtures/server/auth-json-server";
 import {
   charsAtOne,
   type GrowthCase,
@@ -23,7 +24,6 @@ import {
   urlCases,
   whileObserving,
 } from "@quorate/testkit/fixtures/server/growth-meter";
-import { type GuardedServer, startGuardedServer } from "@quorate/testkit/fixtures/server/guarded-server";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { streamEncode } from "dns-packet";
 

@@ -18,6 +18,12 @@ import {
 import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import {
+  allMethods,
+  type GuardedServer,
+  handshake,
+  startGuardedServer,
+} from "@quorate/testkit/fixtures/server/auth-json-server";
+import {
   charsAtOne,
   type GrowthCase,
   headerCases,
@@ -28,12 +34,6 @@ import {
   superLinear,
   urlCases,
 } from "@quorate/testkit/fixtures/server/growth-meter";
-import {
-  allMethods,
-  type GuardedServer,
-  handshake,
-  startGuardedServer,
-} from "@quorate/testkit/fixtures/server/guarded-server";
 import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 import { httpRoutes } from "../src/http/http-route-table.ts";
 

@@ -13,7 +13,7 @@ import {
   type GuardedServer,
   handshake,
   startGuardedServer,
-} from "@quorate/testkit/fixtures/server/guarded-server";
+} from "@quorate/testkit/fixtures/server/auth-json-server";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { accessRule } from "../src/auth/access-table.ts";
 import { OriginGuard } from "../src/auth/origin-guard.ts";

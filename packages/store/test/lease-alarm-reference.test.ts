@@ -1,4 +1,7 @@
-/** etcd's behaviour for leases, alarms, HashKV and the quota, one rule per test. */
+/**
+ * etcd's behaviour for leases, alarms, HashKV and the quota, one rule per test.
+ * Sources: https://etcd.io/docs/v3.4/learning/api and, where that is silent, https://github.com/etcd-io/etcd.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

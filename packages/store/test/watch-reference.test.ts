@@ -1,4 +1,7 @@
-/** etcd's behaviour for watches, by example. The randomized tests are in store-model.test.ts. */
+/**
+ * etcd's behaviour for watches, by example. The randomized tests are in store-model.test.ts.
+ * Sources: https://etcd.io/docs/v3.4/learning/api and, where that is silent, https://github.com/etcd-io/etcd.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
