@@ -104,7 +104,7 @@ describe("a service that is registered from its member's host", () => {
     assert.equal(sessions.problem(session), "Check 'other' is in critical state");
   });
 
-  it("stays offered while its heartbeats arrive at another member, also if its member is removed", async () => {
+  it("stays available while its heartbeats reach another member, even if its own is removed", async () => {
     const hosts = await Hosts.started();
     await hosts.register(1, "10.0.1.1", { Check: ttl });
     await hosts.register(1, local, { ID: "plain", Port: 81 });
@@ -258,7 +258,7 @@ describe("one ID on two hosts", () => {
 
   for (const [name, [one, other]] of Object.entries(pairs)) {
     for (const isPartitioned of one[0] === other[0] ? [false] : [false, true])
-      it(`is two instances, and each host reaches only its own: ${name}${isPartitioned ? ", across a partition" : ""}`, async () => {
+      it(`is two instances, and each host accesses only its own (${name}${isPartitioned ? ", across a partition" : ""})`, async () => {
         const hosts = await Hosts.started();
         if (isPartitioned) hosts.registry.isolate(1);
         await register(hosts, one, "one");
@@ -388,7 +388,7 @@ describe("one instance", () => {
 });
 
 describe("a registration of an unchanged endpoint", () => {
-  it("leaves other hosts' instances alone that a takeover brought to the same node", async () => {
+  it("does not affect other hosts' instances that a takeover moved to the same node", async () => {
     const hosts = await Hosts.started();
     const attributes = { registeredFrom: local, consulId: "web" };
     for (const address of [hostA, hostB])

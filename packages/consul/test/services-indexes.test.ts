@@ -135,7 +135,7 @@ describe("indexes", () => {
     }
   });
 
-  it("converge above every index that was given with other content, after partitions and restarts", async () => {
+  it("converge above every index issued for different content, after partitions and restarts", async () => {
     for (let seed = 1; seed <= seedCount; seed++) {
       const cluster = await started(3);
       const { registry } = cluster;
@@ -285,7 +285,7 @@ describe("names", () => {
     assert.deepEqual(services, { Order: ["Blue"], consul: [], order: [] });
   });
 
-  it("in another case wake a blocking query, and a drain waits for its client", async () => {
+  it("in a different letter case wake a blocking query, and a drain waits for its client", async () => {
     const cluster = await started(1);
     const member = cluster.member(1);
     const { clock } = cluster.registry;

@@ -186,7 +186,7 @@ describe("client-api-version", () => {
 });
 
 describe("timeouts", () => {
-  it("are the server's, or the client's if that is shorter", async () => {
+  it("use the server's limit, or the client's if that is shorter", async () => {
     const kit = await ServerKit.started({ names: ["a", "b", "c"] });
     const { leader } = kit;
     assert.equal(leader.core.requestTimeoutMs, 5600);

@@ -292,7 +292,7 @@ describe("a slow client", () => {
 });
 
 describe("catching up", () => {
-  it("on many small changes takes one response, up to the newest, and progress waits for it", async () => {
+  it("on many small changes needs one response, and progress waits for it", async () => {
     const kit = await ServerKit.started();
     const server = kit.server();
     for (let at = 0; at < 1001; at++) await server.put("a", String(at));
