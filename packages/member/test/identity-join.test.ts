@@ -205,7 +205,7 @@ test("a removed member with an empty disk learns of its removal while its links 
   assert.match(host.failure?.message ?? "", /was removed\. IDs are never reused/);
 });
 
-test("a restarted member publishes only what has changed", async () => {
+test("a restarted member publishes its name and URLs only if they changed", async () => {
   const cluster = await VirtualCluster.started({ settings: { clientUrls: ["http://one:1"] } });
   const published = (name: string): readonly string[] | undefined =>
     cluster

@@ -1,4 +1,4 @@
-/** Membership changes: each one call, complete or undone. */
+/** Membership changes: each is one call that completes or is rolled back. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -92,7 +92,7 @@ test("a dead member is replaced in one call, from a follower", async () => {
   assert.deepEqual(await cluster.converged(), ["before", "after"]);
 });
 
-test("a learner is promoted only when it has caught up, and is told how far it is behind", async () => {
+test("promoting a learner fails, reporting its lag, until it has caught up", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { promotionLagMax: 10 } } });
   const lead = await cluster.leader();
   const learner = cluster.startJoiner("d");
@@ -109,7 +109,7 @@ test("a learner is promoted only when it has caught up, and is told how far it i
   assert.ok(config.voters.includes(learner.id));
 });
 
-test("a member that never appears is taken out again, and its ID is used up", async () => {
+test("an added member that never starts is removed again, and its ID is not reused", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const ghost = cluster.addHost("ghost");
@@ -124,7 +124,7 @@ test("a member that never appears is taken out again, and its ID is used up", as
   );
 });
 
-test("a removal is refused if the rest would have no quorum", async () => {
+test("a removal is rejected if the rest would have no quorum", async () => {
   const cluster = await VirtualCluster.started();
   const [dead, alive] = cluster.followers();
   const lead = await cluster.leader();
@@ -141,7 +141,7 @@ test("a removal is refused if the rest would have no quorum", async () => {
 });
 
 for (const moment of ["the caller", "the removed member"]) {
-  test(`the survivor of two voters leads again after a crash just as ${moment} learns of the removal`, async () => {
+  test(`the survivor of two voters is re-elected after a crash just as ${moment} learns of the removal`, async () => {
     const cluster = await VirtualCluster.started({ names: ["a", "b"] });
     const survivor = await cluster.leader();
     const [removed] = cluster.followers();
@@ -169,7 +169,7 @@ test("the last voter cannot be removed", async () => {
   assertRefused(await cluster.rejection(member.removeMember(member.id)), "not-enough-started", /last voter/);
 });
 
-test("a removed member's ID is refused, and so is a name twice", async () => {
+test("adding a member with a removed ID or a duplicate name is rejected", async () => {
   const cluster = await VirtualCluster.started();
   const [gone, other] = cluster.followers();
   const lead = await cluster.leader();
@@ -184,7 +184,7 @@ test("a removed member's ID is refused, and so is a name twice", async () => {
   );
 });
 
-test("a leader removes itself, the others go on, and it answers nothing more", async () => {
+test("a leader that removes itself stops serving, and the others continue", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.propose(lead.name, "before");
@@ -198,7 +198,7 @@ test("a leader removes itself, the others go on, and it answers nothing more", a
   assert.deepEqual(await cluster.converged(), ["before", "after"]);
 });
 
-test("only one change at a time, and a change waits for the one before to be complete", async () => {
+test("membership changes run one at a time, each waiting for the previous one", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const one = cluster.startJoiner("d");
@@ -214,7 +214,7 @@ test("only one change at a time, and a change waits for the one before to be com
   assert.equal(lead.running.members().length, 5);
 });
 
-test("addresses are updated everywhere", async () => {
+test("an address update reaches every member", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   assert.ok(follower);
@@ -229,7 +229,7 @@ test("addresses are updated everywhere", async () => {
   }
 });
 
-test("a change outlives the leader that began it, or has no effect", async () => {
+test("a membership change either completes after its leader fails, or has no effect", async () => {
   for (let seed = 1; seed <= 6; seed++) {
     const cluster = await VirtualCluster.started({ seed });
     const lead = await cluster.leader();
@@ -270,7 +270,7 @@ test("a learner can be promoted in the first moment after its start", async () =
   }
 });
 
-test("a member that has itself removed gets the answer, and says once that it was removed", async () => {
+test("a member that requests its own removal gets the response, and reports the removal once", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [leaving] = cluster.followers();
@@ -286,7 +286,7 @@ test("a member that has itself removed gets the answer, and says once that it wa
   );
 });
 
-test("a learner gets its vote although the leader looks at it just when it has checked its quorum, each time", async () => {
+test("a learner is promoted even if each progress check directly follows a quorum check", async () => {
   // Both happen every 100 ms with this profile; an election decides how they lie to each other.
   for (let seed = 1; seed <= 12; seed++) {
     const cluster = await VirtualCluster.started({ seed, settings: { profile: "lan" } });

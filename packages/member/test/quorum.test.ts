@@ -1,4 +1,4 @@
-/** Without a quorum, isolated, stepping down, stopping: what callers are told, and who takes over. */
+/** Quorum loss, isolation, step-down and shutdown: the errors that callers get, and who becomes leader. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,7 +11,7 @@ function assertCode(error: unknown, code: string, definite: boolean): void {
   assert.deepEqual([error.code, error.definite], [code, definite], error.message);
 }
 
-test("without a quorum requests fail at once and definitely, stale reads work, and it recovers", async () => {
+test("until a lost quorum returns, requests fail fast with a definite error and stale reads work", async () => {
   const cluster = await VirtualCluster.started();
   await cluster.propose("a", "before");
   await cluster.converged();
@@ -34,7 +34,7 @@ test("without a quorum requests fail at once and definitely, stale reads work, a
   assert.equal(cluster.events.of("quorum-regained", survivor.name).length, 1);
 });
 
-test("what waits when the quorum is found missing ends then", async () => {
+test("pending requests fail when quorum loss is detected", async () => {
   const cluster = await VirtualCluster.started();
   const [survivor, ...dead] = cluster.up();
   assert.ok(survivor);
@@ -46,7 +46,7 @@ test("what waits when the quorum is found missing ends then", async () => {
   assertCode(await read, "no-quorum", true);
 });
 
-test("an isolated member takes no requests and does no harm; connected again, it goes on", async () => {
+test("an isolated member rejects requests, disrupts nobody, and resumes when reconnected", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   lead.running.isolate(true);
@@ -68,7 +68,7 @@ test("an isolated member takes no requests and does no harm; connected again, it
   assert.equal(cluster.events.of("isolated", lead.name).length, 2);
 });
 
-test("what waits at a member that is isolated gets an answer", async () => {
+test("pending requests settle when their member is isolated", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const proposal = Promise.allSettled([lead.running.propose(text("x"), { timeoutMs: 1000 })]);
@@ -80,7 +80,7 @@ test("what waits at a member that is isolated gets an answer", async () => {
   assertCode(wasRead.reason, "timeout", true);
 });
 
-test("a step-down goes to the member asked for, or the best, from any member", async () => {
+test("a step-down requested at any member transfers to the named or the best successor", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [target, caller] = cluster.followers();
@@ -101,7 +101,7 @@ test("a step-down is quicker than an election", async () => {
   assert.ok(cluster.clock.now() - beforeMs < electionTimeoutMs / 2);
 });
 
-test("a voter that has died just now gets no leadership, and writes go on while that is found out", async () => {
+test("leadership is not transferred to a voter that just crashed, and writes continue meanwhile", async () => {
   for (const at of [0, 1]) {
     const cluster = await VirtualCluster.started();
     const lead = await cluster.leader();
@@ -168,7 +168,7 @@ test("a leader that has just taken over may step down, before its successor has 
   assert.equal(await cluster.run(done), other.id);
 });
 
-test("a step-down is refused while a follower is silent, and done by force", async () => {
+test("a step-down is rejected while a follower is unresponsive, unless forced", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   const [silent, target] = cluster.followers();
@@ -182,7 +182,7 @@ test("a step-down is refused while a follower is silent, and done by force", asy
   assert.equal(await cluster.run(lead.running.stepDown({ to: target.id, force: true })), target.id);
 });
 
-test("a step-down is refused while the successor lags", async () => {
+test("a step-down is rejected while the successor lags", async () => {
   const cluster = await VirtualCluster.started({ settings: { limits: { stepDownLagMax: 5 } } });
   const lead = await cluster.leader();
   const [target] = cluster.followers();
@@ -198,7 +198,7 @@ test("a step-down is refused while the successor lags", async () => {
   await cluster.converged();
 });
 
-test("a step-down to somebody who is no voter is refused, even by force", async () => {
+test("a step-down to a non-voter is rejected, even if forced", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   for (const force of [false, true]) {
@@ -208,7 +208,7 @@ test("a step-down to somebody who is no voter is refused, even by force", async 
   }
 });
 
-test("a leader that stops hands over first; its callers are told", async () => {
+test("a stopping leader transfers leadership first, and its pending calls settle", async () => {
   const cluster = await VirtualCluster.started();
   const lead = await cluster.leader();
   await cluster.advance(500);
@@ -255,7 +255,7 @@ test("a member stops under load, and its disk has what it acknowledged", async (
   }
 });
 
-test("a member whose disk fails while it stops, stops all the same", async () => {
+test("a member completes its shutdown even if its disk fails meanwhile", async () => {
   const cluster = await VirtualCluster.started();
   const [follower] = cluster.followers();
   assert.ok(follower);
