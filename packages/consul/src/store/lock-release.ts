@@ -103,15 +103,11 @@ export class LockRelease {
     const known = this.running.get(session);
     if (known !== undefined) return known;
     const work = async (): Promise<void> => {
-      try {
-        const keys = this.held.get(session);
-        while (keys !== undefined && keys.size > 0 && !this.reader.hasSession(session))
-          await this.releaseSome(session, keys);
-      } finally {
-        this.running.delete(session);
-      }
+      const keys = this.held.get(session);
+      while (keys !== undefined && keys.size > 0 && !this.reader.hasSession(session))
+        await this.releaseSome(session, keys);
     };
-    const running = work();
+    const running = work().finally(() => this.running.delete(session));
     this.running.set(session, running);
     return running;
   }
