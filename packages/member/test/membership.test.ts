@@ -242,15 +242,15 @@ test("a membership change either completes after its leader fails, or has no eff
     cluster.heal();
     const [result] = await cluster.run(call);
     await cluster.advance(1000);
-    const members = other.running.members().map(({ name }) => name);
+    const members = new Set(other.running.members().map(({ name }) => name));
     if (result.status === "fulfilled") {
-      assert.ok(members.includes("d"), `seed ${seed}: the added member is missing`);
+      assert.ok(members.has("d"), `seed ${seed}: the added member is missing`);
     } else {
       assert.ok(result.reason instanceof MemberError, String(result.reason));
       if (result.reason.definite)
-        assert.ok(!members.includes("d"), `seed ${seed}: added despite a definite error`);
+        assert.ok(!members.has("d"), `seed ${seed}: added despite a definite error`);
     }
-    if (!members.includes("d")) joiner.kill();
+    if (!members.has("d")) joiner.kill();
     await cluster.converged();
   }
 });

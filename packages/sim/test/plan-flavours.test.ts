@@ -78,9 +78,11 @@ describe("plan flavours", () => {
 
 it("any 250 seeds give every flavour to an odd seed, which a campaign runs on the core", () => {
   for (const first of [1, 5001, 1_798_000_000_001]) {
-    const names = Array.from({ length: 125 }, (_, at) => swarmPlan(first + 2 * at).name.split(", ")[1]);
+    const names = new Set(
+      Array.from({ length: 125 }, (_, at) => swarmPlan(first + 2 * at).name.split(", ")[1]),
+    );
     assert.deepEqual(
-      flavourNames.filter((name) => !names.includes(name)),
+      flavourNames.filter((name) => !names.has(name)),
       [],
       `from seed ${first}`,
     );

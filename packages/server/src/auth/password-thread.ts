@@ -9,7 +9,7 @@
 
 import { Worker } from "node:worker_threads";
 import { etcdError } from "../protocol/error-table.ts";
-import { type PasswordJob, type PasswordJobResult, runPasswordJob } from "./password-job.ts";
+import type { PasswordJob, PasswordJobResult } from "./password-job.ts";
 import type { PasswordResponse } from "./password-worker.ts";
 
 /** Runs jobs. Rejects with an RpcError when there are too many, or when it is closed. */
