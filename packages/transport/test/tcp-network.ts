@@ -82,6 +82,8 @@ export class TcpNetwork implements ContractNetwork {
 
   async add(id: NodeId, options: TcpMemberOptions = {}): Promise<TcpMember> {
     const clock = new TestClock(1000);
+    // Real sockets must make progress while the time stands still.
+    clock.defer = (callback) => void setImmediate(callback);
     const events: TransportEvent[] = [];
     const { incarnation = id, limits = {}, tombstones = [], wallAheadMs = 0, port = 0 } = options;
     const tcp = await TcpTransport.listen({
