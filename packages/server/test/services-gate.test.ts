@@ -70,26 +70,25 @@ describe("a learner", () => {
 
 describe("a member that was added as a voter", () => {
   it("serves clients immediately, before it is promoted", async () => {
-    // The leader promotes every 100 ms, so only some start times let the server open first.
-    let servedBeforeVote = 0;
-    for (const delayMs of [0, 25, 50, 75]) {
-      const kit = await ServerKit.started();
-      const leader = kit.server();
-      await leader.put("k", "v");
-      const { member } = await leader.call(clusterService.methods.memberAdd, { peerURLs: ["http://b:2380"] });
-      const peers = [{ id: Number(leader.id), name: "a", addresses: ["a:2380"] }];
-      await kit.time.advance(delayMs);
-      await kit.time.run(kit.start("b", { peers, join: true, id: Number(member?.id) }));
-      const added = kit.server("b");
-      const hasVote = (): boolean =>
-        added.storeMember.member.status().config.voters.includes(Number(added.id));
-      assert.equal((await added.call(maintenanceService.methods.status, {})).isLearner, false);
-      assert.equal((await added.call(range, { key: bytesOf("k") })).count, 1);
-      if (!hasVote()) servedBeforeVote++;
-      await added.call(put, { key: bytesOf("k"), value: bytesOf("w") });
-      await kit.until(hasVote);
-    }
-    assert.ok(servedBeforeVote > 0);
+    const kit = await ServerKit.started({ store: { strictReconfig: false } });
+    const leader = kit.server();
+    await leader.put("k", "v");
+    const { member } = await leader.call(clusterService.methods.memberAdd, { peerURLs: ["http://b:2380"] });
+    const peers = [{ id: Number(leader.id), name: "a", addresses: ["a:2380"] }];
+    // The leader promotes nobody during another change. This one waits for a member that never starts.
+    const blocking = assert.rejects(
+      leader.storeMember.member.addMember({ id: 99, addresses: ["c:2380"] }, { timeoutMs: 3000 }),
+      { code: "rolled-back" },
+    );
+    await kit.time.run(kit.start("b", { peers, join: true, id: Number(member?.id) }));
+    const added = kit.server("b");
+    const hasVote = (): boolean => added.storeMember.member.status().config.voters.includes(Number(added.id));
+    assert.equal((await added.call(maintenanceService.methods.status, {})).isLearner, false);
+    assert.equal((await added.call(range, { key: bytesOf("k") })).count, 1);
+    await added.call(put, { key: bytesOf("k"), value: bytesOf("w") });
+    assert.equal(hasVote(), false);
+    await kit.time.run(blocking);
+    await kit.until(hasVote);
   });
 });
 
