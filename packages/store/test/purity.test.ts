@@ -27,10 +27,10 @@ function imports(name: string): string[] {
   );
 }
 
-test("the store imports only @quorate/bytes, and lmdb only in the LMDB files", () => {
+test("the store imports only bytes and foundation, and lmdb only in the LMDB files", () => {
   for (const name of sources.keys()) {
     const outside = imports(name).filter((target) => !sources.has(target));
-    const allowed = isLmdb(name) ? ["@quorate/bytes", "lmdb"] : ["@quorate/bytes"];
+    const allowed = ["@quorate/bytes", "@quorate/foundation", ...(isLmdb(name) ? ["lmdb"] : [])];
     assert.deepEqual(
       outside.filter((target) => !allowed.includes(target)),
       [],
