@@ -2,6 +2,7 @@
  * The public interface of `@quorate/bytes`. See README.md.
  */
 
+export { formatDuration, parseDurationMs } from "@quorate/foundation";
 export { ByteReader, type CorruptError } from "./byte-reader.ts";
 export {
   compareBytes,

@@ -2,6 +2,7 @@
  * The public interface of `@quorate/member`. See README.md.
  */
 
+export { RisingMap } from "@quorate/foundation";
 export {
   assembleMember,
   closeLinks,
