@@ -24,6 +24,7 @@ import {
   Inquirer,
   type InquirerOptions,
   isAnyPort,
+  makeNodeClock,
   nodeRandom,
   parseListenAddress,
   type TcpLimits,
@@ -480,7 +481,8 @@ export type LookUpSettings = Pick<LookUpQuestion, "addresses" | "self" | "onWait
  * @throws MemberError `member-not-found`, `wrong-cluster`, `unreachable`, `invalid`; TransportError `config`
  */
 export async function lookUpMember(settings: LookUpSettings): Promise<LookedUp> {
-  return lookUpMemberOn(makeNodeHost(), settings);
+  // No socket is open between two attempts, so the timers must keep the process alive.
+  return lookUpMemberOn({ ...makeNodeHost(), clock: makeNodeClock({ keepsAlive: true }) }, settings);
 }
 
 /** {@link lookUpMember} on the given host. */

@@ -10,9 +10,9 @@ import type { Random } from "@quorate/raft";
 /** A clock that has `defer`. */
 export type NodeClock = Clock & Required<Pick<Clock, "defer">>;
 
-/** Makes a clock from Node's monotonic timer. Its timers do not keep the process alive. */
-export function makeNodeClock(): NodeClock {
-  return createSystemClock({ keepsAlive: false });
+/** Makes a clock from Node's monotonic timer. Its timers do not keep the process alive, unless `keepsAlive` is set. */
+export function makeNodeClock({ keepsAlive = false } = {}): NodeClock {
+  return createSystemClock({ keepsAlive });
 }
 
 /** The system's wall clock, in whole milliseconds. Sub-millisecond offsets do not matter to its users. */
