@@ -23,8 +23,8 @@ test("package tests: report the test that kills a mutant, and the number of cove
   const tests = await PackageTests.measured("bytes");
   const found = await tests.judge(bugIn("byte-string.ts", "left.length === right.length &&", "false &&"));
   assert.ok(found.killedBy?.startsWith("(") === false && found.files > 0, `${found.files} files`);
-  // Durations are tested where they are used.
-  const missed = await tests.judge(bugIn("duration.ts", "let totalMs = 0;", "let totalMs = 1;"));
+  // PEM files are tested where they are used.
+  const missed = await tests.judge(bugIn("saved-text.ts", "line.trim()", "line"));
   assert.deepEqual(missed, { killedBy: null, files: 0 });
 });
 

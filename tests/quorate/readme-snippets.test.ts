@@ -16,8 +16,13 @@ import { serveHere } from "../support/serve-here.ts";
 
 const root = resolve(import.meta.dirname, "../..");
 
-test("every released export still exists, as a value or a type", (context) => {
-  const names = rows("exports.tsv").filter(([module]) => module?.startsWith("@"));
+test("released workspace exports still compile, except the aliases of higher packages", (context) => {
+  // In the workspace these aliases would be package cycles. The packaging test finds them under `quorate/…`.
+  const onlyPublished =
+    /^@quorate\/(?:member\/store(?:-node)? \w+|server startServer|dashboard (?:pageOf|playgroundWith))$/;
+  const names = rows("exports.tsv").filter(
+    ([module, name]) => module?.startsWith("@") && !onlyPublished.test(`${module} ${name}`),
+  );
   assert.ok(names.length > 700);
   const uses = names.map(
     ([module, name, kind], at) =>
