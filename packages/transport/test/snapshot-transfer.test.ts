@@ -195,7 +195,8 @@ describe("snapshot transfer", () => {
     const gate = new Gate();
     const sink = new MemorySink();
     sink.afterWrite = () => gate.passed;
-    const source = new MemorySource(contentOf(100_000));
+    // More than the window, so that the first transfer cannot have been sent whole.
+    const source = new MemorySource(contentOf(3 * mebibyte));
     const one = await network.add(1, { source });
     const two = await network.add(2, { sink });
     introduce(network);
