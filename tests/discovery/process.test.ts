@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { before, describe, type TestContext, test } from "node:test";
+import type { ServiceInstance } from "@quorate/discovery";
 import { Subprocess, until } from "@quorate/testkit";
 import { offered, open, startMembers, type TestMember, urlsOf } from "@quorate/testkit/fixtures/discovery";
-import type { ServiceInstance } from "../src/index.ts";
 
 type ProcessOptions = { readonly service: string; readonly id: string; readonly ttlMs?: number };
 
@@ -16,7 +16,7 @@ class ServiceProcess {
   readonly child: Subprocess;
 
   constructor(context: TestContext, endpoints: readonly string[], options: ProcessOptions) {
-    const program = join(import.meta.dirname, "../../../examples/registry/instance.ts");
+    const program = join(import.meta.dirname, "../../examples/registry/instance.ts");
     this.child = new Subprocess([process.execPath, program, JSON.stringify({ ...options, endpoints })], {
       test: context,
     });
