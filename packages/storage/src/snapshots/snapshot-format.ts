@@ -116,7 +116,7 @@ export function decodeSnapshotTrailer(
   logSeed: number,
 ): SnapshotTrailer {
   const view = viewOf(bytes);
-  checkFileHeader(file, view, Magic.trailer, "a whole snapshot: its end is missing");
+  checkFileHeader(file, view, Magic.trailer, "a complete snapshot: it has no trailer");
   if (view.getUint32(fileHeaderBytes, true) !== checksumOf(bytes, logSeed)) {
     throw corrupt(file, offset, "the snapshot's trailer is damaged");
   }
