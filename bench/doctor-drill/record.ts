@@ -3,10 +3,11 @@
  * or process can escape.
  */
 
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
+import { Subprocess } from "@quorate/testkit";
 import { DrillCluster } from "./cluster.ts";
 import type { Product } from "./products.ts";
 import type { Scenario, Truth } from "./scenario.ts";
@@ -54,18 +55,20 @@ export async function recordAll(jobs: readonly Job[], parallel: number): Promise
   return isComplete;
 }
 
-function runSandbox({ product, scenario, folder }: Job): Promise<string | null> {
+async function runSandbox({ product, scenario, folder }: Job): Promise<string | null> {
   const entry = [process.execPath, join(import.meta.dirname, "main.ts"), "sandbox"];
-  const child = spawn("unshare", [...sandbox, ...entry, scenario.name, JSON.stringify(product), folder], {
-    stdio: ["ignore", "ignore", "pipe"],
-    timeout: scenarioMsMax,
-    killSignal: "SIGKILL",
-  });
-  let errors = "";
-  child.stderr.on("data", (text: Buffer) => (errors += text.toString()));
-  return new Promise((resolve) =>
-    child.once("close", (code, signal) => resolve(code === 0 ? null : errors.trim() || `${signal ?? code}`)),
-  );
+  const child = new Subprocess([
+    "unshare",
+    ...sandbox,
+    ...entry,
+    scenario.name,
+    JSON.stringify(product),
+    folder,
+  ]);
+  const timer = setTimeout(() => child.signal("SIGKILL"), scenarioMsMax);
+  const { code, signal } = await child.ended;
+  clearTimeout(timer);
+  return code === 0 ? null : child.stderr.join("\n").trim() || `${signal ?? code}`;
 }
 
 /**

@@ -3,11 +3,11 @@
  * empty handler, and h2load generates the load.
  */
 
-import { fork, spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { encode, kvService, RangeRequest, RangeResponse } from "@quorate/etcd-api";
+import { Subprocess, scratch } from "@quorate/testkit";
 import { Router } from "../../packages/rpc/src/calls/router.ts";
 import { RpcServer } from "../../packages/rpc/src/listen/rpc-server.ts";
 import { readNumber } from "../command-line.ts";
@@ -16,8 +16,8 @@ import { describeMachine } from "../environment.ts";
 const callsDefault = 200_000;
 const rounds = 3;
 
-if (process.send === undefined) await measure(readNumber("CALLS", process.argv[2] ?? `${callsDefault}`, 1));
-else await answer();
+if (process.argv[2] === "--server") await answer();
+else await measure(readNumber("CALLS", process.argv[2] ?? `${callsDefault}`, 1));
 
 /** The server's process. */
 async function answer(): Promise<void> {
@@ -25,24 +25,16 @@ async function answer(): Promise<void> {
   const response = RangeResponse.create({ count: 1 });
   router.unary(kvService.methods.range, () => response);
   const front = await RpcServer.start({ urls: ["http://127.0.0.1:0"], router });
-  process.send?.(front.urls[0]);
+  console.log(front.urls[0]);
 }
 
-/** The client's. */
+/** The client's process. */
 async function measure(calls: number): Promise<void> {
-  const server = fork(import.meta.filename);
-  const url = await new Promise<string>((resolve) => {
-    server.once("message", (message) => resolve(typeof message === "string" ? message : ""));
-  });
-  const directory = mkdtempSync(join(tmpdir(), "quorate-bench-"));
-  try {
-    console.log(describeMachine());
-    for (let round = 1; round <= rounds; round++)
-      console.log(`round ${round}: ${load(url, calls, directory)}`);
-  } finally {
-    server.kill();
-    rmSync(directory, { recursive: true });
-  }
+  await using server = new Subprocess([process.execPath, import.meta.filename, "--server"]);
+  const url = await server.line(/^http:/);
+  const directory = scratch();
+  console.log(describeMachine());
+  for (let round = 1; round <= rounds; round++) console.log(`round ${round}: ${load(url, calls, directory)}`);
 }
 
 function load(url: string, calls: number, directory: string): string {

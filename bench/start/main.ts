@@ -6,14 +6,12 @@
  * baseline. Requires `/proc`.
  */
 
-import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { spawnSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
-import { freePorts } from "@quorate/testkit";
+import { freePorts, Subprocess, scratch } from "@quorate/testkit";
 
 /** `/proc` counts in hundredths of a second. */
 const procTickSeconds = 0.01;
@@ -21,10 +19,10 @@ const root = resolve(import.meta.dirname, "../..");
 const launcher = "packages/cli/bin/quorate.js";
 
 /** The launchers: of the checkout, and of what npm would install, if it has been built. */
-function findPrograms(scratch: string): readonly { readonly name: string; readonly path: string }[] {
+function findPrograms(directory: string): readonly { readonly name: string; readonly path: string }[] {
   const sources = { name: "sources", path: join(root, launcher) };
   if (!existsSync(join(root, "dist/main.js"))) return [sources];
-  const installed = join(scratch, "installed");
+  const installed = join(directory, "installed");
   mkdirSync(installed);
   for (const part of ["dist", "package.json", "packages/cli/bin"])
     cpSync(join(root, part), join(installed, part), { recursive: true });
@@ -45,24 +43,9 @@ function commandSeconds(...args: readonly string[]): number {
   return times.reduce((sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds), 0);
 }
 
-/** Resolves with the first line that matches. */
-async function lineOf(child: ChildProcess, pattern: RegExp): Promise<string> {
-  for (const stream of [child.stderr, child.stdout]) {
-    if (stream === null) continue;
-    for await (const line of createInterface({ input: stream })) if (pattern.test(line)) return line;
-  }
-  throw new Error("it ended before it was ready");
-}
-
 function usedSeconds(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
   return (Number(fields[11]) + Number(fields[12])) * procTickSeconds;
-}
-
-async function ended(child: ChildProcess, signal: NodeJS.Signals): Promise<void> {
-  const closed = new Promise((settle) => child.once("exit", settle));
-  child.kill(signal);
-  await closed;
 }
 
 /** A single member's CPU time until it serves clients, and that of a put and a get against it. */
@@ -77,15 +60,15 @@ async function memberMetrics(program: string, dataDir: string): Promise<Record<s
     ...{ "listen-peer-urls": peer, "initial-advertise-peer-urls": peer, "initial-cluster": `a=${peer}` },
   };
   const args = ["serve", ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)];
-  const child = spawn(process.execPath, [program, ...args], { stdio: ["ignore", "ignore", "pipe"] });
+  const child = new Subprocess([process.execPath, program, ...args]);
   try {
-    await lineOf(child, /ready to serve client requests/);
+    await child.line(/ready to serve client requests/);
     const start = usedSeconds(child.pid ?? 0);
     const put = commandSeconds(program, "put", "--endpoints", client, "greeting", "hello");
     const get = commandSeconds(program, "get", "--endpoints", client, "greeting");
     return { "member, until it serves": start, put, get };
   } finally {
-    await ended(child, "SIGTERM");
+    await child.stop("SIGTERM");
   }
 }
 
@@ -93,12 +76,12 @@ async function memberMetrics(program: string, dataDir: string): Promise<Record<s
 async function clusterSeconds(program: string, dataDir: string): Promise<number> {
   const begunAtMs = performance.now();
   const args = [program, "cluster", "--base-port", "0", "--data-dir", dataDir];
-  const child = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "ignore"] });
+  const child = new Subprocess([process.execPath, ...args]);
   try {
-    await lineOf(child, /is the leader in term/);
+    await child.line(/is the leader in term/);
     return (performance.now() - begunAtMs) / 1000;
   } finally {
-    await ended(child, "SIGINT");
+    await child.stop("SIGINT");
   }
 }
 
@@ -115,29 +98,25 @@ async function measure(program: string, dataDir: string): Promise<Record<string,
 }
 
 const { values } = parseArgs({ options: { rounds: { type: "string", default: "7" } } });
-const scratch = mkdtempSync(join(tmpdir(), "quorate-start-"));
+const directory = scratch();
 // The cache starts empty, so that the first start is cold.
-process.env["NODE_COMPILE_CACHE"] = join(scratch, "cache");
-const programs = findPrograms(scratch);
+process.env["NODE_COMPILE_CACHE"] = join(directory, "cache");
+const programs = findPrograms(directory);
 const floor: number[] = [];
 const figures = new Map<string, Map<string, number[]>>();
 function note(what: string, name: string, value: number): void {
   const row = figures.get(what) ?? new Map<string, number[]>();
   figures.set(what, row.set(name, [...(row.get(name) ?? []), value]));
 }
-try {
-  for (let round = 0; round <= Number(values.rounds); round++) {
-    floor.push(commandSeconds("-e", "0"));
-    for (const { name, path } of programs) {
-      const dataDir = join(scratch, `${name}-${round}`);
-      const seconds = await measure(path, dataDir);
-      rmSync(dataDir, { recursive: true });
-      for (const [what, value] of Object.entries(seconds))
-        note(round === 0 ? `${what}, first` : what, name, value);
-    }
+for (let round = 0; round <= Number(values.rounds); round++) {
+  floor.push(commandSeconds("-e", "0"));
+  for (const { name, path } of programs) {
+    const dataDir = join(directory, `${name}-${round}`);
+    const seconds = await measure(path, dataDir);
+    rmSync(dataDir, { recursive: true });
+    for (const [what, value] of Object.entries(seconds))
+      note(round === 0 ? `${what}, first` : what, name, value);
   }
-} finally {
-  rmSync(scratch, { recursive: true, force: true });
 }
 const header = programs.map(({ name }) => name.padStart(9)).join("");
 process.stdout.write(`${"seconds, medians".padEnd(64)}${header}\n`);

@@ -3,13 +3,12 @@
  */
 
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { before, describe, test } from "node:test";
-import { scratch, until } from "@quorate/testkit";
+import { Subprocess, scratch, until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { runCommand, startCommand } from "../support/run-client-command.ts";
@@ -86,15 +85,18 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
         const slowTools = scratch(context);
         const slowPs = '#!/bin/sh\nsleep 0.5\nPATH=$(echo "$PATH" | cut -d: -f2-) exec ps "$@"\n';
         await writeFile(join(slowTools, "ps"), slowPs, { mode: 0o755 });
-        const child = spawn(process.execPath, [main, ...primary(service, "first"), "--", ...stubborn], {
-          env: { ...process.env, PATH: `${slowTools}:${process.env["PATH"]}` },
-          stdio: ["ignore", "pipe", "ignore"],
-        });
-        context.after(() => child.kill("SIGKILL"));
-        const [pids] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+        const child = new Subprocess(
+          [process.execPath, main, ...primary(service, "first"), "--", ...stubborn],
+          {
+            env: { ...process.env, PATH: `${slowTools}:${process.env["PATH"]}` },
+            stdio: ["ignore", "pipe", "ignore"],
+            test: context,
+          },
+        );
+        const pids = await child.line("");
         // It has registered the command with the watchdog once it waits for events again.
         await until(() => /^[SI]/.test(running(`${child.pid}`).join().trim()));
-        child.kill(signal);
+        child.signal(signal);
         await takeRole(service);
         // The watchdog may still be starting on a busy machine.
         await until(() => running(pids).length === 0);
@@ -139,10 +141,12 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
           const words = [process.execPath, main, ...lock(name), "--", "sh", "-c", script];
           const line = `${words.map((word) => `'${word}'`).join(" ")}; read -r _`;
           const child = hasTerminal
-            ? spawn("script", ["-qc", line, "/dev/null"], { env: { ...process.env, SHELL: "/bin/sh" } })
-            : spawn("sh", ["-c", line], { detached: true });
-          context.after(() => child.kill("SIGKILL"));
-          const [printed] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+            ? new Subprocess(["script", "-qc", line, "/dev/null"], {
+                env: { ...process.env, SHELL: "/bin/sh" },
+                test: context,
+              })
+            : new Subprocess(["sh", "-c", line], { detached: true, test: context });
+          const printed = await until(() => child.stdout[0]);
           const [, holder = "", pids = ""] = /^(\d+) (\d+ \d+)/.exec(printed) ?? assert.fail(printed);
           await until(() => /^[SI]/.test(running(holder).join().trim()));
           process.kill(Number(holder), signal);
@@ -161,11 +165,14 @@ describe("a supervised command", { skip: lacksTools, timeout: 180_000 }, () => {
         skip: process.platform !== "linux" && "only Linux shows the environment of a process",
       }, async () => {
         const script = `sleep 100 >&- 2>&- & echo $!; exit ${status}`;
-        const child = spawn(process.execPath, [main, ...lock(`exit-${status}`), "--", "sh", "-c", script], {
-          detached: true,
-        });
-        const exited = once(child, "exit");
-        const [pid] = (await once(createInterface({ input: child.stdout }), "line")) as [string];
+        const child = new Subprocess(
+          [process.execPath, main, ...lock(`exit-${status}`), "--", "sh", "-c", script],
+          {
+            detached: true,
+          },
+        );
+        const exited = once(child.child, "exit");
+        const pid = await until(() => child.stdout[0]);
         await exited;
         assert.equal(running(pid).length, status === 0 ? 1 : 0);
         if (status === 0) process.kill(Number(pid));

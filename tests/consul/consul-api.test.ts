@@ -4,18 +4,16 @@
  */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { before, describe, test } from "node:test";
-import { scratch } from "@quorate/testkit";
+import { Subprocess, scratch } from "@quorate/testkit";
 import { buildWithGo, programPath } from "../server/go-client.ts";
 import { hostAgents } from "./go/agent-host.ts";
 
 type Expected = {
   readonly passes: readonly string[];
-  /** Those that cannot, with the reason. */
+  /** The tests that cannot pass, with the reason. */
   readonly fails: Readonly<Record<string, string>>;
 };
 
@@ -23,22 +21,22 @@ const module = resolve(import.meta.dirname, "go");
 const program = programPath("consul-api.test");
 const { passes, fails } = JSON.parse(readFileSync(join(module, "expected.json"), "utf8")) as Expected;
 
-/** Each waits for seconds that its agent starts. */
+/** Each test waits several seconds for its agent to start. */
 const parallel = 4;
 /**
- * Consul's harness gives an agent two seconds to answer, and some tests count seconds. That says something of the machine, too: what
- * fails beside others is tried again alone.
+ * Consul's harness gives an agent two seconds to respond, and some tests measure time, so they can fail on a busy machine. A test
+ * that fails in parallel with others is retried alone.
  */
 const triesAlone = 2;
 
-/** They are built first, which takes minutes on a machine that has never done it. */
+/** The first build of the tests takes minutes. */
 const reason =
   process.env["QUORATE_LONG_TESTS"] === undefined
     ? "it builds Consul's tests from source: npm run test:drills"
     : await buildWithGo(module, ["test", "-c", "-o", program, "github.com/hashicorp/consul/api"]);
 
 describe("Consul's own tests", { skip: reason ?? false }, () => {
-  /** What each test told, with how it ended. */
+  /** The result and the output of each test. */
   const results = new Map<string, { readonly end: string; readonly lines: readonly string[] }>();
   const directory = scratch();
 
@@ -46,14 +44,14 @@ describe("Consul's own tests", { skip: reason ?? false }, () => {
     const host = await hostAgents(directory);
     const run = async (names: readonly string[], atOnce: number): Promise<void> => {
       const args = ["-test.v", `-test.parallel=${atOnce}`, `-test.run=^(${names.join("|")})$`];
-      const tests = spawn(program, args, {
+      const tests = new Subprocess([program, ...args], {
         cwd: directory,
         env: { ...process.env, ...host.env, TMPDIR: directory },
-        // What nobody reads would hold the program up one day.
         stdio: ["ignore", "pipe", "ignore"],
       });
+      await tests.ended;
       let lines: string[] = [];
-      for await (const line of createInterface({ input: tests.stdout })) {
+      for (const line of tests.stdout) {
         lines.push(line);
         const [, end, name] = /^--- (PASS|FAIL|SKIP): (\w+)/.exec(line) ?? [];
         if (end === undefined || name === undefined) continue;

@@ -3,11 +3,10 @@
  */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { resolve } from "node:path";
-import { createInterface } from "node:readline";
 import { describe, test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
+import { Subprocess } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { buildWithGo, programPath } from "../server/go-client.ts";
@@ -49,13 +48,11 @@ describe("Prometheus' discovery", { skip: reason ?? false }, () => {
     await put("service/register", { ...web, Check: { TTL: "1h", Status: "passing" } });
 
     const { host } = new URL(url);
-    const child = spawn(program, [host], { stdio: ["ignore", "pipe", "inherit"] });
-    closeLater(async () => void child.kill());
-    const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+    await using child = new Subprocess([program, host], { stdio: ["ignore", "pipe", "inherit"] });
+    let linesRead = 0;
     const until = async (isRight: (found: Found) => boolean): Promise<Found> => {
       for (;;) {
-        const { value } = await lines.next();
-        const found = JSON.parse(String(value)) as Found;
+        const found = JSON.parse(await child.line("", linesRead++)) as Found;
         if (isRight(found)) return found;
       }
     };

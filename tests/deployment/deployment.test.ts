@@ -4,13 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { connect } from "@quorate/client";
-import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
+import { freePorts, Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { parse, parseAllDocuments } from "yaml";
 import { keepWriting } from "../support/keep-writing.ts";
@@ -170,16 +169,14 @@ describe("kubernetes", () => {
       },
       // Nothing here needs the hook's delay.
       async beforeStop(ordinal) {
-        const [shell = "", ...args] = container.lifecycle.preStop.exec.command;
+        const { command } = container.lifecycle.preStop.exec;
         const env = {
           PATH: `${dir}:${process.env["PATH"]}`,
           POD_NAME: nameOf(ordinal),
           // In a pod, the member listens at the default client endpoint.
           QUORATE_ENDPOINTS: `http://127.0.0.1:${ports[ordinal]?.get(2379)}`,
         };
-        const child = spawn(shell, args, { env, stdio: "ignore" });
-        context.after(() => child.kill());
-        return (await once(child, "exit"))[0] as number;
+        return (await new Subprocess(command, { env, stdio: "ignore", test: context }).ended).code ?? -1;
       },
       async isOk(ordinal, { httpGet }) {
         const port = container.ports.find(({ name }) => name === httpGet.port)?.containerPort ?? 0;
@@ -360,14 +357,8 @@ test("the container's command serves, passes its health check and stops graceful
   await assertRejectsForeignPages(member);
   const [node = "", ...check] = listOf(/^HEALTHCHECK .*? CMD (.*)$/);
   assert.equal(node, "node");
-  const healthy = async (): Promise<number> => {
-    const child = spawn(
-      process.execPath,
-      check.map((part) => here(part, hosts)),
-      { stdio: "ignore" },
-    );
-    return (await once(child, "exit"))[0] as number;
-  };
+  const command = [process.execPath, ...check.map((part) => here(part, hosts))];
+  const healthy = async () => (await new Subprocess(command).ended).code;
   assert.equal(await healthy(), 0);
   assert.deepEqual(await member.stop("SIGTERM"), { code: 0, signal: null });
   assert.equal(await healthy(), 1);

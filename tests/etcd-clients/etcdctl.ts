@@ -2,7 +2,7 @@
  * Runs Debian's etcdctl, and makes what it prints comparable between two clusters.
  */
 
-import { spawn } from "node:child_process";
+import { Subprocess } from "@quorate/testkit";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 
 /** What a run printed. */
@@ -32,48 +32,41 @@ export function etcdctl(
 }
 
 /** Runs a client command with the environment of etcd's v3 API. */
-export function runClient(
+export async function runClient(
   command: string,
   args: readonly string[],
   options: RunOptions = {},
 ): Promise<Printed> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(command, args, {
-      env: { ...process.env, ETCDCTL_API: "3" },
-      stdio: ["pipe", "pipe", "pipe"],
-    });
-    let stdout = "";
-    let stderr = "";
-    let isTold = false;
-    const timer = setTimeout(() => {
-      stdout += "(killed: it did not end in time)\n";
-      child.kill("SIGKILL");
-    }, options.timeoutMs ?? timeoutMsDefault);
-    const look = (): void => {
-      if (options.onText !== undefined && !isTold && stdout.includes(options.onText.text)) {
-        isTold = true;
-        options.onText.run();
-      }
-      if (options.until !== undefined && stdout.includes(options.until)) child.kill("SIGINT");
-    };
-    child.stdout.on("data", (chunk: Buffer) => {
-      stdout += chunk.toString();
-      look();
-    });
-    child.stderr.on("data", (chunk: Buffer) => {
-      stderr += chunk.toString();
-    });
-    child.stdin.on("error", () => undefined);
-    // `watch -i` exits at the end of its input, whether or not the events have arrived.
-    if (options.until !== undefined && options.stdin !== undefined) child.stdin.write(options.stdin);
-    else child.stdin.end(options.stdin ?? "");
-    child.once("error", reject);
-    child.once("close", (code) => {
-      clearTimeout(timer);
-      // Further output before the signal arrives depends on timing.
-      const end = options.until === undefined ? -1 : stdout.indexOf(options.until);
-      const isCut = options.until !== undefined && end >= 0;
-      resolve({ code, stdout: isCut ? stdout.slice(0, end + options.until.length) : stdout, stderr });
-    });
+  const { stdin, until, onText, timeoutMs = timeoutMsDefault } = options;
+  const client = new Subprocess([command, ...args], { env: { ...process.env, ETCDCTL_API: "3" } });
+  const { child } = client;
+  // The comparison is exact, so it needs the raw text instead of lines.
+  let stdout = "";
+  let stderr = "";
+  let hasSeenText = false;
+  const timer = setTimeout(() => {
+    stdout += "(killed: it did not end in time)\n";
+    client.signal("SIGKILL");
+  }, timeoutMs);
+  child.stdout?.on("data", (chunk: Buffer) => {
+    stdout += chunk.toString();
+    if (onText !== undefined && !hasSeenText && stdout.includes(onText.text)) {
+      hasSeenText = true;
+      onText.run();
+    }
+    if (until !== undefined && stdout.includes(until)) client.signal("SIGINT");
   });
+  child.stderr?.on("data", (chunk: Buffer) => {
+    stderr += chunk.toString();
+  });
+  // `watch -i` exits at the end of its input, whether or not the events have arrived.
+  if (until !== undefined && stdin !== undefined) child.stdin?.write(stdin);
+  else child.stdin?.end(stdin ?? "");
+  const { code } = await client.ended;
+  clearTimeout(timer);
+  if (child.pid === undefined) throw new Error(client.output);
+  // Further output before the signal arrives depends on timing.
+  if (until !== undefined && stdout.includes(until))
+    stdout = stdout.slice(0, stdout.indexOf(until) + until.length);
+  return { code, stdout, stderr };
 }

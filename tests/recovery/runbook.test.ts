@@ -1,11 +1,10 @@
 /** Runs the commands of the operations guide, verbatim, to recover real processes from failures. */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { type TestContext, test } from "node:test";
-import { freePorts, type Subprocess, scratch } from "@quorate/testkit";
+import { freePorts, Subprocess, scratch } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 
@@ -85,9 +84,9 @@ class Site {
       });
   }
 
-  /** Runs a command from the guide. `onError` receives standard error as it arrives. */
-  type(command: string, onError: (text: string) => void = () => {}): Promise<Ran> {
-    const child = spawn("sh", ["-euc", this.local(command)], {
+  /** Starts a command from the guide. */
+  begin(command: string): Subprocess {
+    return new Subprocess(["sh", "-euc", this.local(command)], {
       stdio: ["ignore", "pipe", "pipe"],
       env: {
         ...process.env,
@@ -96,22 +95,20 @@ class Site {
         NO_COLOR: "1",
       },
     });
-    let [stdout, stderr] = ["", ""];
-    child.stdout.on("data", (piece: Buffer) => {
-      stdout += piece.toString();
-    });
-    child.stderr.on("data", (piece: Buffer) => {
-      stderr += piece.toString();
-      onError(stderr);
-    });
-    return new Promise((done) => child.once("close", (code) => done({ code, stdout, stderr })));
+  }
+
+  /** Runs a command from the guide until it exits. */
+  async type(command: string): Promise<Ran> {
+    const { ended, stdout, stderr } = this.begin(command);
+    const { code } = await ended;
+    return { code, stdout: stdout.join("\n"), stderr: stderr.join("\n") };
   }
 
   /** Runs a command, and asserts that it succeeds. */
   async works(command: string | undefined): Promise<string> {
     assert.ok(command !== undefined);
     const { code, stdout, stderr } = await this.type(command);
-    assert.equal(code, 0, `${command}\n${stdout}${stderr}`);
+    assert.equal(code, 0, `${command}\n${stdout}\n${stderr}`);
     return stdout;
   }
 
@@ -173,17 +170,16 @@ test("runbook: a lost member is replaced, and the cluster is healthy", async (co
   await site.works("quorate put greeting hello");
   await site.end("SIGKILL", "n3");
   const [replace = ""] = commandsOf("Replace a member");
-  const started = Promise.withResolvers<void>();
-  const replaced = site.type(replace, (stderr) => {
-    // The command for the new machine, as it was printed.
-    const [, flags] = /^ *quorate serve (.*--initial-cluster .*)$/m.exec(stderr) ?? [];
-    if (flags === undefined || site.members.has("n4")) return;
-    const others = flags.replace(/--name \S+/, "");
-    started.resolve(site.serve("n4", `${others} --data-dir /var/lib/quorate/n4`));
-  });
-  const { code, stdout, stderr } = await replaced;
-  assert.equal(code, 0, stdout + stderr);
-  await started.promise;
+  await using replacing = site.begin(replace);
+  // The command for the new machine, as it was printed.
+  const printed = await replacing.line(/^ *quorate serve .*--initial-cluster /);
+  assert.ok(replacing.stderr.includes(printed));
+  const flags = printed.replace(/^ *quorate serve /, "").replace(/--name \S+/, "");
+  const [{ code }] = await Promise.all([
+    replacing.ended,
+    site.serve("n4", `${flags} --data-dir /var/lib/quorate/n4`),
+  ]);
+  assert.equal(code, 0, replacing.output);
   const members = await site.works("quorate member list --endpoints n1:2379");
   assert.match(members, /, started, n4, .*, false$/m);
   assert.doesNotMatch(members, /, n3, /);

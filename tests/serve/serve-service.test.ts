@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import { type TestContext, test } from "node:test";
-import { type Subprocess, scratch } from "@quorate/testkit";
+import { Subprocess, scratch } from "@quorate/testkit";
 import { onlyMember, quorate, run } from "@quorate/testkit/fixtures/processes";
 import { runCommand } from "../support/run-client-command.ts";
 
@@ -27,23 +26,22 @@ const cannotHear =
     ? "it takes Linux and python3 to receive such messages"
     : false;
 
-/** The messages sent to the named socket, each prefixed with its sender's process ID. */
-async function listen(context: TestContext, address: string): Promise<AsyncIterator<string>> {
-  const child = spawn("python3", ["-c", receiver, address], { stdio: ["ignore", "pipe", "inherit"] });
-  context.after(() => child.kill());
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  assert.equal((await lines.next()).value, "open");
-  return lines;
+/** Returns a function that reads the socket's next message, prefixed with its sender's process ID. */
+async function listen(context: TestContext, address: string): Promise<() => Promise<string>> {
+  const child = new Subprocess(["python3", "-c", receiver, address], { test: context });
+  let linesRead = 0;
+  const next = () => child.line("", linesRead++);
+  assert.equal(await next(), "open");
+  return next;
 }
 
 /** Reads messages up to the expected one, and asserts that the given process sent them all. */
-async function until(lines: AsyncIterator<string>, { child }: Subprocess, wanted: RegExp): Promise<string[]> {
+async function until(next: () => Promise<string>, { child }: Subprocess, wanted: RegExp): Promise<string[]> {
   const texts: string[] = [];
   for (;;) {
-    const next = await lines.next();
-    if (next.done === true) throw new Error(`nobody said ${wanted}: ${texts.join("\n")}`);
-    const [sender = "", ...words] = next.value.split(" ");
-    assert.equal(Number(sender), child.pid, next.value);
+    const line = await next();
+    const [sender = "", ...words] = line.split(" ");
+    assert.equal(Number(sender), child.pid, line);
     texts.push(words.join(" "));
     if (wanted.test(words.join(" "))) return texts;
   }

@@ -4,7 +4,6 @@
  */
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { describe, test } from "node:test";
 import { Client, credentials, Metadata } from "@grpc/grpc-js";
 import { kvService } from "@quorate/etcd-api";
@@ -23,7 +22,7 @@ async function startCluster(): Promise<readonly Running[]> {
   return Promise.all(all.map(async (settings) => ({ settings, server: await startTestServer(settings) })));
 }
 
-/** Whoever leads goes first: it has the most to hand over. */
+/** Restarts the leader first, because it must also transfer leadership. */
 async function restartAll(members: readonly Running[]): Promise<void> {
   const leads = ({ server }: Running): number => Number(server.storeMember.member.isLeader);
   for (const member of members.toSorted((left, right) => leads(right) - leads(left))) {
@@ -38,14 +37,12 @@ const hostsOf = (members: readonly Running[]): string[] =>
 describe("a rolling restart fails no write", () => {
   test("of clientv3", { skip: reason ?? false }, async () => {
     const members = await startCluster();
-    const writer = beginScene("write", hostsOf(members));
-    const output: Buffer[] = [];
-    writer.stdout?.on("data", (bytes: Buffer) => output.push(bytes));
-    await once(writer.stdout as NodeJS.EventEmitter, "data");
+    await using writer = beginScene("write", hostsOf(members));
+    await writer.line("");
     await restartAll(members);
-    writer.stdin?.end();
-    await once(writer, "close");
-    const told = JSON.parse(Buffer.concat(output).toString().split("\n")[1] ?? "") as {
+    writer.child.stdin?.end();
+    await writer.ended;
+    const told = JSON.parse(writer.stdout[1] ?? "") as {
       readonly puts: number;
       readonly failures: readonly string[];
     };

@@ -1,22 +1,17 @@
 /** `quorate lab` on real processes, and the commands of its guides. Timing thresholds are not asserted. */
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { connect } from "@quorate/client";
 import type { RunRecord } from "@quorate/sim";
-import { isInstalled } from "@quorate/testkit";
+import { isInstalled, Subprocess, scratch } from "@quorate/testkit";
 import { program, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { isDrill, onlyInDrills } from "../support/drill.ts";
 import { runRejected } from "../support/rejected-command.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "quorate-lab-test-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = scratch();
 const onlyDrills = onlyInDrills("the guide's commands run the lab");
 const needs = (tool: string) =>
   !(process.getuid?.() === 0 && isInstalled(tool)) && `it takes root and ${tool}`;
@@ -29,9 +24,9 @@ writeFileSync(
 );
 
 async function quorate(line: string) {
-  const child = spawn(process.execPath, [program, ...line.split(" ")], { cwd: folder });
-  const [out, errors] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "close")]);
-  return { code: child.exitCode, said: out + errors };
+  const child = new Subprocess([process.execPath, program, ...line.split(" ")], { cwd: folder });
+  const { code } = await child.ended;
+  return { code, said: [...child.stdout, ...child.stderr, ""].join("\n") };
 }
 
 /** Runs the lab, asserts that its checks pass, and returns the records. */

@@ -1,14 +1,11 @@
 /** Multi-process campaigns of `quorate sim`: determinism, worker crashes and interruption. */
 
 import assert from "node:assert/strict";
-import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
-import { scratch } from "@quorate/testkit";
+import { Subprocess, scratch, until } from "@quorate/testkit";
 import { program } from "@quorate/testkit/fixtures/processes";
 import { runRejected } from "../support/rejected-command.ts";
 
@@ -93,11 +90,8 @@ async function simulateEndless(): Promise<{ readonly status: number | null; read
   // The other runs finish quickly, even on a busy machine.
   const seeds = ["--seeds", "319..322", "--members", "1", "--no-faults", "--jobs", "2", "--keep-going"];
   const args = [program, "sim", ...seeds, "--run-timeout", "25", "--plugin", plugin];
-  const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
-  after(() => child.kill());
-  const closed = once(child, "close") as Promise<[number | null]>;
-  const [stdout, [status]] = await Promise.all([text(child.stdout), closed]);
-  return { status, stdout };
+  const child = new Subprocess([process.execPath, ...args], { test: { after } });
+  return { status: (await child.ended).code, stdout: child.stdout.join("\n") };
 }
 
 test("a hung run is killed and reported as a crash, and other seeds continue", async () => {
@@ -124,21 +118,12 @@ test("Ctrl-C ends a campaign with the summary so far", async () => {
 if (process.send !== undefined) writeFileSync(${JSON.stringify(marker)}, "");
 export default { name: "marker" };\n`,
   );
-  const child = spawn(
-    process.execPath,
-    [program, "sim", "--minutes", "5", "--members", "1", "--jobs", "2", "--plugin", plugin],
-    { stdio: ["ignore", "pipe", "inherit"] },
-  );
-  let stdout = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => {
-    stdout += text;
-  });
-  const ended = new Promise<number | null>((resolve) => child.on("close", resolve));
+  const args = ["sim", "--minutes", "5", "--members", "1", "--jobs", "2", "--plugin", plugin];
+  await using child = new Subprocess([process.execPath, program, ...args]);
   // Once a worker has loaded the plugin, the campaign handles signals.
-  while (!existsSync(marker)) await delay(20);
-  child.kill("SIGINT");
-  assert.equal(await ended, 130);
-  assert.match(stdout, /^interrupted: \d+ runs?, all passed; /);
+  await until(() => existsSync(marker));
+  assert.equal((await child.stop("SIGINT")).code, 130);
+  assert.match(child.stdout.join("\n"), /^interrupted: \d+ runs?, all passed; /);
 });
 
 test("options that would have no effect are rejected", async () => {

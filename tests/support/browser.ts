@@ -2,17 +2,13 @@
 
 import { type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, rmSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import { rmSync } from "node:fs";
 import type { Readable, Writable } from "node:stream";
-import { Subprocess, scratch } from "@quorate/testkit";
+import { isInstalled, Subprocess, scratch } from "@quorate/testkit";
 
 /** The reason to skip browser tests, or false. */
-export const noChromium: string | false = (process.env["PATH"] ?? "")
-  .split(delimiter)
-  .some((folder) => folder !== "" && existsSync(join(folder, "chromium")))
-  ? false
-  : "chromium is not on PATH (on Debian: apt-get install chromium)";
+export const noChromium: string | false =
+  !isInstalled("chromium") && "chromium is not on PATH (on Debian: apt-get install chromium)";
 
 const waitMs = 60_000;
 const lookMs = 50;

@@ -3,9 +3,8 @@
  * This works for any program and all its threads. A write that is stalled when its process is killed never takes effect.
  */
 
-import { spawn } from "node:child_process";
 import type { FaultKind } from "@quorate/sim";
-import type { SupervisedProcess } from "@quorate/testkit";
+import { Subprocess, type SupervisedProcess } from "@quorate/testkit";
 import { LabError } from "../lab-error.ts";
 
 type DiskFault = Extract<FaultKind, { readonly kind: "io-latency" | "io-fault" | "x-io-stall" }>;
@@ -24,7 +23,7 @@ function injection(fault: DiskFault): string {
   return `delay_enter=${fault.delayMs}ms:when=1+${Math.round(100 / fault.percent)}`;
 }
 
-/** Resolves when the fault is in force, with what ends it. @throws LabError */
+/** Resolves, once the fault is active, with a function that ends it. @throws LabError */
 export async function beginDiskFault(
   fault: DiskFault,
   member: SupervisedProcess,
@@ -36,38 +35,19 @@ export async function beginDiskFault(
   const methods =
     fault.kind === "io-fault" && fault.methods.length > 0 ? fault.methods : Object.keys(callsOf);
   const calls = [...new Set(methods.flatMap((method) => callsOf[method] ?? []))].join(",");
-  const args = [
-    "-f",
-    "-o",
-    "/dev/null",
-    "-e",
-    `trace=${calls}`,
-    "-e",
-    `inject=${calls}:${injection(fault)}`,
-    "-p",
-    `${pid}`,
-  ];
+  const rules = ["-e", `trace=${calls}`, "-e", `inject=${calls}:${injection(fault)}`];
   member.diskFaults++;
-  const tracer = spawn("strace", args, { stdio: ["ignore", "ignore", "pipe"] });
-  const ended = new Promise<false>((resolve) => tracer.once("close", () => resolve(false)));
-  let said = "";
-  const attached = new Promise<true>((resolve) => {
-    tracer.once("error", ({ message }) => (said = message));
-    tracer.stderr.on("data", (text: Buffer) => {
-      said += text.toString();
-      if (/Process \d+ attached/.test(said)) resolve(true);
-    });
-  });
+  const tracer = new Subprocess(["strace", "-f", "-o", "/dev/null", ...rules, "-p", `${pid}`]);
   const end = async (): Promise<void> => {
     // SIGKILL releases the calls that strace delays, but would change the error of a call that it is about to fail.
-    tracer.kill(fault.kind === "io-fault" ? "SIGTERM" : "SIGKILL");
-    await ended;
+    await tracer.stop(fault.kind === "io-fault" ? "SIGTERM" : "SIGKILL");
     member.diskFaults--;
     member.start();
   };
-  if ((await Promise.race([attached, ended])) || member.pid !== pid) return end;
+  const attached = await tracer.line(/Process \d+ attached/).catch(() => null);
+  if (attached !== null || member.pid !== pid) return end;
   await end();
   throw new LabError(
-    `${fault.kind} failed: ${said.trim()}; strace needs permission to attach to a member: run the lab as root, or where ptrace is allowed`,
+    `${fault.kind} failed: ${tracer.output}; strace needs permission to attach to a member: run the lab as root, or where ptrace is allowed`,
   );
 }
