@@ -89,7 +89,7 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
       clock.advanceSync(20);
       return map.has("new");
     });
-    // The clock stands still, so only a watch can deliver this.
+    // The clock is frozen, so only a watch can deliver this.
     await writer.put("/quorate/map/flags/new", "2");
     await until(() => map.get("new") === 2);
     assert.equal(map.has("old"), false);

@@ -26,7 +26,7 @@ onBothServers("locks and elections", {}, (start) => {
     await cluster.stop();
   });
 
-  /** Resolves when so many wait or hold. */
+  /** Resolves when the lock has this many holders and waiters. */
   async function queued(name: string, count: number): Promise<void> {
     const watch = client.watch({ prefix: `${name}/`, startRevision: 1 });
     const keys = new Set<string>();
@@ -190,7 +190,7 @@ onBothServers("locks and elections", {}, (start) => {
     const write = (lock: Lock, value: string) =>
       lock.guard(client.txn()).do(op.put("fenced", value)).commit();
     assert.ok((await write(former, "mine")).succeeded);
-    // As if its process had been paused for longer than its lease: the server has given the lock on.
+    // As after a pause longer than the lease: the server has granted the lock to the next waiter.
     await other.revokeLease(former.lease.id);
     await using next = await other.lock("fence");
     assert.ok(next.fencingToken > former.fencingToken);

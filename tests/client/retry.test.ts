@@ -27,7 +27,7 @@ onBothServers("retries", {}, (start) => {
     await client.put("once", "");
     proxy.cutsLeft = 1;
     await assert.rejects(client.put("once", "again"), { code: "unavailable", outcome: "unknown" });
-    // What the proxy cut may have been a frame before the answer: then the server never took the write.
+    // The proxy may have closed the connection at an earlier frame, before the server accepted the write.
     const { version } = (await client.get("once")) ?? {};
     assert.ok(version === 1 || version === 2, `it happened ${version} times`);
   });
@@ -135,7 +135,7 @@ onBothServers("other calls", {}, (start) => {
     await watch.started;
     await cluster.machines[0]?.stop("kill");
     await cluster.machines[0]?.serve();
-    // Tokens were in the memory of the server that is gone.
+    // The stopped server kept its tokens only in memory.
     await admin.put("r/1", "three", { timeoutMs: 20_000, repeatable: true });
     for await (const { keyValue } of watch.events()) {
       assert.equal(keyValue.text(), "three");

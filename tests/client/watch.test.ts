@@ -26,7 +26,7 @@ async function take(watch: Watch, count: number): Promise<string[]> {
   return seen;
 }
 
-/** Makes a key: done twice it is done once, so it may be repeated. The dead take etcd's time: better ask anew. */
+/** Creates a key idempotently, with retries: after a member has failed, a new request is faster than etcd's timeout. */
 async function create(client: Client, key: string): Promise<void> {
   const txn = client.txn().if(compare.missing(key)).do(op.put(key, ""));
   for (let tries = 0; tries < 30; tries += 1) {
@@ -308,7 +308,7 @@ onBothServers("watches under faults", {}, (start) => {
     const seen = take(watch, 2);
     await cluster.machines[0]?.stop("kill");
     await create(client, "k/1");
-    // The other one alone has no majority: it knows no leader, says so, and is left for the first, which comes back.
+    // The other member has no quorum and reports no leader, so the watch returns to the first one after its restart.
     await cluster.machines[2]?.stop("kill");
     await cluster.machines[0]?.serve();
     await create(client, "k/2");

@@ -72,7 +72,7 @@ describe("npm consul", () => {
       });
     await one.agent.check.pass("service:web-1");
     await sight.until("web-1");
-    // News takes a moment to reach every member.
+    // Gossip takes a moment to reach every member.
     while (((await three.catalog.service.nodes("web")) as readonly unknown[]).length < 2)
       await new Promise((resolve) => setImmediate(resolve));
     await three.agent.check.pass({ id: "service:web-2", note: "well" });

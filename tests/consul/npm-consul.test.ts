@@ -17,7 +17,7 @@ function clientOf({ consulUrl }: ProcessMachine): Consul {
   return client;
 }
 
-/** Tries until it is done: while there is no leader, clients are told to come again. */
+/** Retries a call, because requests are rejected while there is no leader. */
 async function persist<Value>(work: () => Promise<Value>): Promise<Value> {
   for (;;) {
     try {
@@ -76,7 +76,7 @@ describe("npm consul", () => {
     watch.on("error", () => undefined);
     watch.on("change", (entry: Entry | undefined) => seen.push(entry?.Value));
 
-    // Made at the member that will be dead.
+    // Created at the member that will be stopped.
     const { ID: session } = await clientOf(leader).session.create({ ttl: "30s", lockdelay: "0s" });
     const held = told("held");
     assert.equal(await clientOf(leader).kv.set({ key: "lock", value: "held", acquire: session }), true);

@@ -17,9 +17,9 @@ import {
 } from "@quorate/testkit/fixtures/server/server-fixture";
 import { ConsulServer } from "../../packages/consul/src/consul-server.ts";
 
-/** What is scraped: so many instances, so that an answer of DNS is cut and asked for again over TCP. */
+/** Enough scraped instances that the DNS response is truncated, and the query is repeated over TCP. */
 const instanceCount = 5;
-/** Prometheus asks the system's name servers, at port 53. It gets a list of its own, which names this one. */
+/** Prometheus queries the system's name servers on port 53, so it gets its own list with only this address. */
 const dnsHost = "127.53.0.1";
 const host = "127.0.0.1";
 
@@ -82,7 +82,7 @@ describe("Prometheus", { skip }, () => {
     }
   });
 
-  /** Waits until a job scrapes all instances, and gives the labels that it found them with. */
+  /** Waits until a job scrapes all instances, and returns their discovered labels. */
   async function scraped(job: string): Promise<readonly Readonly<Record<string, string>>[]> {
     for (;;) {
       if (prometheus.pid === null) throw new Error(prometheus.output);

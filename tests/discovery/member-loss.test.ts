@@ -7,7 +7,7 @@ import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import { open, ownPort, startMembers, urlsOf } from "@quorate/testkit/fixtures/discovery";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 
-/** A thousand where time does not matter. */
+/** The drill uses a thousand instances. */
 const many = process.env["QUORATE_LONG_TESTS"] === undefined ? 200 : 1000;
 const web = { service: "web", address: "127.0.0.1", port: await ownPort() } as const;
 
@@ -30,7 +30,7 @@ describe("registrations", () => {
       events.some((event) => event.type === "endpoint-failed" && event.endpoint === former.url),
     );
     const others = ways.filter((way) => way !== former);
-    // Reports for twice the time to live, heard elsewhere.
+    // Heartbeats that other members receive, for twice the TTL.
     const heard = (): number => others.reduce((sum, { words }) => sum + words, 0);
     await until(() => heard() > 0);
     const before = heard();
@@ -41,7 +41,7 @@ describe("registrations", () => {
   test(`all ${many} survive a rolling restart of the members`, async (context) => {
     const members = await startMembers(3);
     const { registry, events } = open(context, urlsOf(members));
-    // However long the restarts take here: it is not they that may end a registration.
+    // Long enough that no registration expires during slow restarts.
     const registrations = await Promise.all(
       Array.from({ length: many }, (_, at) => registry.register({ ...web, id: `web-${at}`, ttlMs: 60_000 })),
     );

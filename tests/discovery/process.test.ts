@@ -22,14 +22,14 @@ class ServiceProcess {
     });
   }
 
-  /** Fences of its lives. */
+  /** The fencing tokens of its incarnations. */
   get fences(): readonly number[] {
     return this.child.stdout.flatMap((line) =>
       line.startsWith("registered ") ? [Number(line.split(" ")[1])] : [],
     );
   }
 
-  /** Sends a signal that ends it, and waits for its end; gives the exit code. */
+  /** Sends a signal, and returns the exit code. */
   async end(signal: NodeJS.Signals): Promise<number | null> {
     return (await this.child.stop(signal)).code;
   }
@@ -77,13 +77,13 @@ describe("a service in a process of its own", () => {
     const web = registry.service("web");
     const answers = new Set<string>();
     const calls: Promise<void>[] = [];
-    // Orders, not questions, and one try for each: nothing is made good by trying again.
+    // The calls are not idempotent and are sent once, so no retry can hide a failure.
     const timer = setInterval(() => {
       const call = web.fetch("/", { method: "POST", triesMax: 1, timeoutMs: 10_000 });
       calls.push(call.then(async (response) => void answers.add(await response.text())));
     }, 5);
     context.after(() => clearInterval(timer));
-    // Each first life has answered before any is told to end.
+    // Each instance has served a call before any is stopped.
     await until(() => answers.size === 3);
     for (const id of ids) {
       const former = running.get(id);

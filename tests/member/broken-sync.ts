@@ -9,7 +9,7 @@ import { createRequire, syncBuiltinESMExports } from "node:module";
 type Done = (error: NodeJS.ErrnoException | null) => void;
 type Sync = (handle: number, done: Done) => void;
 
-/** The environment variable that names the trigger; where it is not set, nothing is touched. */
+/** The environment variable that names the trigger file. Without it, this module does nothing. */
 export const breakSyncVariable = "QUORATE_BREAK_SYNC";
 
 const trigger = process.env[breakSyncVariable];

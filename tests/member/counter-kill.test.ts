@@ -14,13 +14,13 @@ import { NoReply, RealCluster, type RealMember } from "./counter-cluster.ts";
 
 const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
 const seed = Number(process.env["QUORATE_SEED"] ?? 1);
-/** Every so many rounds all three members are killed at once. */
+/** The interval, in rounds, at which all three members are killed at once. */
 const allEvery = Math.min(rounds, 4);
 const clients = 6;
 
 type Fate = "acknowledged" | "refused" | "unknown";
 
-/** Clients that add, each one command after another, at any member, until they are told to stop. */
+/** Clients that each send one `add` after another to any member, until they are stopped. */
 class Clients {
   readonly fates = new Map<string, Fate>();
   private readonly members: readonly RealMember[];
@@ -50,7 +50,7 @@ class Clients {
       const member = this.members[random.below(this.members.length)] as RealMember;
       const fate = await attempt(member, `/add?counter=${counter}${client}`);
       this.fates.set(counter, fate);
-      // Whoever was refused at once would otherwise do nothing but ask.
+      // Without a pause, an immediate rejection would cause a busy loop.
       if (fate !== "acknowledged") await new Promise((settle) => setTimeout(settle, 20));
     }
   }
@@ -71,7 +71,7 @@ async function attempt(member: RealMember, path: string): Promise<Fate> {
   }
 }
 
-/** Kills, starts again, and waits until all members follow one leader and something was acknowledged since. */
+/** Kills and restarts members, and waits for one leader and a new acknowledgement. */
 async function playRound(cluster: RealCluster, victims: readonly RealMember[], load: Clients): Promise<void> {
   await Promise.all(victims.map((member) => member.kill()));
   for (const member of victims) member.start();
@@ -95,7 +95,7 @@ test(`${rounds} rounds of kill -9 under load lose and duplicate nothing`, async 
   const load = new Clients(cluster.members);
   t.after(() => load.stop());
   for (let round = 1; round <= rounds; round++) {
-    // The moment of a kill is chance: somewhere in what the clients and members are doing.
+    // Kill at a random moment of the workload.
     await new Promise((settle) => setTimeout(settle, random.below(200)));
     const victims =
       round % allEvery === 0

@@ -22,7 +22,7 @@ function mountSmall(cluster: RealCluster, directory: string): boolean {
   return true;
 }
 
-/** Ends with 70, after one line that names the member and the trouble. */
+/** Asserts exit code 70, after one line that names the member and the error. */
 async function assertEnded(member: RealMember, trouble: RegExp): Promise<void> {
   assert.deepEqual(await member.ended(), { code: 70, signal: null }, member.tail());
   const said = member.lines.filter((line) => line.startsWith("quorate:"));
@@ -62,7 +62,7 @@ test("on a full disk a member logs one line and exits with 70, and recovers once
   assert.equal((await cluster.agreement()).get("default"), 2);
 });
 
-/** Takes what space is left. */
+/** Fills the remaining space. */
 function fill(file: string, directory: string): void {
   const before = readdirSync(directory);
   assert.ok(before.length > 0);

@@ -30,13 +30,13 @@ function stepsOf(readme: string): readonly Step[] {
   );
 }
 
-/** Runs steps; see the module. */
+/** Runs the steps of a README. */
 class Reader {
   private readonly directory = scratch();
   private readonly portOf = new Map<string, number>();
   private running: { readonly child: ChildProcess; readonly command: string }[] = [];
   private readonly printed: string[] = [];
-  /** HTTP ports, as written, of the servers that should answer. */
+  /** The HTTP ports, as the README has them, of the servers that must respond. */
   private expected: string[] = [];
 
   async read(readme: string): Promise<void> {
@@ -53,7 +53,7 @@ class Reader {
 
   private async serve(command: string): Promise<void> {
     const isCluster = !command.includes("main.ts");
-    // A cluster's ports are its defaults: they stand in the program, so they are given here.
+    // The README uses the program's default ports, so pass them explicitly to have them translated.
     const first = command.includes("scheduler") ? 11 : 1;
     const numbers = [first, first + 1, first + 2].map((number) => String(number).padStart(2, "0"));
     const http = isCluster
@@ -66,14 +66,14 @@ class Reader {
     const full = isCluster ? `${command}${dashes}${ports}${data}` : command;
     this.running.push({ child: this.spawn(await this.translate(full)), command });
     this.expected.push(...http);
-    // A member that is to join answers before it has a leader.
+    // A joining member responds before it has a leader.
     const isReady = (status: RealStatus | null): boolean =>
       status !== null && (command.includes("--join") || status.lead !== 0);
     await this.untilStatuses(`${command} to be ready`, (all) => all.every(isReady));
   }
 
   private spawn(command: string): ChildProcess {
-    // A group of its own, so that what npm and npx start is ended with them.
+    // A process group, so that the children of npm and npx are stopped too.
     const onLine = (line: string) => this.printed.push(`${line}\n`);
     return new Subprocess(["bash", "-c", command], { cwd: root, env: environment(), detached: true, onLine })
       .child;
@@ -107,12 +107,12 @@ class Reader {
 
   // --- steps
 
-  /** As the README says: kill -9 of the leader, another one leads, r starts the dead one again. */
+  /** Follows the README: kills the leader, waits for a new one, and types `r` to restart the old one. */
   private async killLeader(): Promise<void> {
     const statuses = await this.untilStatuses("a leader", (all) => all.some((one) => one?.role === "leader"));
     const position = statuses.findIndex((one) => one?.role === "leader");
     const old = statuses[position] as RealStatus;
-    // Read from the member's own answer, so it is a process that was started here.
+    // The PID comes from the member's status, so this test started the process.
     process.kill(old.pid, "SIGKILL");
     await this.untilStatuses("another leader", (all) =>
       all.some((one) => one !== null && one.role === "leader" && one.term > old.term),
@@ -145,7 +145,7 @@ class Reader {
     if (output !== null) assert.equal(stdout.trim(), output, seen);
   }
 
-  /** Ports and folders of this run instead of those that are written. */
+  /** Replaces the README's ports and directories with those of this run. */
   private async translate(command: string): Promise<string> {
     let translated = command.replaceAll("./quorate-data", this.directory);
     for (const [written] of command.matchAll(/\b[78]0\d\d\b|\bPORT\b/g))

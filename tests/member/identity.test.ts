@@ -37,7 +37,7 @@ class Joiner {
   }
 }
 
-/** Certificates of two authorities. */
+/** Certificates of two CAs. */
 function certificates(directory: string): Record<"ours" | "foreign", (name: string) => TlsFiles> {
   const makeOf = (authority: string): ((name: string) => TlsFiles) => {
     const out = join(directory, authority);
@@ -114,7 +114,7 @@ for (const withTls of [false, true]) {
     const second = launch({ timeoutMs: 20_000 });
     assert.deepEqual(await second.report("looked-up"), { kind: "looked-up", id, members: 2 });
     assert.equal((await second.report("running")).id, id);
-    // Not always the first: what it proposed before it had the state may have taken effect without its knowing.
+    // An earlier proposal, made before it had the state, may have taken effect without a response.
     const { position } = await second.report("proposed");
     await vote(first, id);
     assert.deepEqual(first.members().find((member) => member.id === id)?.clientUrls, [
@@ -141,7 +141,7 @@ test("the member ID is read from the data directory, and another member's direct
   await first.stop();
   assert.deepEqual(await readMemberIdentity(dataDir), { clusterId: clusterIdOf(token), memberId: id });
 
-  // By name its ID would be another; the directory knows better.
+  // The name would give a different ID, but the stored ID takes precedence.
   const again = await startMember({
     ...common,
     name: "a",

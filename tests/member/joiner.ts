@@ -6,7 +6,7 @@
 import { lookUpMember, readMemberIdentity, startMember, type TlsFiles } from "@quorate/member/node";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 
-/** What the parent says on the command line, in JSON. */
+/** The command-line argument, in JSON. */
 export type JoinerOrder = {
   readonly name: string;
   readonly token: string;
@@ -17,7 +17,7 @@ export type JoinerOrder = {
   readonly tls?: TlsFiles;
 };
 
-/** What it reports, one a line. */
+/** One line of its output. */
 export type JoinerReport =
   | { readonly kind: "looked-up"; readonly id: number; readonly members: number }
   | { readonly kind: "running"; readonly id: number }
@@ -55,7 +55,7 @@ async function run(order: JoinerOrder): Promise<void> {
       say({ kind: "proposed", position: await member.propose(text(name)) });
       return;
     } catch {
-      // Before it hears of a leader there is none to propose to.
+      // A proposal needs a known leader.
       await new Promise((resolve) => setTimeout(resolve, 20));
     }
   }

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { RealCluster, type RealMember } from "./counter-cluster.ts";
 
-/** Asks for a change until it is done: while a leader is being found, any member may say that there is none. */
+/** Retries a membership change, because any member may report no leader during an election. */
 async function change(cluster: RealCluster, at: RealMember, path: string): Promise<void> {
   const reply = await at.ask("POST", path, 60_000);
   assert.equal(reply.status, 200, `${path}: ${JSON.stringify(reply.body)}\n${at.tail()}`);
@@ -38,7 +38,7 @@ test("one member grows to three, and a dead one is replaced", async (t) => {
   assert.deepEqual(votersOf((await first.ask("GET", "/status")).body), ["a", "b", "c"]);
   assert.equal((await cluster.agreement()).get("default"), 3);
 
-  // Two of three go on; and whoever leads them replaces the dead one in one call.
+  // The remaining two keep a quorum, and their leader replaces the dead member in one call.
   await cluster.member("b").kill();
   const alive = [first, cluster.member("c")];
   await cluster.leader(alive);
@@ -48,12 +48,12 @@ test("one member grows to three, and a dead one is replaced", async (t) => {
   await change(cluster, first, `/members/replace?old=b&name=d&address=${cluster.address("d")}`);
   const now = [...alive, fourth];
   await cluster.leader(now);
-  // Its own answer comes after all that was committed before, its vote included.
+  // Its own proposal is applied after all earlier entries, including its promotion.
   assert.equal(await cluster.add1("default", [fourth]), 5);
   assert.deepEqual(votersOf((await fourth.ask("GET", "/status")).body), ["a", "c", "d"]);
   assert.equal((await cluster.agreement(now)).get("default"), 5);
 
-  // The new one counts: with another of the three gone, the rest still decides.
+  // The new member votes: the cluster keeps its quorum when another member stops.
   await cluster.member("c").kill();
   await cluster.leader([first, fourth]);
   assert.equal(await cluster.add1("default", [first, fourth]), 6);

@@ -1,4 +1,4 @@
-/** Members that are started at another address than the others know, and members that were removed while they were away. */
+/** Members that restart at a new address, and members that were removed while they were down. */
 
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
@@ -9,7 +9,7 @@ import { startMember } from "@quorate/member/node";
 import { freePort, scratch, until } from "@quorate/testkit";
 import { Tally, text } from "@quorate/testkit/fixtures/member/tally";
 
-/** Starts members in this process, under a folder that goes with the test. */
+/** Starts members in this process, in a temporary directory. */
 class Members {
   readonly told = new Map<string, string[]>();
   private readonly folder = scratch();
@@ -50,7 +50,7 @@ class Members {
     await member.stop();
   }
 
-  /** Waits until a member has told something. */
+  /** Waits until a member has emitted a matching event. */
   async until(name: string, pattern: RegExp): Promise<void> {
     await until(() => this.told.get(name)?.some((line) => pattern.test(line)));
   }
@@ -74,7 +74,7 @@ async function written(member: Member<number>): Promise<void> {
   }
 }
 
-/** Removes a member as soon as enough of the others are known to answer: they may still be starting. */
+/** Removes a member once enough of the others are reachable; they may still be starting. */
 async function removed(at: Member<number>, id: Member<number>["id"]): Promise<void> {
   for (;;) {
     try {
@@ -89,7 +89,7 @@ async function removed(at: Member<number>, id: Member<number>["id"]): Promise<vo
   }
 }
 
-/** Asks for a write until it is refused for want of a quorum; returns the reason. */
+/** Retries a write until it is rejected for lack of a quorum, and returns the reason. */
 async function refusal(member: Member<number>): Promise<string> {
   for (;;) {
     try {
@@ -129,7 +129,7 @@ test("a member that was removed while it was away learns it when it comes back",
   await written(first);
   await members.stop(third);
   await removed(first, third.id);
-  // Behind a write of its own it has applied the removal too.
+  // After its own write, it has also applied the removal.
   await written(second);
   const again = await members.start("c", peers);
   await members.until(

@@ -17,7 +17,7 @@ const pauseMs = 2_000;
 /** The shortest election timeout of the `wan` profile. */
 const electionMinMs = 250;
 
-/** Reads on and on at one member, and checks every answer against what was acknowledged before it was asked for. */
+/** Reads continuously at one member, and checks that each result includes all writes acknowledged before the request. */
 class Reader {
   readonly stale: string[] = [];
   answers = 0;
@@ -67,7 +67,7 @@ test("a paused leader serves no stale read, and resumes without raising the term
   };
   await add(cluster.members);
 
-  // Several at the paused member: their requests wait in its sockets and are all answered when it goes on.
+  // Several readers at the paused member: their requests wait in its sockets until it resumes.
   const readers = [old, old, old, ...others].map((member) => new Reader(member, () => acknowledged));
   t.after(() => Promise.all(readers.map((reader) => reader.stop())).then(() => undefined));
   await cluster.until("reads at the leader", async () => (readers[0]?.answers === 0 ? null : true));
@@ -96,7 +96,7 @@ test("a paused leader serves no stale read, and resumes without raising the term
   assert.equal(role, "pre-candidate", "it only asks for pre-votes, which leave the term unchanged");
 
   for (const member of others) member.signal("SIGCONT");
-  // A write that begins after the pause, and its way into the old leader's state, end the return.
+  // Recovery is complete when the old leader has applied a write that began after the pause.
   await add(others);
   await cluster.until("the old leader has everything", async () => {
     const reply = await old.ask("GET", "/value");

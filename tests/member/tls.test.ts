@@ -11,7 +11,7 @@ import { RealCluster } from "./counter-cluster.ts";
 
 const makeCertificates = resolve(import.meta.dirname, "../../examples/tls/make-certificates.ts");
 
-/** The options of a member whose certificate is of this authority. */
+/** The options of a member whose certificate this CA has issued. */
 function tlsArgs(directory: string, name: string): readonly string[] {
   return [
     ...["--cert", join(directory, `${name}.crt`)],
@@ -49,7 +49,7 @@ test("members with certificates from one CA connect, and one from another CA is 
     return isSaid && isHeard ? true : null;
   });
   assert.equal(await cluster.add1("default", others), 2);
-  // What it knows is at most what it knew before; nothing came through since.
+  // It has received nothing new since.
   const outside = await cluster.until("an answer of the impostor", () =>
     impostor.ask("GET", "/value?consistency=stale"),
   );

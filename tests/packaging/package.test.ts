@@ -34,9 +34,9 @@ const exec = promisify(execFile);
 const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Record<string, unknown> & {
   readonly version: string;
 };
-/** Everything of one run; outside of the checkout, so that nothing is found there by accident. */
+/** The files of one run. It is outside the checkout, so that no module resolves there by accident. */
 const place = realpathSync(scratch());
-/** Somebody else's machine: none of the checkout's tools on the path. */
+/** A user's environment, without the checkout's tools on the path. */
 const env = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^(?:npm_|INIT_CWD|QUORATE_|ETCD)/i.test(name)),
@@ -74,9 +74,9 @@ function project(name: string, files: Record<string, string> = {}): string {
   return folder;
 }
 
-/** Installing takes long: without it the package is put where npm would, and used with one Node. */
+/** Installation is slow. Without it, the package is unpacked where npm would put it, and tested on one Node version. */
 const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs it: npm run test:drills";
-/** Nodes that it is for: the oldest and the newest. */
+/** The oldest and the newest supported Node versions. */
 const majors = isShort === false ? ["22.15.0", "26"] : [];
 
 test("the manifest names the dependencies of the workspace", () => {
@@ -148,7 +148,7 @@ async function useInstalled(folder: string): Promise<void> {
   assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });
 }
 
-/** A command serves a cluster, and another, or the same, works with that. Each is the words by which it is called. */
+/** One command line serves a cluster, and another, which may be the same, is its client. */
 async function useCommand(
   folder: string,
   [server = "", ...words]: readonly string[],
@@ -187,7 +187,7 @@ async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-/** What npm comes to: the package, its command, and beside it the dependencies that it names, and no others. */
+/** Imitates npm's result: the package, its command, and only its declared dependencies. */
 async function unpack(folder: string): Promise<void> {
   const modules = join(folder, "node_modules");
   const own = join(modules, "quorate");
@@ -336,7 +336,7 @@ describe("installed from the packed file", () => {
       const files = ["program.ts", "names.ts"];
       writeFileSync(join(folder, config), JSON.stringify({ compilerOptions, files }));
       const compiler = join(root, "node_modules/.bin/tsc");
-      // What it finds is on its standard output.
+      // It reports its findings on standard output.
       const { stdout } = spawnSync(compiler, ["-p", config], { cwd: folder, env, encoding: "utf8" });
       assert.equal(stdout, "");
     });
@@ -387,7 +387,7 @@ describe("installed from the packed file", () => {
     for (const major of majors) {
       const node = join(folder, "node_modules", `node${major}`, "bin", "node");
       const ports = (await freePorts(3)).map(String);
-      // A directory for each, for the later must not find what the earlier left.
+      // Each run gets its own directory, so that it cannot see an earlier run's files.
       const cwd = mkdtempSync(join(folder, "run-"));
       const { stdout, stderr } = await exec(node, [join(folder, "program.js"), ...ports], { cwd, env });
       assert.deepEqual(JSON.parse(stdout), { result: 42, greeting: "hello" });

@@ -24,7 +24,7 @@ export const documents: readonly string[] = globSync(
 const cluster = `declare const cluster: import("quorate").Client;`;
 const work = "(options: object) => Promise<void>";
 
-/** What stands around a fragment, by the document and the snippet's number in it. */
+/** The code that surrounds a fragment, by document and snippet number. */
 const surroundings: Readonly<Record<string, string>> = {
   "README.md#1": `declare const secret: string, sendReport: ${work}, consumeQueue: ${work};`,
   "docs/guide-leader-election.md#1": `${cluster} declare const consumeBatch: ${work};`,
@@ -83,7 +83,7 @@ export function snippetText(name: string): string {
   return found.text;
 }
 
-/** What the compiler finds in the snippets, as they are written, and in the examples, changed as their README says. */
+/** The compiler's errors in the snippets, and in the examples with the changes that their README describes. */
 export async function compileSnippets({ folder, env }: Project): Promise<string> {
   assert.ok(snippets.length >= 10);
   const place = join(folder, "documents");
@@ -130,7 +130,7 @@ for (const file of process.argv.slice(2)) {
 /** Runs every snippet that is not a fragment, and compares what it prints with its comments. `ports`: six free ones. */
 export async function runSnippets({ folder, env }: Project, ports: readonly number[]): Promise<void> {
   const [memberUrl, memberPeerUrl, clientUrl = "", peerUrl] = ports.map((port) => `http://127.0.0.1:${port}`);
-  /** Addresses of this run in the place of those that are written. */
+  /** Replace the documents' addresses with those of this run. */
   const places: readonly (readonly [string, string])[] = [
     ['"http://127.0.0.1:2379", "http://127.0.0.1:22379"', `"${memberUrl}"`],
     [

@@ -1,6 +1,6 @@
 /**
- * The commands that a newcomer is told to type do what they should, and what was written against exported names of a released
- * commit compiles. The documents' TypeScript snippets run against the packed package, in `tests/packaging/package.test.ts`.
+ * The commands of the introductory documents work, and code that uses the exported names of a past release
+ * compiles. The documents' TypeScript snippets run against the packed package, in `tests/packaging/package.test.ts`.
  */
 
 import assert from "node:assert/strict";

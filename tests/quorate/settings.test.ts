@@ -1,4 +1,4 @@
-/** What the functions of the package's root entry do with `peers` and with options that they do not know. */
+/** How the root entry's functions handle `peers` and unknown options. */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

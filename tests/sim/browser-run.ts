@@ -2,7 +2,7 @@
 
 import { allCheckers, describeVerdict, runPlan, swarmPlan } from "@quorate/sim";
 
-/** What must be the same everywhere. */
+/** The results that must be identical on every platform. */
 export type BrowserRun = {
   readonly seed: number;
   readonly hash: number;
@@ -11,7 +11,7 @@ export type BrowserRun = {
   readonly verdict: string;
 };
 
-/** Runs some seeds of the swarm, cut short. */
+/** Runs shortened plans for some seeds. */
 export async function runSeeds(seeds: readonly number[]): Promise<readonly BrowserRun[]> {
   const runs: BrowserRun[] = [];
   for (const seed of seeds) {

@@ -18,7 +18,7 @@ const rounds = Number(process.env["QUORATE_ROUNDS"] ?? 2);
 const seed = Number(process.env["QUORATE_SEED"] ?? 1);
 const names = ["a", "b", "c"];
 const program = join(import.meta.dirname, "member-program.ts");
-/** How long anything may take on a slow, busy machine. */
+/** The timeout of each step, long enough for a busy machine. */
 
 type Fate = "acknowledged" | "refused" | "unknown";
 type Question = StoreQuestion extends infer One
@@ -27,7 +27,7 @@ type Question = StoreQuestion extends infer One
     : never
   : never;
 
-/** One member's process after another. */
+/** One member, across restarts of its process. */
 class StoreProcess {
   restored = 0;
   cuts = 0;
@@ -61,7 +61,7 @@ class StoreProcess {
     });
   }
 
-  /** Null: the process died before it answered. */
+  /** Returns null if the process exited before it responded. */
   ask(question: Question): Promise<StoreAnswer | null> {
     const { child } = this;
     if (child === null || !child.connected) return Promise.resolve(null);
@@ -147,7 +147,7 @@ test(`${rounds} rounds of kill -9 lose and duplicate nothing, and restarts recov
     await progress(100 + random.below(300));
     const victims = round % 4 === 0 ? members : [random.pick(members)];
     await Promise.all(victims.map((member) => member.end("kill")));
-    // Some come back only when the others have cut their logs.
+    // Some restart only after the others have compacted their logs.
     if (victims.length === 1 && round % 2 === 0) await progress(800);
     for (const member of victims) member.start();
     await progress(100);

@@ -7,14 +7,14 @@ import { startMember } from "@quorate/member/node";
 import { encodeCommand, type Outcome, putRequest, rangeRequest, Store, StoreMachine } from "@quorate/store";
 import { LmdbBackend } from "@quorate/store/lmdb";
 
-/** What a parent asks. */
+/** A request from the parent process. */
 export type StoreQuestion = { readonly id: number } & (
   | { readonly kind: "put"; readonly key: string; readonly inSession: boolean }
   | { readonly kind: "dump" }
   | { readonly kind: "look" }
 );
 
-/** What it is told. `event` lines come unasked. */
+/** A message to the parent process: a response, or an `event`. */
 export type StoreAnswer =
   | { readonly id: number; readonly fate: "acknowledged" | "refused" | "unknown" }
   | { readonly id: number; readonly versions: readonly [string, number][]; readonly digest: string }

@@ -128,7 +128,7 @@ test("a member that crashes during bootstrap rejoins the same cluster", async ()
     ...{ id: "f1", durationMs: 170, selector: { mode: "x-names", value: ["b"] } },
     ...{ kind: "pod-kill", losesPower: true, keepsUnsyncedPercent: 50, atMs: 0 },
   };
-  // Slow disks make the birth long, of another length with each seed: some of the deaths are in the middle of it.
+  // Slow disks lengthen the bootstrap, differently for each seed, so that some crashes interrupt it.
   const deaths = process.env["QUORATE_LONG_TESTS"] === undefined ? 50 : 150;
   for (let seed = 1; seed <= deaths; seed++) {
     const diskUs = { minUs: 1000, meanUs: 20_000 };

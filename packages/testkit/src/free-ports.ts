@@ -36,7 +36,7 @@ function listen(port: number): Promise<Server | null> {
 
 const ports = ownPorts();
 
-/** A port of 127.0.0.1 that nobody else gets. */
+/** A port of 127.0.0.1 that no other test gets. */
 export async function freePort(): Promise<number> {
   return (await ports.next()).value;
 }

@@ -5,7 +5,7 @@
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
-/** Short ASCII, which is nearly everything here, takes a loop a fifth of the time that it takes the encoder. */
+/** For short ASCII, the usual case, a loop is five times as fast as the encoder. */
 const loopMax = 32;
 const noBytes = new Uint8Array(0);
 
@@ -32,7 +32,7 @@ export function textOf(bytes: Uint8Array): string {
   return text;
 }
 
-/** Whether bytes are those of a text, without making another one. */
+/** Whether bytes encode a text, without allocating a string. */
 export function isText(bytes: Uint8Array, text: string): boolean {
   if (bytes.length !== text.length) return textOf(bytes) === text;
   for (let at = 0; at < bytes.length; at++)

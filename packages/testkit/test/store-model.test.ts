@@ -24,7 +24,7 @@ const del = (key: string, rangeEnd = "", prevKv = false): Operation & Command =>
 const get = (key: string, rangeEnd = "", more: Partial<RangeRequest> = {}): RangeRequest =>
   rangeRequest({ ...more, key: b(key), rangeEnd: b(rangeEnd) });
 
-/** A model that has carried these out. */
+/** A model that has executed these commands. */
 function after(...commands: readonly Command[]): StoreModel {
   const model = new StoreModel();
   for (const command of commands) model.apply(command);
@@ -39,7 +39,7 @@ function read(model: StoreModel, request: RangeRequest, revision = model.revisio
 
 type Rows = Extract<ModelResult, { readonly kind: "range" }>;
 
-/** Keys of a range in the order of the answer, and whether there are more. */
+/** The keys of a range in response order, and whether there are more. */
 function keysOf(model: StoreModel, request: RangeRequest): string {
   const { rows, more } = read(model, request) as Rows;
   return `${rows.map(({ key }) => key).join(" ")}${more ? " …" : ""}`;

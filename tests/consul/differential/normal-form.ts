@@ -18,7 +18,7 @@ export function normalizeHttp(path: string, status: number, text: string): Json 
   return { status, body };
 }
 
-/** What tells an element of a list from the others. */
+/** The key that identifies an element of a list. */
 function identity(value: Json | undefined): string {
   if (typeof value !== "object" || value === null) return String(value);
   const fields = new Map(Object.entries(value));

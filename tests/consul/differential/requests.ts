@@ -243,7 +243,7 @@ export class Requests {
     // Of instances with one address and port, both sides return the weight of a random one.
     const Port = 80 + 10 * nodes.indexOf(node) + serviceIds.indexOf(id);
     const Address = this.pick(["10.0.0.1", "10.0.0.2", "fd00::1", "host.example.com"]);
-    // Often the same as the last time: a registration that changes nothing must wake nobody.
+    // Often repeats the previous registration, which must not wake any query.
     if (this.random.oneIn(3)) return { ID: id, Port };
     if (this.random.oneIn(8)) {
       const [v4, v6] = ["10.0.0.3", "fd00::3"].map((each) => ({ Address: each, Port }));

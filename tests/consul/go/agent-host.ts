@@ -10,7 +10,7 @@ import type { Server } from "@quorate/server";
 import { singleSettings } from "@quorate/testkit/fixtures/server/server-fixture";
 import { hostVariable } from "./consul-program.ts";
 
-/** What is read of an agent's configuration. */
+/** The fields of an agent's configuration that the host uses. */
 type AgentConfig = {
   readonly node_name: string;
   readonly node_id: string;
@@ -20,7 +20,7 @@ type AgentConfig = {
   readonly ports: { readonly http: number; readonly server: number };
 };
 
-/** The tests wait for an authority of a service mesh before they begin. */
+/** The tests wait for a service mesh CA before they begin. */
 const authority: Route = {
   method: "GET",
   path: "/v1/agent/connect/ca/roots",
@@ -28,8 +28,8 @@ const authority: Route = {
 };
 
 /**
- * Listens in a directory, and puts a command `consul` there.
- * @returns the variables by which programs find it, and how to end it
+ * Listens on a socket in a directory, and installs a `consul` command there.
+ * @returns the environment variables for the tests, and a function that stops the host
  */
 export async function hostAgents(
   directory: string,
@@ -45,7 +45,7 @@ export async function hostAgents(
   return { env, close: () => void server.close() };
 }
 
-/** An agent lives as long as the connection of the program that stands for it. */
+/** An agent runs until its `consul` process disconnects. */
 async function serve(socket: Socket): Promise<void> {
   socket.on("error", () => undefined);
   const lines = createInterface({ input: socket });

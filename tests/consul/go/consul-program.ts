@@ -8,14 +8,14 @@ import { connect } from "node:net";
 
 /** The environment variable that says where the host listens. */
 export const hostVariable = "QUORATE_CONSUL_HOST";
-/** How often it is looked whether who started this is still there: a test that fails leaves its agent behind. */
+/** How often to check that the parent still runs, because a failed test does not stop its agent. */
 const parentMs = 500;
 
 function runAgent(configFile: string): void {
   const host = connect(process.env[hostVariable] ?? "");
   host.write(`${JSON.stringify(JSON.parse(readFileSync(configFile, "utf8")))}\n`);
   host.resume();
-  // The host has stopped the agent, or could not start it and has said why.
+  // The host has stopped the agent, or has reported why it could not start it.
   host.once("close", () => process.exit(0));
   host.once("error", () => process.exit(1));
   process.once("SIGINT", () => host.end());

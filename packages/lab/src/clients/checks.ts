@@ -78,7 +78,7 @@ export async function digestsOf(
   const digests = new Map<string, string>();
   let revision = 0;
   for (const { name, client } of members) {
-    // Behind a linearizable read it has all that those before it had.
+    // After a linearizable read, the member has applied all earlier writes.
     const present = await client.range({ prefix }, { countOnly: true });
     revision ||= present.revision;
     const hash = createHash("sha256");

@@ -30,7 +30,7 @@ export type Acknowledged = {
 type ClientFault = Extract<FaultKind, { readonly kind: "x-client-cut" | "x-client-delay" }>;
 type CallResult = { readonly output: RegisterOutput; readonly revision: number };
 
-/** What clients are given. */
+/** The clients' dependencies. */
 export type WorkloadDeps = {
   readonly plan: Plan["workload"];
   readonly members: readonly LiveMember[];
@@ -81,7 +81,7 @@ export class Workload {
       await Promise.all(members.map((member, place) => this.call(plan.clients + place, member, "read", key)));
   }
 
-  /** Puts a fault on the way of all clients to a member, until the returned function is called. */
+  /** Applies a fault to all clients' connections to a member, until the returned function is called. */
   afflict(member: LiveMember, fault: ClientFault): () => void {
     const affliction = { member, fault };
     this.afflictions.add(affliction);
@@ -179,7 +179,7 @@ async function ask(client: Client, input: Input, timeoutMs: number): Promise<Cal
   return { output: { kind: "cas", succeeded }, revision };
 }
 
-/** Waits so long, or until the signal. */
+/** Sleeps for the given time, or until the signal is aborted. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {
   return sleep(Math.max(0, ms), undefined, { signal }).catch(() => undefined);
 }

@@ -11,7 +11,7 @@ import { type LiveMember, orNull } from "../members/live-member.ts";
 import { beginDiskFault } from "./disk.ts";
 import { beginStress } from "./stress.ts";
 
-/** Ends a fault; may give a promise. */
+/** Ends a fault; may return a promise. */
 export type End = () => unknown;
 
 /** What faults act on. */
@@ -23,7 +23,7 @@ export type Stage = {
 
 const loadEveryMs = 10;
 
-/** Begins a fault; resolves with its ends, none if it met nobody. @throws LabError */
+/** Begins a fault, and resolves with the functions that end it; none if it selected no member. @throws LabError */
 export async function beginFault(fault: Fault, stage: Stage): Promise<readonly End[]> {
   const { cluster, random } = stage;
   const ways = faultyLinks(fault, cluster, random);
@@ -33,7 +33,7 @@ export async function beginFault(fault: Fault, stage: Stage): Promise<readonly E
       ? []
       : [cluster.network.afflict(places, ways.wayFault)];
   }
-  // All members share one machine, whoever is selected.
+  // All members share one machine, so the selection does not matter.
   if (fault.kind === "stress-cpu") return [beginStress(fault.workers, 0)];
   if (fault.kind === "stress-memory") return [beginStress(1, fault.mebibytes)];
   if (fault.kind === "x-transfer-leadership") return handOver(stage);

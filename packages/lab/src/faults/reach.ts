@@ -10,7 +10,7 @@ import { LabError } from "../lab-error.ts";
 import type { Target } from "../members/target.ts";
 import { findFaketime } from "../members/wall-clock.ts";
 
-/** What each takes. */
+/** The requirement of each supported fault. */
 const needs: Readonly<
   Partial<Record<Fault["kind"], "client" | "machine" | "proxy" | "strace" | "faketime">>
 > = {
@@ -38,7 +38,7 @@ const needs: Readonly<
   "time-offset": "faketime",
 };
 
-/** @throws LabError if something of the scenario cannot be done to this target */
+/** @throws LabError if the target does not support a part of the scenario */
 export function checkRunnable({ plan, expect }: Scenario, target: Target): void {
   if (plan.workload.kind !== "kv" || plan.contract !== "safe" || expect.verdict !== "pass")
     throw new LabError(
@@ -69,7 +69,7 @@ function obstacleTo(fault: Fault, target: Target): string | null {
   return null;
 }
 
-/** What a live run of the scenario does otherwise than a simulated one, in a line each. */
+/** How a live run of the scenario differs from a simulated one, one line for each difference. */
 export function remarksOn({ plan, thresholds }: Scenario): readonly string[] {
   const unused = [
     ...Object.keys(plan.settings).filter((name) => name !== "timing"),

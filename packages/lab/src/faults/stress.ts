@@ -7,7 +7,7 @@ import { Worker } from "node:worker_threads";
 const busy = `const blocks = Array.from({ length: require("node:worker_threads").workerData }, () => new Uint8Array(2 ** 20));
 for (let round = 0; ; round++) for (const block of blocks) block.fill(round);`;
 
-/** Begins so many threads that never rest, each of which writes to so much memory again and again; returns what ends them. */
+/** Starts busy threads that each keep writing to the given amount of memory, and returns a function that stops them. */
 export function beginStress(threads: number, mebibytes: number): () => Promise<unknown> {
   const workers = Array.from(
     { length: threads },

@@ -76,7 +76,7 @@ function timingFlags({ kind }: LocalTarget, { settings }: Plan): readonly string
     readonly electionMinMs?: number;
   };
   const { heartbeatMs = 50, electionMinMs = 150 } = timing;
-  // The flags want five heartbeats in an election timeout.
+  // The flags require an election timeout of at least five heartbeats.
   const flags = [
     `--election-timeout=${electionMinMs}`,
     `--heartbeat-interval=${Math.min(heartbeatMs, Math.floor(electionMinMs / 5))}`,

@@ -9,7 +9,7 @@ import { Role } from "@quorate/raft";
 import type { Seen, Selectable } from "@quorate/sim";
 import { type Launch, SupervisedProcess } from "@quorate/testkit";
 
-/** How exact times of roles and lags are. */
+/** The polling interval, which limits the precision of role changes and lags. */
 const askEveryMs = 25;
 const answerMs = 500;
 
@@ -90,7 +90,7 @@ export class LiveMember implements Selectable {
   }
 }
 
-/** The answer of a call, or null if there is none. */
+/** The result of a call, or null if it fails with a client error. */
 export async function orNull<Answer>(call: Promise<Answer>): Promise<Answer | null> {
   try {
     return await call;

@@ -18,9 +18,9 @@ export type Seat = {
 export type LinkDirection = readonly [from: number, to: number];
 
 export type PeerNetwork = {
-  /** Makes room for so many members. @throws LabError */
+  /** Prepares the addresses of the members. @throws LabError */
   open(members: number): Promise<readonly Seat[]>;
-  /** Puts a fault on ways, until the returned function is called. */
+  /** Applies a fault to directions of links, until the returned function is called. */
   afflict(ways: readonly LinkDirection[], fault: LinkFault): () => void;
   close(): Promise<void>;
 };

@@ -9,7 +9,7 @@ import type { RandomStream } from "../random.ts";
 import { Priority, type VirtualTime } from "../time/virtual-time.ts";
 
 const million = 1_000_000;
-/** 2023-11-14: some day at which the simulated wall clocks begin. */
+/** 2023-11-14, the arbitrary date on which simulated wall clocks begin. */
 const epochMs = 1_700_000_000_000;
 
 export class MachineClock {
@@ -24,10 +24,10 @@ export class MachineClock {
   private rate = million;
   private anchorUs = 0;
   private anchorLocalMs: number;
-  /** How far the wall clock is ahead since no time service ever set it. */
+  /** The wall clock's initial offset, as on a machine without time synchronization. */
   private unsetMs: number;
 
-  /** `beginsAtMs`: what the monotonic clock shows in the beginning; differs from machine to machine. */
+  /** `beginsAtMs` is the monotonic clock's initial value, which differs between machines. */
   constructor(time: VirtualTime, random: RandomStream, beginsAtMs: number) {
     this.time = time;
     this.random = random;
@@ -47,8 +47,8 @@ export class MachineClock {
   }
 
   /**
-   * The same, as if a time service had set all machines' clocks when the run began: what logs and measurements of offsets go by.
-   * State machines get the other one, which shows at once if they use it.
+   * The wall clock without its initial offset, for logs and measurements of offsets.
+   * State machines get the clock with the offset, so that any use of it shows at once.
    */
   servedNowMs(): number {
     return this.wallNowMs() - this.unsetMs;
@@ -60,7 +60,7 @@ export class MachineClock {
     this.unsetMs = 0;
   }
 
-  /** From now on it runs fast by so many millionths; slow if negative. */
+  /** Sets the drift in parts per million; a negative value slows the clock. */
   setDrift(ppm: number): void {
     this.anchorLocalMs = this.now();
     this.anchorUs = this.time.nowUs;
@@ -75,7 +75,7 @@ export class MachineClock {
       now: () => this.now(),
       setTimer: (callback, delayMs) => this.setTimer(gate, callback, delayMs),
       defer: (callback) => {
-        // A member defers the same again and again.
+        // A member defers the same callback repeatedly.
         if (callback !== deferred) {
           deferred = callback;
           enter = () => gate.enter("turns", callback);
@@ -91,7 +91,7 @@ export class MachineClock {
     const fire = (): void => {
       if (isCancelled || !gate.isAlive) return;
       const leftMs = dueMs - this.now();
-      // The clock's rate changed meanwhile: not before it shows the time.
+      // The clock's rate may have changed, and a timer must not fire early.
       if (leftMs > 1e-6) entry = this.time.after(this.trueUs(leftMs), Priority.timer, fire);
       else if (gate.isOpen) callback();
       else gate.enter("timers", () => (isCancelled ? undefined : callback()));

@@ -208,7 +208,7 @@ class LinkDirection {
   private readonly random: RandomStream;
   private minUs: number;
   private meanUs: number;
-  /** When the last of each lane arrives: a lane is one connection, nothing overtakes. */
+  /** The latest arrival time in each lane. A lane is one connection, so its messages stay in order. */
   private readonly lastArrivalUs: number[] = Object.values(Lane).map(() => 0);
   /** Until when each lane's bytes occupy a link of limited bandwidth. */
   private readonly busyUntilUs: number[] = Object.values(Lane).map(() => 0);
@@ -234,7 +234,7 @@ class LinkDirection {
     if (at >= 0) this.faults.splice(at, 1);
   }
 
-  /** Takes every fault away. */
+  /** Removes all faults. */
   heal(): void {
     this.faults.length = 0;
   }
@@ -245,13 +245,13 @@ class LinkDirection {
     return false;
   }
 
-  /** What is under way waits until the fault ends. */
+  /** Messages in flight wait until the fault ends. */
   get isClogged(): boolean {
     for (const { isClogged } of this.faults) if (isClogged) return true;
     return false;
   }
 
-  /** The delay of a client's message over TCP, which sends what is lost again. Leaves the members' traffic as it is. */
+  /** The delay of a client's message over TCP, including retransmissions. It does not affect the members' traffic. */
   tcpDelayUs(random: RandomStream, retransmitUs: number): number {
     let delayUs = random.delayUs(this.minUs, this.meanUs);
     for (const { delayUs: addedUs, jitterUs, lossPerMillion } of this.faults) {
@@ -262,7 +262,7 @@ class LinkDirection {
     return delayUs;
   }
 
-  /** Plans a flight; null if it is lost. Only messages are doubled or overtake. */
+  /** Schedules a delivery; null if it is lost. Only messages can be duplicated or reordered. */
   plan(nowUs: number, laneName: LaneName, bytes: number, isMessage: boolean, addedUs = 0): Flight | null {
     const { random } = this;
     const lane = Lane[laneName];

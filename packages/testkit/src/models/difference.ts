@@ -7,14 +7,14 @@ import { isText, textOf } from "../text.ts";
 import type { Change } from "./key-history.ts";
 import type { Due, ModelResult } from "./store-model.ts";
 
-/** How an outcome differs from what is due; null: it does not. */
+/** How an outcome differs from the expected one; null if they match. */
 export function differenceOf(due: Due, told: Outcome | Result<OperationResponse>): string | null {
   if (!told.ok) return told.code === due ? null : `rejected with ${told.code}, not ${describe(due)}`;
   if (typeof due === "string") return `succeeded, but should be rejected with ${due}`;
   return compareResults(due, told.response);
 }
 
-/** The same for several answers, each of which is right. */
+/** The same for several outcomes, any of which is correct. */
 export function differenceOfAll(
   dues: readonly Due[],
   told: Outcome | Result<OperationResponse>,

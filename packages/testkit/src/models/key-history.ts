@@ -25,16 +25,16 @@ export type GroupSeen = { readonly revision: number; readonly events: readonly E
 
 /** A put, which made a version of a key, or a deletion. */
 export type Change = EventSeen & {
-  /** What the key is attached to; 0n: nothing. */
+  /** The key's lease; 0n for none. */
   readonly lease: bigint;
-  /** The version that was there before; null: there was none. */
+  /** The previous version, or null. */
   readonly before: Change | null;
 };
 
-/** Keys are few, so a range looks at all of them. */
+/** There are few keys, so a range scans all of them. */
 export class KeyHistory {
   private readonly changes = new Map<string, Change[]>();
-  /** All that ever were, in order. */
+  /** All keys that have ever existed, in order. */
   private readonly names: string[] = [];
 
   /** Appends a change to the history of its key. */
@@ -84,7 +84,7 @@ export class KeyHistory {
     return this.range("", "\0", revision).filter((version) => version.lease === lease);
   }
 
-  /** All keys that ever were, in order. */
+  /** All keys that have ever existed, in order. */
   get all(): readonly string[] {
     return this.names;
   }

@@ -12,7 +12,7 @@ export const operationsMaxDefault = 128;
 /** Seconds; etcd's bound. */
 const ttlMax = 9_000_000_000;
 
-/** Why a command is refused by itself; empty: it is not. */
+/** The reasons to reject a command in any state; empty if it is valid. */
 export function faultOf(command: Command | RangeRequest, operationsMax = operationsMaxDefault): string {
   switch (command.kind) {
     case "put":
@@ -41,7 +41,7 @@ function faultOfRange({ key, sortOrder, sortTarget }: RangeRequest): string {
   return sortOrder < 0 || sortOrder > 2 || sortTarget < 0 || sortTarget > 4 ? "invalid-sort-option" : "";
 }
 
-/** One that is nested may have as many operations as the longest list around it leaves. */
+/** A nested transaction's limit is what the longest enclosing list leaves of the maximum. */
 function faultOfTxn({ compare, success, failure }: TxnRequest, most: number): string {
   const longest = Math.max(compare.length, success.length, failure.length);
   if (longest > most) return "too-many-ops";
@@ -73,13 +73,13 @@ type Write = {
   readonly isPut: boolean;
   readonly key: string;
   readonly rangeEnd: string;
-  /** Which way each transaction around it has to go. */
+  /** The branch that each enclosing transaction must take. */
   readonly turns: readonly Branch[];
 };
 
 type Branch = { readonly of: TxnRequest; readonly succeeds: boolean };
 
-/** No key is put twice, or put and deleted, by operations that run together. To delete one twice does no harm. */
+/** Operations that run together must not put a key twice, or put and delete it. Deleting it twice is allowed. */
 function faultOfWrites(txn: TxnRequest): string {
   if (isAlone(txn.success) && isAlone(txn.failure)) return "";
   const writes: Write[] = [];
@@ -117,7 +117,7 @@ function isSameKey(one: Write, other: Write): boolean {
   return other.isPut && isInRange(other.key, one.key, one.rangeEnd);
 }
 
-/** Whether no transaction would have to go both ways for them. */
+/** Whether both can run: they are not in opposite branches of one transaction. */
 function canMeet(one: Write, other: Write): boolean {
   return !one.turns.some(({ of, succeeds }) =>
     other.turns.some((turn) => turn.of === of && turn.succeeds !== succeeds),

@@ -123,7 +123,7 @@ export class StoreModel {
   }
 
   /**
-   * What a member must answer to a read while its store is at a revision. There may be several: a compaction can come between two
+   * The valid responses to a read while the store is at a revision. There may be several, because a compaction can come between two
    * reads of one revision.
    */
   read(request: RangeRequest | TxnRequest, revision: number): readonly Due[] {
@@ -235,7 +235,7 @@ export class StoreModel {
     return { kind: "decided", succeeded, steps };
   }
 
-  /** All keys of the range must match. Where there is none, numbers compare as zeros, and no value is like any other, or unlike it. */
+  /** All keys of the range must match. In an empty range, numbers compare as zero, and every comparison of values fails. */
   private holds(condition: Compare, revision: number): boolean {
     const { key, rangeEnd, target } = condition;
     const found = this.keys.range(textOf(key), textOf(rangeEnd), revision);
@@ -284,7 +284,7 @@ export class StoreModel {
     }
   }
 
-  /** A range: what is there, filtered, sorted and cut, in the order in which etcd does it. */
+  /** Filters, sorts and limits a range, in the same order as etcd. */
   private select(request: RangeRequest, now: number): ModelResult {
     const { key, rangeEnd, limit, sortOrder, sortTarget, keysOnly, countOnly } = request;
     const at = request.revision > 0 ? request.revision : now;
@@ -301,7 +301,7 @@ export class StoreModel {
       request.maxModRevision !== 0 ||
       request.minCreateRevision !== 0 ||
       request.maxCreateRevision !== 0;
-    // With nothing to sort or to leave out no more rows are looked at than one beyond the limit.
+    // Without sorting or filtering, only one row beyond the limit is read.
     const isCutFirst = limit > 0 && sortOrder === 0 && !isFiltered;
     const seen = isCutFirst ? all.slice(0, limit + 1) : all;
     const kept = isFiltered ? seen.filter((version) => isWithin(request, version)) : seen;
@@ -403,7 +403,7 @@ function isWithin(request: RangeRequest, { modRevision, createRevision }: Change
   );
 }
 
-/** Rows that are equal in what they are sorted by come in the order of their keys, whichever way the others go. */
+/** Rows with equal sort values are in ascending key order, whatever the direction of the sort. */
 function inOrder(target: number, order: number, one: Change, other: Change): number {
   const sign = order === descending ? -1 : 1;
   return sign * compared(target, one, other) || compareTexts(one.key, other.key);

@@ -22,7 +22,7 @@ export const Priority = {
 
 export type Priority = (typeof Priority)[keyof typeof Priority];
 
-/** An entry of the queue; give it up with {@link VirtualTime.cancel}. */
+/** An entry of the queue, which {@link VirtualTime.cancel} can cancel. */
 type Entry = {
   readonly atUs: number;
   readonly priority: Priority;
@@ -94,7 +94,7 @@ export class VirtualTime {
   }
 
   /**
-   * Runs until `isDone` (asked after every entry), or nothing is left before `untilUs`; says whether it was done. Time is
+   * Runs until `isDone` (called after every entry), or until no entry is left before `untilUs`; returns whether it was done. Time is
    * then that of the last entry, or `untilUs`.
    */
   run(untilUs: number, isDone: () => boolean): Promise<boolean> {
