@@ -20,7 +20,6 @@ import {
   RpcError,
   type RpcSeams,
   RpcServer,
-  rpcLimitsDefault,
   type Server,
   type ServerLog,
   type TlsSettings,
@@ -29,7 +28,7 @@ import { Agent, type NodeSettings } from "./agent.ts";
 import { DnsServer, type DnsSettings } from "./dns/dns-server.ts";
 import { failureReporter, guardedClock, type ReportFailure, safeLog } from "./failures.ts";
 import { Api } from "./http/api.ts";
-import { type BodyBudget, serveRequest } from "./http/http-listener.ts";
+import { type Served, serveRequest } from "./http/http-listener.ts";
 import type { ConsulRequest, RequestHead } from "./http/request.ts";
 import { textResponse } from "./http/response.ts";
 import type { Route } from "./http/routes.ts";
@@ -67,7 +66,10 @@ export type ConsulSettings = {
 };
 
 /** The member that serves the requests, and its access control. */
-export type ConsulBackend = Pick<Server, "storeMember" | "callers" | "registry">;
+export type ConsulBackend = Pick<Server, "storeMember" | "callers" | "registry"> & {
+  /** Default: one for this listener alone. @internal */
+  readonly budget?: Server["budget"];
+};
 
 /** The clock, randomness and listeners of a {@link ConsulServer}. DNS always uses Node's sockets. */
 type ConsulSeams = {
@@ -94,6 +96,14 @@ const connectionsMax = 50_000;
 /** How long pending responses may take when the server stops. */
 const stopGraceMs = 5000;
 
+/** Session renewals and releases, health reports and the leader's address; see `Route.isEssential`. */
+const essentialPaths =
+  /^\/v1\/(session\/(renew|destroy)|agent\/check\/(pass|warn|fail|update)|agent\/service\/deregister|status\/leader)\b/;
+
+function withClass(route: Route): Route {
+  return essentialPaths.test(route.path) ? { ...route, isEssential: true } : route;
+}
+
 const requestFailed = "a Consul API request failed unexpectedly";
 
 /** The Consul API server of one member. */
@@ -102,12 +112,11 @@ export class ConsulServer {
   private readonly seams: ConsulSeams;
   private readonly report: ReportFailure;
   private readonly clock: MemberClock;
-  private readonly bodies: BodyBudget = { freeBytes: rpcLimitsDefault.bufferedRequestBytesMax };
   private served: readonly Route[] = [];
   private front: RpcServer | null = null;
   private dns: DnsServer | null = null;
   /** Null while no member is attached. */
-  private api: Api | null = null;
+  private attached: Served | null = null;
   private keys: ConsulKeys | null = null;
   private services: Services | null = null;
 
@@ -186,7 +195,7 @@ export class ConsulServer {
   }
 
   /** Attaches a member and starts to serve its data. */
-  async open({ storeMember, callers, registry }: ConsulBackend): Promise<void> {
+  async open({ storeMember, callers, registry, budget }: ConsulBackend): Promise<void> {
     const { datacenter = datacenterDefault, node = {}, routes = [] } = this.settings;
     const log = loggerFor(safeLog(this.settings.log));
     const { wallNow, random, fillRandom } = this.seams;
@@ -247,7 +256,8 @@ export class ConsulServer {
     ];
     this.keys = keys;
     this.services = services;
-    this.api = new Api(this.served, environment, { clock: this.clock, random });
+    const api = new Api(this.served.map(withClass), environment, { clock: this.clock, random });
+    this.attached = { api, budget: budget ?? (this.front as RpcServer).budget };
     const { directory } = registry;
     const { catalog } = services;
     this.dns?.open({ catalog, directory, clock: this.clock, wallNow, random });
@@ -259,15 +269,15 @@ export class ConsulServer {
    */
   async stop(): Promise<void> {
     await this.dns?.stop();
-    this.api?.release();
+    this.attached?.api.release();
     await this.front?.stop(stopGraceMs, new RpcError(RpcCode.unavailable, "the server is stopping"));
-    this.api = null;
+    this.attached = null;
     this.keys?.stop();
     this.services?.stop();
   }
 
   private readonly handle: HttpHandler = (request, response) => {
-    serveRequest(this.api, this.bodies, this.clock, request, response).catch((error: unknown) => {
+    serveRequest(this.attached, this.clock, request, response).catch((error: unknown) => {
       this.report(requestFailed, error, { path: request.url?.replace(/\?.*/s, "") });
       response.destroy();
     });

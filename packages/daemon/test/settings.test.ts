@@ -464,3 +464,18 @@ test("--discovery-srv uses etcd's SRV records, and expects every listed member",
     ["_etcd-server-ssl-x._tcp.example.com"],
   );
 });
+
+test("--memory-budget takes bytes and units, and must hold the largest request", () => {
+  const sizes = ["268435456", "256MiB", "256Mi", "0.25GiB", "256M", "256mb", "0"];
+  assert.deepEqual(
+    sizes.map((size) => server(`--memory-budget ${size}`).memoryBudgetBytes),
+    [2 ** 28, 2 ** 28, 2 ** 28, 2 ** 28, 256e6, 256e6, undefined],
+  );
+  for (const size of ["lots", "50%", "1,5GiB", "256MiBs"])
+    assert.match(refusal({ args: `--memory-budget ${size}` }), /a size, such as 256MiB/);
+  assert.match(
+    refusal({ args: "--memory-budget 256" }),
+    /--memory-budget 256 is too small .* at least 48MiB/,
+  );
+  assert.match(refusal({ args: "--memory-budget 1GiB --max-request-bytes 104857600" }), /at least 3200MiB/);
+});

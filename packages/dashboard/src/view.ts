@@ -76,6 +76,16 @@ export type MemberView = {
   readonly delayMs: number;
   readonly links: readonly LinkView[];
   readonly limits: readonly LimitView[];
+  /** Its heaviest clients, the heaviest first. Absent if it runs a release before 0.4.0. */
+  readonly clients?: readonly {
+    /** `address:port` of the heaviest of `connections`, which share an address and a user. */
+    readonly peer: string;
+    readonly user: string | null;
+    readonly connections: number;
+    readonly memoryBytes: number;
+    readonly workPerSecond: number;
+    readonly rejectionsPerSecond: number;
+  }[];
 };
 
 /** What the responding member knows about one member. */

@@ -11,6 +11,8 @@ import { delimitedSize, varintSize, writeVarint } from "./wire-writer.ts";
 
 /** Items of lists between two yields: a few milliseconds. */
 const portionItems = 2000;
+/** An item counts once more for this many bytes of its `value`. */
+const itemBytes = 1024;
 /** The same where they are made of JSON, which takes longer. */
 const readItems = 500;
 /** The wire type of messages. */
@@ -22,7 +24,7 @@ type Choice = { readonly case: string; readonly value: unknown };
 /** Fields through which lists of messages are reached, by type. Most types have none. */
 const ways = new WeakMap<MessageType<object>, readonly Field[]>();
 
-/** Whether a message has lists so long that it is worth to encode it in parts. Quick for those that can have none. */
+/** Whether a message has lists so long, or so large, that it is worth encoding in parts. Quick for those that can have none. */
 export function isLong<T extends object>(type: MessageType<T>, message: T): boolean {
   return countItems(type, message) > portionItems;
 }
@@ -75,7 +77,10 @@ export function* writeInParts<T extends object>(
       else at = inner.write(item, target, at);
       at = writeVarint(target, at, stop - at);
       at = writeVarint(target, at, field.number * 8 + delimited);
-      if (++written % portionItems === 0) yield;
+      written += weightOf(item);
+      if (written < portionItems) continue;
+      written = 0;
+      yield;
     }
   }
   return at;
@@ -90,14 +95,20 @@ export function* toJsonTextInParts<T extends object>(
   const members: string[] = [];
   for (const field of type.fields) {
     const inner = field.message?.();
-    const items = inner !== undefined && field.repeated ? itemsOf(field, properties) : [];
-    if (inner === undefined || items.length === 0) {
+    const items = inner === undefined ? [] : itemsOf(field, properties);
+    const [single] = field.repeated ? [] : items;
+    if (inner !== undefined && single !== undefined && isLong(inner, single)) {
+      members.push(`${JSON.stringify(field.name)}:${yield* toJsonTextInParts(inner, single)}`);
+      continue;
+    }
+    if (inner === undefined || items.length === 0 || !field.repeated) {
       const text = JSON.stringify(toJson(type, only(type, field, properties)));
       if (text !== "{}") members.push(text.slice(1, -1));
       continue;
     }
     const texts: string[] = [];
     let part: JsonValue[] = [];
+    let weight = 0;
     for (const item of items) {
       if (isLong(inner, item)) {
         if (part.length > 0) texts.push(JSON.stringify(part).slice(1, -1));
@@ -106,9 +117,11 @@ export function* toJsonTextInParts<T extends object>(
       } else {
         part.push(toJson(inner, item));
       }
-      if (part.length < portionItems) continue;
-      texts.push(JSON.stringify(part).slice(1, -1));
+      weight += weightOf(item) + countItems(inner, item);
+      if (weight < portionItems) continue;
+      if (part.length > 0) texts.push(JSON.stringify(part).slice(1, -1));
       part = [];
+      weight = 0;
       yield;
     }
     if (part.length > 0) texts.push(JSON.stringify(part).slice(1, -1));
@@ -166,6 +179,10 @@ function only<T extends object>(type: MessageType<T>, field: Field, properties: 
   return type.create((isOther ? {} : { [name]: value }) as Partial<T>);
 }
 
+function weightOf({ value }: { readonly value?: unknown }): number {
+  return value instanceof Uint8Array ? 1 + Math.floor(value.length / itemBytes) : 1;
+}
+
 function countItems(type: MessageType<object>, message: object): number {
   const fields = waysOf(type);
   let count = 0;
@@ -173,7 +190,7 @@ function countItems(type: MessageType<object>, message: object): number {
     const inner = field.message?.();
     if (inner === undefined) continue;
     const items = itemsOf(field, message as Properties);
-    if (field.repeated) count += items.length;
+    if (field.repeated) for (const item of items) count += weightOf(item);
     if (waysOf(inner).length > 0) for (const item of items) count += countItems(inner, item);
   }
   return count;

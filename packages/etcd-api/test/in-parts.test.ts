@@ -73,3 +73,15 @@ test("incremental encoding and parsing yield within very long lists, including n
   assert.ok(read.yields >= 4);
   assert.deepEqual(read.result, fromJsonText(TxnRequest, request));
 });
+
+test("incremental encoding yields within a short list of large values, also inside a transaction", () => {
+  const kvs = Array.from({ length: 6 }, () => KeyValue.create({ value: new Uint8Array(1024 * 1024) }));
+  const value = RangeResponse.create({ kvs });
+  const txn = TxnResponse.create({ responses: [{ response: { case: "responseRange", value } }] });
+  assert.ok(isLong(TxnResponse, txn));
+  const size = TxnResponse.size(txn);
+  assert.ok(finish(writeInParts(TxnResponse, txn, new Uint8Array(size), size)).yields >= 3);
+  const written = finish(toJsonTextInParts(TxnResponse, txn));
+  assert.ok(written.yields >= 3);
+  assert.ok(written.result === toJsonText(TxnResponse, txn));
+});

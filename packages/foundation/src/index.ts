@@ -2,6 +2,19 @@
  * The public interface of `@quorate/foundation`. See README.md.
  */
 
+export type { ClientUsage, HeavyClient } from "./budget/clients.ts";
+export { FairQueue } from "./budget/fair-queue.ts";
+export {
+  type BudgetStatistics,
+  type CallAccount,
+  callEnded,
+  MemoryBudget,
+  type WorkClass,
+} from "./budget/memory-budget.ts";
+export { type MemoryShares, memoryBudgetBytesMin, memoryShares } from "./budget/memory-shares.ts";
+export { OverloadError } from "./budget/overload-error.ts";
+export { restartResponse, smallResponseBytes } from "./budget/response-memory.ts";
+export { sliceUnits, workUnitBytes } from "./budget/time-slices.ts";
 export { type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";
 export { formatDuration, parseDurationMs } from "./duration.ts";

@@ -178,6 +178,7 @@ export const logEvents = {
     "peer",
     "fields",
   ],
+  "response-dropped": ["warn", "A response was dropped because its client did not read it", "peer", "bytes"],
   "request-slow": ["warn", "A request was slow", "path", "peer", "durationMs"],
   "internal-error": ["error", "A request or background task failed unexpectedly", "error"],
   // --- the service registry

@@ -2,7 +2,7 @@
  * Member: the public API of one running member.
  */
 
-import { type ConfState, type CoreView, type NodeId, none, Role, roleName } from "@quorate/raft";
+import { type ConfState, type CoreView, EntryType, type NodeId, none, Role, roleName } from "@quorate/raft";
 import type { ApplicationHandler } from "./cluster/application-requests.ts";
 import { type Leadership, runWhileLeader } from "./cluster/leadership.ts";
 import {
@@ -25,6 +25,7 @@ import type { Consistency, Engine } from "./loop/engine.ts";
 import { definiteError, indeterminateError } from "./member-error.ts";
 import type { MemberLimits } from "./options.ts";
 import type { DamageWatch } from "./repair/damage-watch.ts";
+import { decodeEnvelope } from "./replica/envelope.ts";
 import type { AutopilotState, ConfigVersion, MemberInfo, NewMember } from "./replica/roster.ts";
 import type { TickTiming } from "./timing.ts";
 
@@ -123,8 +124,13 @@ export class Member<Result> {
    * @throws MemberError, whose `definite` field shows whether the command is safe to retry.
    */
   propose(command: Uint8Array, options: CallOptions = {}): Promise<Result> {
+    return this.proposeFor(undefined, command, options);
+  }
+
+  /** Like {@link propose}. This member's state machine gets `recipient` with the command. @internal */
+  proposeFor(recipient: object | undefined, command: Uint8Array, options: CallOptions): Promise<Result> {
     const call = (): Promise<unknown> =>
-      this.engine.proposals.submit({ kind: "command", payload: command }, options.timeoutMs);
+      this.engine.proposals.submit({ kind: "command", payload: command }, options.timeoutMs, recipient);
     return untilAborted(call, options.signal) as Promise<Result>;
   }
 
@@ -153,6 +159,30 @@ export class Member<Result> {
         return Promise.reject(error);
       }
     }, options.signal);
+  }
+
+  /**
+   * Like a linearizable {@link read}, but waits neither for apply nor for other reads. On a leader, everything that was committed
+   * before the call is then applied, or among {@link unappliedCommands}.
+   * @internal
+   */
+  async confirmWithoutApply(timeoutMs: number): Promise<void> {
+    await this.engine.read(() => undefined, "round", timeoutMs);
+  }
+
+  /** The committed commands after an index that are not completely applied here. @internal */
+  *unappliedCommands(afterIndex: number): Generator<{ readonly index: number; readonly data: Uint8Array }> {
+    const { node, replica, limits } = this.engine;
+    for (let next = Math.max(afterIndex, replica.applied) + 1; next <= node.commit; ) {
+      const entries = node.committedEntries(next, limits.messageBytesMax);
+      // Only a follower can lack them, while it installs a snapshot.
+      if (entries.length === 0) return;
+      for (const { type, data, index } of entries) {
+        const envelope = type === EntryType.normal && data.length > 0 ? decodeEnvelope(data) : null;
+        if (envelope !== null && "payload" in envelope) yield { index, data: envelope.payload };
+      }
+      next += entries.length;
+    }
   }
 
   /** Opens a session, whose commands take effect exactly once. */

@@ -321,6 +321,12 @@ export class RawNode {
     return this.raft.log.termOrZero(index);
   }
 
+  /** Committed entries from `lo` on, within `maxBytes`, at least one; none if the first was compacted. @internal */
+  committedEntries(lo: number, maxBytes: number): readonly Entry[] {
+    const entries = this.raft.log.slice(lo, this.commit + 1, maxBytes);
+    return entries === "compacted" ? [] : entries;
+  }
+
   /** Leader: whether a membership change would be rejected now, because an earlier one may not be applied yet. */
   get isChangePending(): boolean {
     return this.raft.isChangePending;

@@ -3,7 +3,6 @@
  */
 
 export { acceptCall, type CallHead } from "./calls/accept-call.ts";
-export { ByteBudget } from "./calls/byte-budget.ts";
 export type {
   CallContext,
   DuplexHandler,
@@ -23,6 +22,7 @@ export {
   type HttpHandler,
   type HttpRequest,
   type HttpResponse,
+  peerOf,
   respondJson,
   respondStatus,
   respondText,

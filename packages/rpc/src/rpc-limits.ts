@@ -6,7 +6,7 @@
 export type RpcLimits = {
   /** Maximum size of a request message. As in etcd, the default is max-request-bytes plus 512 KiB of overhead. */
   readonly messageBytesMax: number;
-  /** Maximum buffered bytes of incomplete or unread requests, over all calls. */
+  /** Maximum bytes of unfinished requests, over all calls. Used only by a server that is given no memory budget. */
   readonly bufferedRequestBytesMax: number;
   /** Maximum list elements in one request. An element of two bytes can decode to an object of a hundred. */
   readonly requestElementsMax: number;

@@ -17,11 +17,11 @@ import {
   TxnRequest,
   toJsonText,
 } from "@quorate/etcd-api";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { fuzz } from "@quorate/testkit/fixtures/fuzz/fuzz";
 import type { Mutator } from "@quorate/testkit/fixtures/fuzz/mutator";
 import { randomHeaderBlock } from "@quorate/testkit/fixtures/rpc/fuzz-headers";
 import { grpcFrame, mutatedProtobuf, randomJson } from "@quorate/testkit/fixtures/rpc/fuzz-messages";
-import { ByteBudget } from "../src/calls/byte-budget.ts";
 import type { CallCodec, Steps } from "../src/calls/call-codec.ts";
 import { decompressorOf } from "../src/calls/compression.ts";
 import { jsonCodec } from "../src/calls/json-codec.ts";
@@ -85,8 +85,8 @@ fuzz("json", { cases: 400, rejections: [JsonError] }, () => (mutator) => {
 
 /** The messages in a request's body; asserts that the budget gets all its bytes back. */
 function split(codec: CallCodec, chunks: readonly Uint8Array[]): Buffer[] {
-  const budget = new ByteBudget(2 ** 30);
-  const source = codec.makeSource({ messageBytesMax: 10_000, budget }, decompressorOf("gzip"));
+  const account = testBudget({ requestBytes: 2 ** 30 }).open("client:1");
+  const source = codec.makeSource({ messageBytesMax: 10_000 }, account, decompressorOf("gzip"));
   const messages: Buffer[] = [];
   try {
     for (const chunk of chunks) {
@@ -97,7 +97,7 @@ function split(codec: CallCodec, chunks: readonly Uint8Array[]): Buffer[] {
     return messages;
   } finally {
     source.clear();
-    assert.equal(budget.usedBytes, 0);
+    assert.equal(account.requestBytes, 0);
   }
 }
 

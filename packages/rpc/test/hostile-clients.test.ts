@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { connect as connectHttp2 } from "node:http2";
+import { connect as connectHttp2, constants } from "node:http2";
 import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { encode, KeyValue, kvService, leaseService, RangeResponse, watchService } from "@quorate/etcd-api";
 import { until } from "@quorate/testkit";
-import { frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
+import { type Ending, frameOf, TestClient } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import {
   callHeaders,
   Flag,
@@ -159,13 +160,21 @@ describe("hostile bytes", () => {
     const { client, front } = fixture;
     const half = frameOf(new Uint8Array(30_000)).subarray(0, 20_000);
     const calls = Array.from({ length: 10 }, () => client.open(range.path));
-    const refused = Promise.all(calls.slice(5).map(({ ended }) => ended));
-    for (const call of calls) call.stream.write(half);
-    for (const ending of await refused) {
-      assert.equal(ending.code, 8);
-      assert.match(ending.message, /buffers 100000 bytes of unfinished requests/);
+    const refused: Ending[] = [];
+    for (const call of calls) {
+      void call.ended.then((ending) => refused.push(ending));
+      call.stream.write(half);
     }
-    assert.equal(front.bufferedRequestBytes, 100_000);
+    // Not more than four fit.
+    await until(() => refused.length >= 6);
+    for (const ending of refused) {
+      assert.equal(ending.code, 8);
+      assert.match(
+        ending.message,
+        /its part of the 100 kB that --memory-budget allows for unfinished requests/,
+      );
+    }
+    assert.ok(front.bufferedRequestBytes >= 20_000 && front.bufferedRequestBytes <= 100_000);
     client.close();
     await until(() => front.bufferedRequestBytes === 0);
     await isAlive(fixture);
@@ -369,11 +378,13 @@ describe("streams", () => {
 });
 
 for (const method of [range, rangeStream])
-  test(`accepted calls of ${method.path} are rejected once their connection has 512 MiB of unread responses`, async () => {
-    const count = 600;
+  test(`accepted calls of ${method.path} lose their unread responses beyond the budget`, async () => {
+    const count = 30;
     const response = RangeResponse.create({ kvs: [KeyValue.create({ value: new Uint8Array(1_000_000) })] });
+    const budget = testBudget();
     const allArrived = Promise.withResolvers<void>();
     const ended: number[] = [];
+    const resets: number[] = [];
     let arrived = 0;
     const handler = async (): Promise<object> => {
       if (++arrived === count) allArrived.resolve();
@@ -388,25 +399,27 @@ for (const method of [range, rangeStream])
       ended: (_route: unknown, code: number) => void ended.push(code),
     };
     const router = toyRouter({ range: handler });
-    router.serverStream(
-      rangeStream,
-      async (_request, _context, sink) => {
-        await handler();
-        sink.write({ rangeResponse: response });
-      },
-      { isDroppable: true },
-    );
-    const { url } = await serve({}, { router, observer });
+    router.serverStream(rangeStream, async (_request, _context, sink) => {
+      await handler();
+      sink.write({ rangeResponse: response });
+    });
+    const { url } = await serve({}, { router, observer, budget });
     const session = connectHttp2(url).on("error", ignore);
     try {
       // Nobody reads these streams, so flow control holds their responses back.
       for (let at = 0; at < count; at++) {
         const headers = { ":method": "POST", ":path": method.path, "content-type": "application/grpc" };
-        session.request(headers).on("error", ignore).end(frameOf(nothing));
+        const stream = session.request(headers).on("error", () => resets.push(stream.rstCode));
+        stream.end(frameOf(nothing));
       }
       await until(() => ended.length === count);
+      const { responseBytes, droppedResponses } = budget.statistics();
+      assert.ok(responseBytes > 0 && responseBytes <= budget.shares.responseBytes, `${responseBytes} bytes`);
+      assert.ok(droppedResponses >= count - 7, `${droppedResponses} dropped`);
+      await until(() => resets.length === droppedResponses);
     } finally {
       session.destroy();
     }
-    assert.deepEqual(new Set(ended), new Set([0, 8]));
+    assert.deepEqual(new Set(resets), new Set([constants.NGHTTP2_INTERNAL_ERROR]));
+    await until(() => budget.statistics().responseBytes + budget.statistics().requestBytes === 0);
   });

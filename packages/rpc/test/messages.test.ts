@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { deflateSync, gzipSync } from "node:zlib";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
 import { frameOf } from "@quorate/testkit/fixtures/rpc/grpc-client";
 import fc from "fast-check";
 import { parseTimeout } from "../src/calls/accept-call.ts";
-import { ByteBudget } from "../src/calls/byte-budget.ts";
 import { BytePieces } from "../src/calls/byte-pieces.ts";
 import { decompressorOf } from "../src/calls/compression.ts";
 import { encodeStatusMessage } from "../src/calls/http2-wire.ts";
@@ -16,8 +16,9 @@ import { protocolOf } from "../src/listen/listener.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-function limits(messageBytesMax = 100_000, budgetBytes = 1_000_000) {
-  return { messageBytesMax, budget: new ByteBudget(budgetBytes) };
+/** The first two arguments of a message source. */
+function limits(messageBytesMax = 100_000, requestBytes = 1_000_000) {
+  return [{ messageBytesMax }, testBudget({ requestBytes }).open("client:1")] as const;
 }
 
 /** Cuts bytes at these places. */
@@ -46,14 +47,14 @@ describe("gRPC message framing", () => {
     ];
     const bytes = Buffer.concat(messages.map((message) => frameOf(message)));
     for (let first = 0; first <= bytes.length; first++) {
-      const { budget, frames, got } = collect(cut(bytes, [first, Math.min(bytes.length, first + 3)]));
+      const { account, frames, got } = collect(cut(bytes, [first, Math.min(bytes.length, first + 3)]));
       assert.deepEqual(
         got,
         messages.map((message) => Buffer.from(message)),
         `cut at ${first}`,
       );
       assert.equal(frames.heldBytes, 0);
-      assert.equal(budget.usedBytes, 0);
+      assert.equal(account.requestBytes, 0);
     }
   });
 
@@ -62,7 +63,7 @@ describe("gRPC message framing", () => {
     fc.assert(
       fc.property(messages, fc.array(fc.nat(60_000), { maxLength: 60 }), (all, places) => {
         const bytes = Buffer.concat(all.map((message) => frameOf(message)));
-        const { budget, got } = collect(
+        const { account, got } = collect(
           cut(
             bytes,
             places.map((place) => Math.min(place, bytes.length)),
@@ -72,7 +73,7 @@ describe("gRPC message framing", () => {
           got,
           all.map((message) => Buffer.from(message)),
         );
-        assert.equal(budget.usedBytes, 0);
+        assert.equal(account.requestBytes, 0);
       }),
       { numRuns: 200 },
     );
@@ -95,13 +96,13 @@ describe("gRPC message framing", () => {
         pieces.push(bytes.subarray(at, at + (lengths[pieces.length % lengths.length] as number)));
       }
       const all = limits(3_000_000, 6_000_000);
-      const { budget, frames, got } = collect(pieces, all);
+      const { account, frames, got } = collect(pieces, all);
       assert.deepEqual(
         got.map((message, at) => message.equals(messages[at] as Uint8Array)),
         [true, true, true, true],
         `pieces of ${lengths.join(", ")} bytes`,
       );
-      assert.deepEqual([frames.heldBytes, budget.usedBytes], [0, 0]);
+      assert.deepEqual([frames.heldBytes, account.requestBytes], [0, 0]);
     }
   });
 
@@ -119,7 +120,7 @@ describe("gRPC message framing", () => {
   });
 
   test("rejects an oversized length prefix with the standard message, without allocating", () => {
-    const frames = new MessageFrames(limits(1000), null);
+    const frames = new MessageFrames(...limits(1000), null);
     frames.push(Buffer.from([0, 0xff, 0xff, 0xff, 0xff]));
     assert.equal(
       statusOf(() => frames.next()),
@@ -130,17 +131,17 @@ describe("gRPC message framing", () => {
   });
 
   test("limits the memory that all calls hold together, and releases it", () => {
-    const shared = limits(1000, 1500);
-    const first = new MessageFrames(shared, null);
-    const second = new MessageFrames(shared, null);
+    const budget = testBudget({ requestBytes: 1500 });
+    const first = new MessageFrames({ messageBytesMax: 1000 }, budget.open("client:1"), null);
+    const second = new MessageFrames({ messageBytesMax: 1000 }, budget.open("client:2"), null);
     first.push(new Uint8Array(1000));
-    assert.match(
-      statusOf(() => second.push(new Uint8Array(501))),
-      /^8 the server already buffers 1500 bytes/,
+    assert.throws(
+      () => second.push(new Uint8Array(501)),
+      /too many requests: .* 1.5 kB that --memory-budget allows/,
     );
     first.clear();
     second.push(new Uint8Array(1500));
-    assert.equal(shared.budget.usedBytes, 1500);
+    assert.equal(budget.statistics().requestBytes, 1500);
   });
 
   test("rejects flags that were not negotiated", () => {
@@ -148,7 +149,7 @@ describe("gRPC message framing", () => {
       [1, "13 grpc: compressed flag set with identity or empty encoding"],
       [2, "13 grpc: received unexpected payload format 2"],
     ] as const) {
-      const frames = new MessageFrames(limits(), null);
+      const frames = new MessageFrames(...limits(), null);
       frames.push(frameOf(encoder.encode("x"), flag));
       assert.equal(
         statusOf(() => frames.next()),
@@ -163,18 +164,18 @@ describe("gRPC message framing", () => {
       ["gzip", gzipSync(text)],
       ["deflate", deflateSync(text)],
     ] as const) {
-      const frames = new MessageFrames(limits(), decompressorOf(encoding));
+      const frames = new MessageFrames(...limits(), decompressorOf(encoding));
       frames.push(frameOf(bytes, 1));
       assert.deepEqual(Buffer.from(frames.next() ?? []), Buffer.from(text));
     }
     const bomb = gzipSync(new Uint8Array(1_000_000));
-    const frames = new MessageFrames(limits(10_000), decompressorOf("gzip"));
+    const frames = new MessageFrames(...limits(10_000), decompressorOf("gzip"));
     frames.push(frameOf(bomb, 1));
     assert.match(
       statusOf(() => frames.next()),
       /^8 grpc: received message after decompression larger than max/,
     );
-    const broken = new MessageFrames(limits(), decompressorOf("gzip"));
+    const broken = new MessageFrames(...limits(), decompressorOf("gzip"));
     broken.push(frameOf(encoder.encode("not gzip"), 1));
     assert.match(
       statusOf(() => broken.next()),
@@ -188,14 +189,14 @@ describe("gRPC message framing", () => {
 });
 
 function collect(pieces: readonly Uint8Array[], shared = limits()) {
-  const frames = new MessageFrames(shared, null);
+  const frames = new MessageFrames(...shared, null);
   const got: Buffer[] = [];
   for (const piece of pieces) {
     frames.push(piece);
     for (let message = frames.next(); message !== null; message = frames.next())
       got.push(Buffer.from(message));
   }
-  return { budget: shared.budget, frames, got };
+  return { account: shared[1], frames, got };
 }
 
 describe("JSON stream splitting", () => {
@@ -222,7 +223,7 @@ describe("JSON stream splitting", () => {
         (objects, between, places) => {
           const bytes = encoder.encode(objects.map((object) => JSON.stringify(object)).join(between));
           const shared = limits();
-          const source = new JsonSource(shared);
+          const source = new JsonSource(...shared);
           const got: unknown[] = [];
           for (const piece of cut(
             bytes,
@@ -236,7 +237,7 @@ describe("JSON stream splitting", () => {
             got,
             objects.map((object) => JSON.parse(JSON.stringify(object)) as unknown),
           );
-          assert.equal(shared.budget.usedBytes, 0);
+          assert.equal(shared[1].requestBytes, 0);
         },
       ),
       { numRuns: 300 },
@@ -245,10 +246,10 @@ describe("JSON stream splitting", () => {
 
   test("rejects non-objects and oversized objects", () => {
     assert.match(
-      statusOf(() => new JsonSource(limits()).push(encoder.encode(" [1]"))),
+      statusOf(() => new JsonSource(...limits()).push(encoder.encode(" [1]"))),
       /^3 invalid character/,
     );
-    const source = new JsonSource(limits(10));
+    const source = new JsonSource(...limits(10));
     source.push(encoder.encode('{"a":"'));
     assert.equal(
       statusOf(() => source.push(encoder.encode("xxxxxxxx"))),

@@ -75,6 +75,7 @@ export { Keyring, type KeyStore, nodeKeyStore } from "./encryption/keyring.ts";
 export { type EncryptionKey, type FillRandom, ValueCipher } from "./encryption/value-cipher.ts";
 export { MemberHealth } from "./health/member-health.ts";
 export { ServerHttp } from "./http/server-http.ts";
+export { defaultMemoryBudgetBytes } from "./memory-limit.ts";
 export { ConnectionDrain } from "./operator/connection-drain.ts";
 export { type NodesView, OperatorService, type StepDownView } from "./operator/operator-service.ts";
 export { etcdError, toRpcError } from "./protocol/error-table.ts";

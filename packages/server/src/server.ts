@@ -2,6 +2,7 @@
  * The handle of a running server, and the options for observing one. `@quorate/daemon` assembles it.
  */
 
+import type { MemoryBudget } from "@quorate/foundation";
 import type { MemberTracer, SourcedEvent, StartLimits } from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
 import type { CallReceiver, CallTracer, CallWire, RpcServer } from "@quorate/rpc";
@@ -57,6 +58,11 @@ export class Server {
   /** The service registry, for other front ends. */
   get registry(): RegistryApi {
     return this.deps.registry.api;
+  }
+
+  /** The memory budget that all front ends share. @internal */
+  get budget(): MemoryBudget {
+    return this.deps.budget;
   }
 
   /** The client URLs, with the ports that were actually bound. */
@@ -127,6 +133,7 @@ export class Server {
 
 type ServerDeps = {
   readonly rpc: RpcServer;
+  readonly budget: MemoryBudget;
   readonly peerScheme: "http" | "https";
   readonly health: MemberHealth;
   readonly callers: Callers;

@@ -57,6 +57,8 @@ export type ServerSettings = HandedSettings &
     readonly catchUpEntries: number;
     /** 0: etcd's default of 2 GiB; negative: none. */
     readonly quotaBytes: number;
+    /** The memory for requests, responses, watches, buffers and caches; see docs/limits.md. Default 0: half of the container's or machine's. */
+    readonly memoryBudgetBytes?: number;
     readonly txnOpsMax: number;
     readonly requestBytesMax: number;
     readonly concurrentStreamsMax: number;

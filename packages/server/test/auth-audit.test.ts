@@ -11,6 +11,7 @@ import { ServerKit } from "@quorate/testkit/fixtures/server/server-kit";
 import { bytesOf } from "@quorate/testkit/text";
 import { type AuditRecord, auditLine, shownKey, traceIdOf } from "../src/auth/audit.ts";
 import { authSettingsDefault } from "../src/auth/auth-settings.ts";
+import { essentialPaths } from "../src/services/essential-methods.ts";
 import { create } from "./watch-messages.ts";
 
 const auth = authService.methods;
@@ -26,13 +27,10 @@ function told(records: readonly AuditRecord[]): string[] {
 }
 
 describe("the audit log", () => {
-  it("leaves only range reads droppable on a congested connection", async () => {
+  it("keeps the essential methods essential", async () => {
     const kit = await authKit();
-    const droppable = [...kit.server().router.all()].filter((route) => route.isDroppable === true);
-    assert.deepEqual(
-      droppable.map((route) => route.method.path),
-      [range.path, kvService.methods.rangeStream.path],
-    );
+    const essential = [...kit.server().router.all()].filter((route) => route.isEssential === true);
+    assert.deepEqual(new Set(essential.map((route) => route.method.path)), essentialPaths);
   });
 
   it("records every administrative request with its outcome, and no other permitted request", async () => {

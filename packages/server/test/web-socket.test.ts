@@ -8,6 +8,7 @@ import { connect } from "node:net";
 import { describe, test } from "node:test";
 import { RangeResponse } from "@quorate/etcd-api";
 import { RpcCode, RpcError } from "@quorate/rpc";
+import { until } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { ask, serveHttp } from "@quorate/testkit/fixtures/server/http-fixture";
 import { OriginGuard } from "../src/auth/origin-guard.ts";
@@ -211,7 +212,8 @@ describe("a WebSocket", () => {
     const third = new RawSocket(url, "/v3/lease/keepalive");
     third.socket.write(Buffer.concat([begin, frame(0x80, "}")]));
     await third.until('"TTL":"7"');
-    assert.ok(front.bufferedRequestBytes < 100);
+    third.socket.destroy();
+    await until(() => front.bufferedRequestBytes === 0);
   });
 
   test("rejects a malformed list of subprotocols", async () => {

@@ -2,6 +2,7 @@
  * Assembles a store member from its seams, identically in production and in simulation.
  */
 
+import type { MemoryShares } from "@quorate/foundation";
 import {
   assembleMember,
   closeLinks,
@@ -24,6 +25,7 @@ import {
 } from "@quorate/store";
 import type { AutoCompaction } from "./auto-compaction.ts";
 import { type EncryptionSettings, noKeys } from "./encryption/value-encryption.ts";
+import { tuningWithin } from "./memory-limits.ts";
 import { QuotaWatch } from "./quota-watch.ts";
 import { StoreMember } from "./store-member.ts";
 import type { WorkSink } from "./store-status.ts";
@@ -34,6 +36,8 @@ export type StoreMemberSettings = Omit<MemberSettings<Outcome>, "stateMachine"> 
   readonly quotaBytes?: number;
   /** Entries in the write buffer at which a commit starts automatically. Default 10,000. */
   readonly flushEntriesMax?: number;
+  /** The shares of a server's memory budget, from which buffers and caches get their default sizes. @internal */
+  readonly memory?: MemoryShares;
   readonly watchLimits?: Partial<WatchLimits>;
   /**
    * Rows of a range that are read before yielding to the event loop; fewer if they are long. Default 4000, on the order
@@ -87,12 +91,11 @@ export async function assembleStoreMember(
   let member: Member<Outcome> | null = null;
   let storeMember: StoreMember | null = null;
   let quotaWatch: QuotaWatch | null = null;
+  const tuning = { ...tuningWithin(settings.memory), ...seams.storageTuning };
   try {
     await new Promise<void>((resolve, reject) => {
       const sink = settings.onStoreEvent ?? (() => undefined);
-      migrateTuned(seams.backend, seams.storageTuning ?? {}, sink, (error) =>
-        error === null ? resolve() : reject(error),
-      );
+      migrateTuned(seams.backend, tuning, sink, (error) => (error === null ? resolve() : reject(error)));
     });
     const store = new Store({
       backend: seams.backend,
@@ -106,7 +109,7 @@ export async function assembleStoreMember(
       ...(settings.quotaBytes === undefined ? {} : { quotaBytes: settings.quotaBytes }),
       ...(settings.flushEntriesMax === undefined ? {} : { flushEntriesMax: settings.flushEntriesMax }),
       ...(settings.watchLimits === undefined ? {} : { watchLimits: settings.watchLimits }),
-      ...(seams.storageTuning === undefined ? {} : { tuning: seams.storageTuning }),
+      tuning,
       ...(settings.sha256 === undefined ? {} : { sha256: settings.sha256 }),
     });
     const { onWork } = settings;

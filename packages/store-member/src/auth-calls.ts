@@ -3,6 +3,7 @@
  * go through `StoreMember.execute` like all other commands.
  */
 
+import type { CallAccount } from "@quorate/foundation";
 import type { CallOptions } from "@quorate/member";
 import {
   type AuthEvent,
@@ -25,6 +26,8 @@ import {
 export type StoreCallOptions = CallOptions & {
   /** The caller. If omitted or null, an anonymous client, which may do everything while authentication is disabled. */
   readonly principal?: Principal | null;
+  /** The client's call, which then gets its turn and its memory from the member's budget. @internal */
+  readonly account?: CallAccount | undefined;
 };
 
 /** The authentication status; `revision` is the store's, for response headers. */

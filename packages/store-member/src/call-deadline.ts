@@ -3,7 +3,6 @@ import {
   definiteError,
   indeterminateError,
   type MemberClock,
-  type MemberError,
   nextIteration,
 } from "@quorate/member";
 /** Calls with a deadline: each ends with a response, a timeout, or its caller's abort. */
@@ -22,7 +21,7 @@ export function beginCall<Value>(
   clock: MemberClock,
   timeoutMs: number,
   options: CallOptions,
-  makeTimeout: () => MemberError,
+  makeTimeout: () => Error,
 ): PendingCall<Value> {
   const { promise, resolve, reject } = Promise.withResolvers<Value>();
   const { signal } = options;

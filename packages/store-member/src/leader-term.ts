@@ -17,13 +17,17 @@ export function leaderTerm(member: Member<Outcome>): number {
 
 /**
  * Confirms leadership with a quorum. Resolves with the term if this member was the leader *after* this call, and
- * otherwise with 0. Everything acknowledged before the call is then applied here.
+ * otherwise with 0. Everything acknowledged before the call is then applied here, unless `awaitsApply` is false.
  * @throws MemberError if no quorum responds in time
  */
-export async function confirmLeadership(member: Member<Outcome>, timeoutMs: number): Promise<number> {
+export async function confirmLeadership(
+  member: Member<Outcome>,
+  timeoutMs: number,
+  awaitsApply = true,
+): Promise<number> {
   const term = leaderTerm(member);
   if (term === 0) return 0;
-  await member.read(() => undefined, { timeoutMs });
+  await (awaitsApply ? member.read(() => undefined, { timeoutMs }) : member.confirmWithoutApply(timeoutMs));
   // If the term changes, the read is retried at the new leader, and then proves nothing about this member.
   return leadsIn(member, term) ? term : 0;
 }

@@ -12,10 +12,19 @@
  * - A lease is revoked by a committed entry that is proposed in the term of a just-confirmed round, and enters the log
  *   in that term or never. So a deposed leader's idea of what has expired does no harm.
  * - A lease is not renewed once its revocation is proposed, because the entry may be committed at any time.
+ * - A renewal does not wait for other clients' writes to be applied. It waits only if its own lease's grant or revocation is
+ *   committed and not applied yet.
  */
 
 import { type Member, type MemberClock, MemberError, tickMs } from "@quorate/member";
-import { AlarmType, type Command, type Outcome, type Store, type StoreEvent } from "@quorate/store";
+import {
+  AlarmType,
+  type Command,
+  leaseChangedBy,
+  type Outcome,
+  type Store,
+  type StoreEvent,
+} from "@quorate/store";
 import { sleep } from "./call-deadline.ts";
 import { DeadlineQueue } from "./deadline-queue.ts";
 import { confirmLeadership, leaderTerm, leadsIn } from "./leader-term.ts";
@@ -37,7 +46,7 @@ const roundTimeoutMs = 5000;
 export type Renewal = number;
 /** There is no such lease. */
 export const leaseUnknown = 0;
-/** The lease has expired and its revocation is in progress: retry. */
+/** The lease is being revoked, or its grant is not applied here yet: retry. */
 export const leaseEnding = -1;
 
 /** The dependencies of a {@link Lessor}. */
@@ -69,6 +78,9 @@ export class Lessor {
   private readonly waiting = new Map<bigint, number>();
   /** Leases that the log gives, or may be about to give, less than their full TTL after an election. */
   private readonly checkpointed = new Set<bigint>();
+  /** Leases whose grant or revocation is committed and was not applied when it was examined, with its index. */
+  private readonly changing = new Map<bigint, number>();
+  private examinedIndex = 0;
   private isTakingOffice = false;
   private isExpiring = false;
   private isCheckpointing = false;
@@ -120,8 +132,9 @@ export class Lessor {
   async renew(ids: readonly bigint[], timeoutMs: number): Promise<readonly Renewal[] | null> {
     for (const id of ids) this.waiting.set(id, (this.waiting.get(id) ?? 0) + 1);
     try {
-      const term = await confirmLeadership(this.deps.member, timeoutMs);
+      const term = await confirmLeadership(this.deps.member, timeoutMs, false);
       if (term === 0 || term !== this.term) return null;
+      this.findChanging();
       const cleared = this.clearCheckpoints(ids, term, timeoutMs);
       if (cleared !== null) await cleared;
       return this.term === term ? ids.map((id) => this.renewOne(id)) : null;
@@ -158,7 +171,19 @@ export class Lessor {
     return [...timed, ...others.map(({ id }) => id)];
   }
 
+  /** Updates {@link changing}. Each entry is examined once. */
+  private findChanging(): void {
+    const { member } = this.deps;
+    for (const [id, index] of this.changing) if (index <= member.appliedIndex) this.changing.delete(id);
+    for (const { index, data } of member.unappliedCommands(this.examinedIndex)) {
+      const id = leaseChangedBy(data);
+      if (id !== null) this.changing.set(id, index);
+      this.examinedIndex = index;
+    }
+  }
+
   private renewOne(id: bigint): Renewal {
+    if (this.changing.has(id)) return leaseEnding;
     const lease = this.deps.store.leases.lease(id);
     if (lease === null) return leaseUnknown;
     // The renewal is late, but no client has seen the lease expire, so it succeeds unless a revocation has started.

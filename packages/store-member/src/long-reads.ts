@@ -4,8 +4,17 @@
  *
  * Each kind of read has its own slots, so that no kind can starve another and clients cannot starve the member's own work. The slots
  * that pin a view add up to 44. Outside of them, the snapshot for a follower, a defragmentation and short reads take one reader each.
+ *
+ * A client connection runs one long read at a time, and takes each step only when there is memory for its response.
  */
 
+import {
+  type CallAccount,
+  type ClientUsage,
+  callEnded,
+  OverloadError,
+  restartResponse,
+} from "@quorate/foundation";
 import {
   type CallOptions,
   definiteError,
@@ -14,6 +23,7 @@ import {
   nextIteration,
 } from "@quorate/member";
 import type { DigestJob, Result, SnapshotReader } from "@quorate/store";
+import type { StoreCallOptions } from "./auth-calls.ts";
 import { beginCall, type PendingCall } from "./call-deadline.ts";
 
 /** How many reads of each kind may run at once, and how many more may wait. */
@@ -49,6 +59,9 @@ type Pool = { running: number; readonly waiting: Set<PendingCall<void>> };
 export class LongReads {
   private readonly clock: MemberClock;
   private readonly pools = new Map<LongReadKind, Pool>();
+  /** The one slot of each client that has a long read, and the calls that hold those. */
+  private readonly clients = new Map<ClientUsage, Pool>();
+  private readonly running = new Set<CallAccount>();
   /** Ends the snapshots that are open. */
   private readonly snapshots = new Set<() => void>();
   private isStopped = false;
@@ -60,7 +73,8 @@ export class LongReads {
   /** Fails the reads that wait or run, and releases their views. */
   stop(): void {
     this.isStopped = true;
-    for (const { waiting } of this.pools.values()) for (const call of waiting) call.reject(stopped());
+    for (const { waiting } of [...this.pools.values(), ...this.clients.values()])
+      for (const call of waiting) call.reject(stopped());
     for (const end of this.snapshots) end();
   }
 
@@ -69,43 +83,102 @@ export class LongReads {
    * `start` is called again when there is one.
    * @throws MemberError `too-many-requests`, `aborted`, `stopped`
    */
-  async run<Value>(
+  run<Value>(
     kind: LongReadKind,
     start: () => DigestJob<Value>,
-    options: CallOptions = {},
+    options: StoreCallOptions = {},
+  ): Promise<Value> {
+    const { account } = options;
+    if (account === undefined) return this.runJob(kind, start, options);
+    // A part of a read that has its slots.
+    if (this.running.has(account)) return this.runJob(null, start, options);
+    return this.inClientSlot(account, options, async () => {
+      await this.nextStep(options);
+      return this.runJob(kind, start, options);
+    });
+  }
+
+  /** Does work in a slot. @throws MemberError `too-many-requests`, `aborted`, `stopped`; OverloadError */
+  hold<Value>(kind: LongReadKind, work: () => Promise<Value>, options: StoreCallOptions): Promise<Value> {
+    const { account } = options;
+    const inSlot = async (): Promise<Value> => {
+      if (!this.take(kind)) await this.wait(kind, options);
+      try {
+        this.check(options);
+        return await work();
+      } finally {
+        this.release(kind);
+      }
+    };
+    return account === undefined ? inSlot() : this.inClientSlot(account, options, inSlot);
+  }
+
+  /** Whether {@link hold} would start its work at once. */
+  isFree(kind: LongReadKind, { client }: CallAccount): boolean {
+    return !this.clients.has(client) && this.poolOf(kind).running < longReadLimits[kind].slots;
+  }
+
+  /** Resolves when a read may take its next step. @throws MemberError `aborted`, `stopped`; OverloadError */
+  async nextStep(options: StoreCallOptions): Promise<void> {
+    await (options.account?.nextStep() ?? nextIteration(this.clock));
+    this.check(options);
+  }
+
+  private async runJob<Value>(
+    kind: LongReadKind | null,
+    start: () => DigestJob<Value>,
+    options: StoreCallOptions,
   ): Promise<Value> {
     this.check(options);
     let job = start();
-    let hasSlot = false;
+    let slot: LongReadKind | null = null;
     try {
       if (job.step(stepVersions)) return job.result();
-      hasSlot = this.take(kind);
-      if (!hasSlot) {
+      if (kind !== null && !this.take(kind)) {
         job.close();
         await this.wait(kind, options);
-        hasSlot = true;
+        slot = kind;
         this.check(options);
         job = start();
       }
-      do {
-        await nextIteration(this.clock);
-        this.check(options);
-      } while (!job.step(stepVersions));
+      slot = kind;
+      do await this.nextStep(options);
+      while (!job.step(stepVersions));
       return job.result();
     } finally {
       job.close();
-      if (hasSlot) this.release(kind);
+      if (slot !== null) this.release(slot);
     }
   }
 
-  /** Does work in a slot. @throws MemberError `too-many-requests`, `aborted`, `stopped` */
-  async hold<Value>(kind: LongReadKind, work: () => Promise<Value>, options: CallOptions): Promise<Value> {
-    if (!this.take(kind)) await this.wait(kind, options);
+  private async inClientSlot<Value>(
+    account: CallAccount,
+    options: StoreCallOptions,
+    work: () => Promise<Value>,
+  ): Promise<Value> {
+    const { client } = account;
+    const pool = this.clients.get(client) ?? { running: 0, waiting: new Set() };
+    this.clients.set(client, pool);
+    if (pool.running === 0) pool.running++;
+    else
+      await this.queue(pool, options, () => {
+        const reason =
+          "a connection runs one large read at a time, and this one waited too long for its turn; send fewer at once, and read their responses";
+        return account.reject(new OverloadError("busy", reason), "bulk");
+      });
+    this.running.add(account);
     try {
-      this.check(options);
-      return await work();
+      for (;;) {
+        try {
+          return await work();
+        } catch (error) {
+          if (error !== restartResponse) throw error;
+        }
+      }
     } finally {
-      this.release(kind);
+      this.running.delete(account);
+      passOn(pool);
+      if (pool.running === 0) this.clients.delete(client);
     }
   }
 
@@ -173,13 +246,26 @@ export class LongReads {
   }
 
   /** Resolves when the caller has a slot: first come, first served. */
-  private async wait(kind: LongReadKind, options: CallOptions): Promise<void> {
-    const { waiting } = this.poolOf(kind);
+  private async wait(kind: LongReadKind, options: StoreCallOptions): Promise<void> {
+    const pool = this.poolOf(kind);
     const limits = longReadLimits[kind];
+    const reason = `${limits.slots} long reads (${kind}) are running; try again later`;
     const exhausted = () =>
-      definiteError("too-many-requests", `${limits.slots} long reads (${kind}) are running; try again later`);
-    if (waiting.size >= limits.waiting) throw exhausted();
-    const call = beginCall<void>(this.clock, options.timeoutMs ?? slotWaitMs, options, exhausted);
+      options.account?.reject(new OverloadError("busy", reason), "bulk") ??
+      definiteError("too-many-requests", reason);
+    if (pool.waiting.size >= limits.waiting) throw exhausted();
+    await this.queue(pool, options, exhausted);
+  }
+
+  /** A call holds no response memory while it waits. */
+  private async queue({ waiting }: Pool, options: StoreCallOptions, makeTimeout: () => Error): Promise<void> {
+    const { account } = options;
+    const call = beginCall<void>(this.clock, options.timeoutMs ?? slotWaitMs, options, makeTimeout);
+    if (account !== undefined) {
+      account.releaseBuilt();
+      account.onClose = () => call.reject(callEnded());
+      if (account.isClosed) account.onClose();
+    }
     waiting.add(call);
     try {
       await call.promise;
@@ -189,14 +275,18 @@ export class LongReads {
   }
 
   private release(kind: LongReadKind): void {
-    const pool = this.poolOf(kind);
-    for (const call of pool.waiting) {
-      if (call.isSettled()) continue;
-      call.resolve();
-      return;
-    }
-    pool.running--;
+    passOn(this.poolOf(kind));
   }
+}
+
+/** Gives a slot to the call that has waited longest, or frees it. */
+function passOn(pool: Pool): void {
+  for (const call of pool.waiting) {
+    if (call.isSettled()) continue;
+    call.resolve();
+    return;
+  }
+  pool.running--;
 }
 
 /** A job that has nothing left to do. */

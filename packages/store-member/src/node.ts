@@ -17,6 +17,7 @@ import {
 import { joinPath, nodeSha256 } from "@quorate/storage";
 import { assembleStoreMember, type StoreMemberSeams, type StoreMemberSettings } from "./assemble.ts";
 import { makeNodeStoreHost, type OpenBackend, type StoreHost } from "./host.ts";
+import { limitsWithin } from "./memory-limits.ts";
 import { checkWhole } from "./new-directory.ts";
 import { repairableState } from "./repairable-state.ts";
 import { readRestoredOn, restoredPath } from "./snapshots/restored-member.ts";
@@ -87,12 +88,16 @@ export async function startStoreMember(given: StartStoreSettings): Promise<Store
 }
 
 /** {@link startStoreMember} on the given host. */
-export async function startStoreMemberOn(host: StoreHost, given: StartStoreSettings): Promise<StoreMember> {
+export async function startStoreMemberOn(
+  givenHost: StoreHost,
+  given: StartStoreSettings,
+): Promise<StoreMember> {
   warnOfUnknownOptions<StartStoreSettings>("startStoreMember", given, {
     ...nodeSettingNames,
     walDir: true,
     quotaBytes: true,
     flushEntriesMax: true,
+    memory: true,
     watchLimits: true,
     rangePageRows: true,
     autoCompaction: true,
@@ -106,13 +111,20 @@ export async function startStoreMemberOn(host: StoreHost, given: StartStoreSetti
     onWork: true,
     onStoreEvent: true,
   });
-  const { dataDir, walDir = joinPath(dataDir, "log") } = given;
+  const { dataDir, walDir = joinPath(dataDir, "log"), memory } = given;
+  const logOptions = { ...(memory && { cacheBytesMax: memory.logCacheBytes }), ...givenHost.logOptions };
+  const host = { ...givenHost, logOptions };
   const stateDir = joinPath(dataDir, "state");
   const { disk } = host;
   const restored = await readRestoredOn(disk, dataDir);
   await checkWhole(disk, dataDir, restored !== null || (await readIntactIdentity(disk, walDir)) !== null);
   const names = namesToJoin(given.join);
-  const settings = { ...given, ...restored, ...(names === null ? {} : { join: names }) };
+  const settings = {
+    ...given,
+    limits: { ...(memory && limitsWithin(memory)), ...given.limits },
+    ...restored,
+    ...(names === null ? {} : { join: names }),
+  };
   const state = repairableState(host, dataDir, settings);
   // A server keeps the registry's journal beside the state.
   await makeWayForNewMember(

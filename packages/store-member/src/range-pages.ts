@@ -2,16 +2,21 @@
  * Reads large ranges at one revision over several event-loop iterations, so that they do not delay heartbeats and other
  * requests. Rows in key order are read in pages. A read that must examine more keys than it returns (other orders,
  * revision filters, historical counts) runs as a job of the store.
+ *
+ * A client's read is charged to its account as it grows. One that needs more memory than its client may take now is dropped, and
+ * starts again as a long read, which waits for memory.
  */
 
-import { type MemberClock, nextIteration } from "@quorate/member";
+import { type CallAccount, smallResponseBytes, workUnitBytes } from "@quorate/foundation";
 import {
   type KeyValue,
   type RangeOptions,
   type RangeRequest,
   type RangeResponse,
   type ReadJob,
+  type ResponseTo,
   type Result,
+  rowBytes,
   SortOrder,
   SortTarget,
   type Store,
@@ -47,50 +52,95 @@ export type FirstPage = Result<RangeResponse | LongRead<RangeResponse> | { reado
 /** Bytes of keys and values read per iteration; at least one row is always read. */
 const pageBytesMax = 4 * 1024 * 1024;
 
+/** The same in rows, for a client. */
+const clientPageRowsMax = 1000;
+
+const deferred: FirstPage = { ok: true, response: { isDeferred: true } };
+
 /** Reads ranges of one store. */
 export class RangePages {
   private readonly store: Store;
-  private readonly clock: MemberClock;
   private readonly pageRows: number;
   private readonly longReads: LongReads;
 
-  constructor(store: Store, clock: MemberClock, pageRows: number, longReads: LongReads) {
+  constructor(store: Store, pageRows: number, longReads: LongReads) {
     this.longReads = longReads;
     this.store = store;
-    this.clock = clock;
     this.pageRows = pageRows;
   }
 
   /** Returns the first page of a paged range. For other ranges, returns the whole response or the job that reads it. */
-  first(request: RangeRequest): FirstPage {
-    if (!this.isInPages(request)) return this.begin(request);
+  first(request: RangeRequest, { account }: StoreCallOptions): FirstPage {
+    if (!this.isInPages(request)) return this.begin(request, account);
     // Counted at the current revision: any read of the past would count as long.
-    if (this.store.isLongRead({ ...request, revision: 0 }))
-      return { ok: true, response: { isDeferred: true } };
-    return this.page(request, { after: null, bytesMax: pageBytesMax });
+    if (this.store.isLongRead({ ...request, revision: 0 })) return deferred;
+    const hasRoom = account?.hasRoom ?? true;
+    const page = this.readPage(
+      request,
+      { after: null, bytesMax: account?.allowedBytes ?? pageBytesMax },
+      account,
+    );
+    return charged(page, account, hasRoom) ?? deferred;
   }
 
-  /** See {@link RangePage}. A historical page is a job, because it may skip any number of keys that did not exist then. */
-  page(request: RangeRequest, { after, bytesMax }: RangePage): BegunRead {
-    const limit = request.limit > 0 ? Math.min(request.limit, this.pageRows) : this.pageRows;
+  /** See {@link RangePage}. A client's call must have waited for its step. */
+  page(request: RangeRequest, page: RangePage, { account }: StoreCallOptions): BegunRead {
+    return charged(this.readPage(request, page, account), account, true) as BegunRead;
+  }
+
+  /** A historical page is a job, because it may skip any number of keys that did not exist then. */
+  private readPage(request: RangeRequest, page: RangePage, account: CallAccount | undefined): BegunRead {
+    const { after } = page;
+    const bytesMax = Math.min(page.bytesMax, account?.stepBytes ?? page.bytesMax);
+    const rows = account === undefined ? this.pageRows : Math.min(this.pageRows, clientPageRowsMax);
+    const limit = request.limit > 0 ? Math.min(request.limit, rows) : rows;
     const wanted = { ...request, key: after === null ? request.key : successorOf(after), limit };
     const isPast = request.revision > 0 && request.revision < this.store.revision;
-    return isPast ? this.begin(wanted, { bytesMax }) : this.store.range(wanted, { bytesMax });
+    return isPast ? this.begin(wanted, account, { bytesMax }) : this.store.range(wanted, { bytesMax });
   }
 
-  private begin(request: RangeRequest, options?: RangeOptions): BegunRead {
+  private begin(request: RangeRequest, account: CallAccount | undefined, options?: RangeOptions): BegunRead {
     const { store } = this;
+    if (account !== undefined) {
+      const isOneKey = request.rangeEnd.length === 0;
+      const read = isOneKey ? charged(store.range(request), account, account.hasRoom) : null;
+      return read ?? this.beginMetered(request, account, !isOneKey && options === undefined, options);
+    }
     if (!store.isLongRead(request)) return store.range(request, options);
     const start = () => store.startRange(request, options) ?? finishedJob(store.range(request, options));
     return { ok: true, response: { request, start } };
   }
 
   /** The same for a transaction that only reads. */
-  beginTxn(request: TxnRequest): BegunRead<TxnResponse> {
+  beginTxn(request: TxnRequest, { account }: StoreCallOptions): BegunRead<TxnResponse> {
     const { store } = this;
+    if (account !== undefined) return this.beginMetered(request, account, true);
     if (!store.isLongRead(request)) return store.readTxn(request);
     const start = () => store.startReadTxn(request) ?? finishedJob(store.readTxn(request));
     return { ok: true, response: { request, start } };
+  }
+
+  private beginMetered<Request extends RangeRequest | TxnRequest>(
+    request: Request,
+    account: CallAccount,
+    mayBeShort: boolean,
+    options?: RangeOptions,
+  ): BegunRead<ResponseTo<Request>> {
+    const { store } = this;
+    if (mayBeShort) {
+      let bytes = 0;
+      const bytesMax = account.allowedBytes;
+      const read = store.tryRead(request, { add: (more) => (bytes += more) <= bytesMax }, bytesMax);
+      account.spend(bytes / workUnitBytes);
+      if (read !== null && !isOverflow(read)) {
+        if (!account.add(bytes)) throw account.responseError();
+        return read;
+      }
+    }
+    return {
+      ok: true,
+      response: { request, start: () => store.startMeteredRead(request, account, options) },
+    };
   }
 
   /** Completes a started read. A long one may wait for a slot, so its permission is checked when it starts. */
@@ -101,12 +151,17 @@ export class RangePages {
     if (!begun.ok) return begun;
     const { response } = begun;
     if (!("start" in response)) return { ok: true, response };
-    const { principal = null } = call;
+    const { principal = null, account } = call;
     const start = (): ReadJob<Response> => {
       const code = this.store.auth.authorize(principal, response.request);
       return code === null ? response.start() : finishedJob({ ok: false, code });
     };
-    return this.longReads.run(principal?.kind === "system" ? "system-range" : "range", start, call);
+    const read = this.longReads.run(principal?.kind === "system" ? "system-range" : "range", start, call);
+    if (account === undefined) return read;
+    return read.then((result) => {
+      if (isOverflow(result)) throw account.responseError();
+      return result;
+    });
   }
 
   /** The response after the first page, which is nearly always complete. Otherwise see {@link readOn}. */
@@ -117,12 +172,29 @@ export class RangePages {
   ): Result<RangeResponse> | Promise<Result<RangeResponse>> {
     if (!first.ok) return first;
     const { response } = first;
-    if ("isDeferred" in response) return this.inSlot(call, () => this.readAll(request, call));
+    if ("isDeferred" in response) return this.restart(request, call);
     const page = this.finish({ ok: true, response }, call);
-    if (page instanceof Promise) return page.then((read) => this.rest(request, read, call));
-    return page.ok && page.response.more && this.isInPages(request)
-      ? this.inSlot(call, () => this.readOn(request, page.response, call))
-      : page;
+    return page instanceof Promise
+      ? page.then((read) => this.afterFirstPage(request, read, call))
+      : this.afterFirstPage(request, page, call);
+  }
+
+  private afterFirstPage(
+    request: RangeRequest,
+    page: Result<RangeResponse>,
+    call: StoreCallOptions,
+  ): Result<RangeResponse> | Promise<Result<RangeResponse>> {
+    if (!page.ok || !page.response.more || !this.isInPages(request)) return page;
+    const { account } = call;
+    if (account === undefined || this.longReads.isFree("paged-range", account))
+      return this.inSlot(call, () => this.readOn(request, page.response, call));
+    // Waiting calls must not hold memory.
+    return this.restart(request, call);
+  }
+
+  /** Separate, so that the waiting closure does not keep a page alive. */
+  private restart(request: RangeRequest, call: StoreCallOptions): Promise<Result<RangeResponse>> {
+    return this.inSlot(call, () => this.readAll(request, call));
   }
 
   /** The member's own services do not wait behind clients. */
@@ -134,10 +206,10 @@ export class RangePages {
   }
 
   private async readAll(request: RangeRequest, call: StoreCallOptions): Promise<Result<RangeResponse>> {
-    await nextIteration(this.clock);
+    await this.longReads.nextStep(call);
     const code = this.store.auth.authorize(call.principal ?? null, request);
     if (code !== null) return { ok: false, code };
-    const page = await this.finish(this.page(request, { after: null, bytesMax: pageBytesMax }), call);
+    const page = await this.finish(this.page(request, { after: null, bytesMax: pageBytesMax }, call), call);
     return page.ok && page.response.more ? this.readOn(request, page.response, call) : page;
   }
 
@@ -156,16 +228,19 @@ export class RangePages {
     const kvs: KeyValue[] = [...first.kvs];
     let more = true;
     while (more && kvs.length < wanted) {
-      await nextIteration(this.clock);
+      await this.longReads.nextStep(call);
       const after = (kvs.at(-1) as KeyValue).key;
       const limit = Math.min(this.pageRows, wanted - kvs.length);
-      const page = await this.finish(this.page({ ...at, limit }, { after, bytesMax: pageBytesMax }), call);
+      const page = await this.finish(
+        this.page({ ...at, limit }, { after, bytesMax: pageBytesMax }, call),
+        call,
+      );
       if (!page.ok) return this.again(request, page, call);
       for (const kv of page.response.kvs) kvs.push(kv);
       more = page.response.more;
     }
     if (!more) return { ok: true, response: { kind: "range", revision, kvs, more, count: kvs.length } };
-    const counted = await this.finish(this.begin({ ...at, countOnly: true, limit: 0 }), call);
+    const counted = await this.finish(this.begin({ ...at, countOnly: true, limit: 0 }, call.account), call);
     if (!counted.ok) return this.again(request, counted, call);
     return { ok: true, response: { kind: "range", revision, kvs, more, count: counted.response.count } };
   }
@@ -175,7 +250,8 @@ export class RangePages {
     refusal: Result<RangeResponse>,
     call: StoreCallOptions,
   ): Promise<Result<RangeResponse>> {
-    return request.revision <= 0 ? this.finish(this.begin(request), call) : refusal;
+    call.account?.releaseBuilt();
+    return request.revision <= 0 ? this.finish(this.begin(request, call.account), call) : refusal;
   }
 
   /** Whether rows come in the order in which they are stored, so that one page ends where the next begins. */
@@ -192,4 +268,19 @@ export class RangePages {
       request.maxCreateRevision === 0
     );
   }
+}
+
+/** Charges rows that were read at once. Null if they are not small and their client had no room. @throws OverloadError */
+function charged(read: BegunRead, account: CallAccount | undefined, hasRoom: boolean): BegunRead | null {
+  if (account === undefined || !read.ok || "start" in read.response) return read;
+  let bytes = 0;
+  for (const kv of read.response.kvs) bytes += rowBytes(kv);
+  account.spend(bytes / workUnitBytes);
+  if (!hasRoom && bytes > smallResponseBytes) return null;
+  if (!account.add(bytes)) throw account.responseError();
+  return read;
+}
+
+function isOverflow(result: Result<unknown>): boolean {
+  return !result.ok && result.code === "response-too-large";
 }

@@ -5,7 +5,7 @@
  * what is rejected before the log, what waits for which confirmation, and what only the leader does.
  */
 
-import { toError } from "@quorate/foundation";
+import { OverloadError, toError } from "@quorate/foundation";
 import {
   type ApplicationHandler,
   type CallOptions,
@@ -29,6 +29,7 @@ import {
   type Outcome,
   type RangeRequest,
   type RangeResponse,
+  type ResponseMeter,
   type Result,
   type Store,
   type StoreEvent,
@@ -51,6 +52,7 @@ import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
 import { type BegunRead, type FirstPage, type RangePage, RangePages } from "./range-pages.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
+import { isEssentialCommand, WriteQueue } from "./write-queue.ts";
 
 /** How a read is served: after confirmation by a quorum, or from this member's current state. */
 export type ReadConsistency = "linearizable" | "serializable";
@@ -81,10 +83,15 @@ export type StoreMemberDeps = {
 
 /** How far apply may lag behind the commit index, in entries, before requests are rejected (as in etcd). */
 const applyLagMax = 5000;
+/** Leases are held in memory, at about a tenth of this each. */
+const budgetBytesPerLease = 4096;
 /** A random 63-bit id that is taken twice in a row means that something else is wrong. */
 const leaseIdTries = 8;
 /** Commands that cost more than this are encoded in several event-loop iterations. */
 const longCommandBytes = 2 * 1024 * 1024;
+
+/** The work that a read of several keys is assumed to be, until it has run. */
+const rangeUnits = 16;
 
 /** One running member with the store. */
 export class StoreMember {
@@ -98,6 +105,7 @@ export class StoreMember {
   private readonly maintenance: StoreMaintenance;
   private readonly longReads: LongReads;
   private readonly pages: RangePages;
+  private readonly writes: WriteQueue;
   private readonly pump: WatchPump;
   private readonly lessor: Lessor;
   private readonly calls: LeaseCalls;
@@ -118,7 +126,8 @@ export class StoreMember {
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
     this.maintenance = new StoreMaintenance(store, clock);
     this.longReads = new LongReads(clock);
-    this.pages = new RangePages(store, clock, deps.rangePageRows, this.longReads);
+    this.pages = new RangePages(store, deps.rangePageRows, this.longReads);
+    this.writes = new WriteQueue(store, clock, this.longReads, member.limits.proposalBytesMax);
     this.pump = new WatchPump(store, clock);
     this.lessor = new Lessor({
       member,
@@ -206,7 +215,7 @@ export class StoreMember {
   /** Whether there is room for a command. @throws MemberError `too-many-requests` */
   private admit(command: Command, options: StoreCallOptions): "no-space" | null {
     const lag = this.member.commitIndex - this.member.appliedIndex;
-    if (lag > applyLagMax) {
+    if (lag > applyLagMax && !isEssentialCommand(command) && options.account?.isEssential !== true) {
       throw definiteError(
         "too-many-requests",
         `${lag} committed entries are waiting to be applied; try again later`,
@@ -219,11 +228,21 @@ export class StoreMember {
   }
 
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
+    const { account } = options;
+    if (account === undefined) return this.proposeNow(command, options, undefined);
+    return this.writes.run(command, account, options, (meter) => this.proposeNow(command, options, meter));
+  }
+
+  private proposeNow(
+    command: Command,
+    options: StoreCallOptions,
+    meter: ResponseMeter | undefined,
+  ): Promise<Outcome> {
     const { principal = null } = options;
     if (commandCostBytes(command) <= longCommandBytes)
-      return this.member.propose(this.auth.encode(command, principal), options);
+      return this.member.proposeFor(meter, this.auth.encode(command, principal), options);
     const encoded = doInTurns(this.deps.clock, this.auth.encodeInSteps(command, principal));
-    return encoded.then((bytes) => this.member.propose(bytes, options));
+    return encoded.then((bytes) => this.member.proposeFor(meter, bytes, options));
   }
 
   /**
@@ -256,10 +275,11 @@ export class StoreMember {
     let beganMs = 0;
     const look = (): FirstPage => {
       beganMs = clock.now();
-      return this.auth.guard(request, options, () => this.pages.first(request));
+      return this.auth.guard(request, options, () => this.pages.first(request, options));
     };
-    const first = await this.read(look, consistency, options);
-    const rest = this.pages.rest(request, first, options);
+    const units = request.rangeEnd.length === 0 ? 1 : rangeUnits;
+    // The first page gets no variable, which would keep it in memory while the read waits.
+    const rest = this.pages.rest(request, await this.readInTurn(units, look, consistency, options), options);
     const whole = rest instanceof Promise ? await rest : rest;
     onWork("range", clock.now() - beganMs, whole.ok);
     return whole === rest ? whole : this.auth.guard(request, options, () => whole);
@@ -276,8 +296,13 @@ export class StoreMember {
     consistency: ReadConsistency,
     options: StoreCallOptions = {},
   ): Promise<Result<RangeResponse>> {
-    const look = (): BegunRead => this.auth.guard(request, options, () => this.pages.page(request, page));
-    return this.pages.finish(await this.read(look, consistency, options), options);
+    const look = (): BegunRead =>
+      this.auth.guard(request, options, () => this.pages.page(request, page, options));
+    if (options.account === undefined)
+      return this.pages.finish(await this.read(look, consistency, options), options);
+    await this.read(() => undefined, consistency, options);
+    await this.longReads.nextStep(options);
+    return this.pages.finish(look(), options);
   }
 
   /** Runs a transaction that only reads, without the log. @throws MemberError */
@@ -292,9 +317,9 @@ export class StoreMember {
     let beganMs = 0;
     const look = (): BegunRead<TxnResponse> => {
       beganMs = clock.now();
-      return this.auth.guard(request, options, () => this.pages.beginTxn(request));
+      return this.auth.guard(request, options, () => this.pages.beginTxn(request, options));
     };
-    const rest = this.pages.finish(await this.read(look, consistency, options), options);
+    const rest = this.pages.finish(await this.readInTurn(rangeUnits, look, consistency, options), options);
     const whole = rest instanceof Promise ? await rest : rest;
     onWork("read-txn", clock.now() - beganMs, whole.ok);
     return whole === rest ? whole : this.auth.guard(request, options, () => whole);
@@ -303,6 +328,18 @@ export class StoreMember {
   /** Resolves when everything acknowledged before the call is applied here; with the revision. @throws MemberError */
   confirm(options: CallOptions = {}): Promise<number> {
     return this.read(() => this.store.revision, "linearizable", options);
+  }
+
+  /** A client's read may run after its confirmation, on a later state, if other work has used up the iteration. */
+  private readInTurn<Value>(
+    units: number,
+    look: () => Value,
+    consistency: ReadConsistency,
+    options: StoreCallOptions,
+  ): Promise<Value> {
+    const { account } = options;
+    const inTurn = account === undefined ? look : () => account.run(units, look);
+    return this.read(inTurn, consistency, options) as Promise<Value>;
   }
 
   private read<Value>(look: () => Value, consistency: ReadConsistency, options: CallOptions): Promise<Value> {
@@ -322,6 +359,12 @@ export class StoreMember {
    */
   async grantLease(id: bigint, ttlSeconds: number, options: StoreCallOptions = {}): Promise<Outcome> {
     if (ttlSeconds > leaseTtlSecondsMax) return { ok: false, code: "lease-ttl-too-large" };
+    const { account } = options;
+    const { size } = this.store.leases;
+    if (account !== undefined && size >= account.shares.totalBytes / budgetBytesPerLease) {
+      const reason = `the cluster has ${size} leases, the most that --memory-budget allows; revoke or share leases, or raise the budget`;
+      throw account.reject(new OverloadError("busy", reason));
+    }
     const clamped = clampLeaseTtl(ttlSeconds, this.deps.electionMinMs);
     for (let tries = 1; ; tries++) {
       const chosen = id === 0n ? this.freeLeaseId() : id;

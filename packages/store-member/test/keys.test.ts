@@ -71,8 +71,8 @@ test("large values are read in batches", async () => {
     responseOf(await all.run(storeMember.execute(putRequest({ key: bytesOf(`k${at}`), value }))));
   }
   const request = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
-  const pages = new RangePages(storeMember.store, all.cluster.clock, 100, new LongReads(all.cluster.clock));
-  const first = pages.first(request);
+  const pages = new RangePages(storeMember.store, 100, new LongReads(all.cluster.clock));
+  const first = pages.first(request, {});
   assert.ok(first.ok && "kvs" in first.response);
   assert.ok(first.response.kvs.length < 6, `${first.response.kvs.length} values in one turn`);
   const whole = await all.run(Promise.resolve(pages.rest(request, first)));
@@ -84,11 +84,11 @@ test("a range read restarts if its revision is compacted meanwhile, unless it na
   const storeMember = all.on(all.cluster.host("a"));
   const { store } = storeMember;
   await fillRange(all, storeMember, 150);
-  const pages = new RangePages(store, all.cluster.clock, 100, new LongReads(all.cluster.clock));
+  const pages = new RangePages(store, 100, new LongReads(all.cluster.clock));
   const newest = rangeRequest({ key: bytesOf("k"), rangeEnd: bytesOf("l") });
   const older = { ...newest, revision: store.revision };
   const calls = [newest, older].map((request) => {
-    const first = pages.first(request);
+    const first = pages.first(request, {});
     return () => all.run(Promise.resolve(pages.rest(request, first)));
   });
   await all.put(storeMember, "k", "value");

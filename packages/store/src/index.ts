@@ -14,6 +14,7 @@ export {
   decodeCommand,
   encodeCommand,
   encodeInSteps,
+  leaseChangedBy,
 } from "./commands/command-codec.ts";
 export type { Judgement } from "./commands/operation-executor.ts";
 export type {
@@ -84,6 +85,7 @@ export {
   leaseTtlSecondsMax,
   txnOperationsMax,
 } from "./commands/request-check.ts";
+export { returnsRows } from "./commands/response-size.ts";
 /* oxlint-disable typescript/no-deprecated -- released names stay importable */
 export {
   type AuthRefusalCode,
@@ -132,7 +134,8 @@ export { type SnapshotStatistics, SnapshotSurvey, snapshotMagic } from "./state/
 export type { Sidecars, SnapshotRestore } from "./state/snapshot-restore.ts";
 /** @internal */
 export { migrateState, migrateTuned } from "./state/state.ts";
-export { type DigestJob, runJob } from "./steps.ts";
+export { type DigestJob, type ResponseMeter, rowBytes, runJob } from "./steps.ts";
+export type { ResponseTo } from "./store.ts";
 export {
   type Flusher,
   type ReadJob,

@@ -21,15 +21,47 @@ export function costOfBytes(bytes: number): number {
   return bytes / pageBytes;
 }
 
-/** Decides when to yield. */
+/** Counts the memory of a response while it is built. */
+export type ResponseMeter = {
+  /** Adds bytes of rows, or removes them if negative. False ends the read: the response does not fit. */
+  add(bytes: number): boolean;
+  /** The size that the response is expected to have, if it is large. */
+  readonly expectedBytes?: number;
+};
+
+/** The memory of a row besides its key and value. */
+export const rowOverheadBytes = 256;
+
+/** The memory of a row in a response. */
+export function rowBytes({ key, value }: { readonly key: Uint8Array; readonly value: Uint8Array }): number {
+  return rowOverheadBytes + key.length + value.length;
+}
+
+/** Decides when to yield, and whether a response may grow. */
 export class Pace {
   /** What may be spent between two yields. */
   portion: number;
+  /** Where the rows of the response are counted. Null: nobody reads the response. Undefined: they are not counted. */
+  readonly meter: ResponseMeter | null | undefined;
+  /** Whether the meter has rejected a row. The response is then incomplete, and must not be used. */
+  isOverflowed = false;
   private spent = 0;
   private mayYield = true;
 
-  constructor(portion: number) {
+  constructor(portion: number, meter?: ResponseMeter | null) {
     this.portion = portion;
+    this.meter = meter;
+  }
+
+  /** Whether rows are wanted. If not, whatever only serves the response can be skipped. */
+  get wantsRows(): boolean {
+    return this.meter !== null && !this.isOverflowed;
+  }
+
+  /** Counts bytes that the response keeps, or drops if negative. False: stop reading. */
+  keep(bytes: number): boolean {
+    if (this.meter?.add(bytes) === false) this.isOverflowed = true;
+    return !this.isOverflowed;
   }
 
   /**

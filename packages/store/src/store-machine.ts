@@ -9,11 +9,18 @@ import { decodeOutcome, encodeOutcome, hexOfByte } from "./commands/outcome-code
 import type { Command } from "./commands/request.ts";
 import type { SnapshotReader } from "./state/snapshot.ts";
 import type { SnapshotRestore } from "./state/snapshot-restore.ts";
+import type { ResponseMeter } from "./steps.ts";
 import type { Flusher, Store } from "./store.ts";
 import { StoreError } from "./store-error.ts";
 
 /** A committed entry with its bytes. */
-export type EncodedEntry = { readonly index: number; readonly term: number; readonly data: Uint8Array };
+export type EncodedEntry = {
+  readonly index: number;
+  readonly term: number;
+  readonly data: Uint8Array;
+  /** The `ResponseMeter` that the command was proposed with, if any; null if nobody waits for it here. @internal */
+  readonly recipient?: unknown;
+};
 
 /** Records written and command bytes read per event-loop iteration: less than ten milliseconds of work. */
 const turnRecordsMax = 1000;
@@ -78,11 +85,18 @@ export class StoreMachine {
     // One command's end is the next one's start, so the clock is read once per command.
     let beganMs = this.begunAtMs ?? this.timer?.now() ?? 0;
     this.begunAtMs = null;
-    for (const { index, term, data } of entries) {
+    for (const { index, term, data, recipient } of entries) {
       if (bytes > turnBytesMax || this.store.pendingEntries - recordsBefore > turnRecordsMax) break;
       bytes += data.length;
       const read = readCommand(data);
-      const outcome = this.store.applyPart({ index, term, command: read.command, principal: read.principal });
+      const meter = recipient as ResponseMeter | null | undefined;
+      const outcome = this.store.applyPart({
+        index,
+        term,
+        command: read.command,
+        principal: read.principal,
+        meter,
+      });
       if (outcome === null) {
         this.begunAtMs = beganMs;
         break;

@@ -28,6 +28,7 @@ import {
   type TxnRequest,
 } from "./commands/request.ts";
 import { checkRange, checkTxn, isReadOnlyTxn } from "./commands/request-check.ts";
+import { responseBytesInSteps } from "./commands/response-size.ts";
 import { decryptBatch, decryptOutcome } from "./commands/result-decryption.ts";
 import { type Decryptor, keyMissing, makeDecryptor, type ValueKeys } from "./encryption/encrypted-value.ts";
 import { type EncryptionState, missingKey } from "./encryption/encryption-state.ts";
@@ -53,7 +54,16 @@ import {
   type SnapshotRestore,
 } from "./state/snapshot-restore.ts";
 import { loadState, prepareState, type State, type StateSettings } from "./state/state.ts";
-import { type DigestJob, finish, Pace, runJob, type Steps, unbroken } from "./steps.ts";
+import {
+  costOfBytes,
+  type DigestJob,
+  finish,
+  Pace,
+  type ResponseMeter,
+  runJob,
+  type Steps,
+  unbroken,
+} from "./steps.ts";
 import { invariant, StoreError } from "./store-error.ts";
 import type { StoreEvent } from "./store-event.ts";
 import { WatchHub } from "./watch/watch-hub.ts";
@@ -112,6 +122,12 @@ export type StoreEntry = {
   readonly command: Command | null;
   /** The caller; absent or null for an anonymous client. */
   readonly principal?: Principal | null;
+  /**
+   * For {@link Store.applyPart}: counts the response's memory. With null, nobody reads the response, and its rows are left out. The
+   * state does not depend on it.
+   * @internal
+   */
+  readonly meter?: ResponseMeter | null | undefined;
 };
 
 /**
@@ -136,6 +152,10 @@ export type StoreStatistics = Readonly<OperationCounts> & {
 
 /** A read that runs in several steps. */
 export type ReadJob<Response> = DigestJob<Result<Response>>;
+
+type ReadRequest = RangeRequest | TxnRequest;
+/** The response of a range or of a transaction. @internal */
+export type ResponseTo<Request> = Request extends RangeRequest ? RangeResponse : TxnResponse;
 
 const compactionTurnChanges = 1000;
 
@@ -292,7 +312,7 @@ export class Store {
         entry.command,
         entry.principal ?? null,
         entry.index,
-        new Pace(this.settings.tuning.stepWrites),
+        new Pace(this.settings.tuning.stepWrites, entry.meter),
       );
       if ("ok" in begun) return this.complete(entry, begun);
       steps = begun;
@@ -423,6 +443,68 @@ export class Store {
     return this.startRead(request, (operations, pace) => operations.txnInSteps(request, pace));
   }
 
+  /**
+   * Reads at once, counting the rows in `meter`. Returns null if that would load more than `bytesMax`, or take more than one step.
+   * @internal
+   */
+  tryRead<Request extends ReadRequest>(
+    request: Request,
+    meter: ResponseMeter,
+    bytesMax: number,
+  ): Result<ResponseTo<Request>> | null {
+    if (this.isLongRead(request)) return null;
+    // The keys were counted already.
+    const pace = new Pace(this.reads.costOf(request) + 1 + costOfBytes(bytesMax), meter);
+    const step = this.readSteps(this.reads, request, pace).next();
+    return step.done === true ? step.value : null;
+  }
+
+  /**
+   * Starts any read as a job on the current state, counting the rows in `meter`.
+   * @internal
+   */
+  startMeteredRead<Request extends ReadRequest>(
+    request: Request,
+    meter: ResponseMeter,
+    options?: RangeOptions,
+  ): ReadJob<ResponseTo<Request>> {
+    this.assertUsable();
+    return this.startPinned((operations, pace) => this.readSteps(operations, request, pace, options), meter);
+  }
+
+  /** The work of a command in keys, as far as it can be known in advance. @internal */
+  costOf(command: Command): number {
+    const { kind } = command;
+    return kind === "put" || kind === "delete-range" || kind === "txn" ? this.reads.costOf(command) : 1;
+  }
+
+  /** Estimates the bytes of the rows that a command would return. @internal */
+  responseBytesInSteps(command: Command): Steps<number> {
+    return responseBytesInSteps(() => {
+      this.assertUsable();
+      return this.state.keys.reader;
+    }, command);
+  }
+
+  private *readSteps<Request extends ReadRequest>(
+    operations: OperationExecutor,
+    request: Request,
+    pace: Pace,
+    options?: RangeOptions,
+  ): Steps<Result<ResponseTo<Request>>> {
+    const isRange = request.kind === "range";
+    const code = this.hasAlarm(AlarmType.corrupt)
+      ? "corrupt"
+      : isRange
+        ? checkRange(request)
+        : checkTxn(request);
+    if (code !== null) return refused(code);
+    const steps = isRange
+      ? operations.rangeInSteps(request, pace, options)
+      : operations.txnInSteps(request, pace);
+    return (yield* steps) as Result<ResponseTo<Request>>;
+  }
+
   private startRead<Response>(
     request: RangeRequest | TxnRequest,
     begin: (operations: OperationExecutor, pace: Pace) => Steps<Result<Response>>,
@@ -432,12 +514,13 @@ export class Store {
 
   private startPinned<Value extends object>(
     begin: (operations: OperationExecutor, pace: Pace) => Steps<Value>,
+    meter?: ResponseMeter,
   ): DigestJob<Value> {
     const { keys } = this.state;
     const view = this.buffer.pin();
     const steps = begin(
       new OperationExecutor(keys.pinned(view), null, this.counts, this.open),
-      new Pace(this.settings.tuning.stepReads),
+      new Pace(this.settings.tuning.stepReads, meter),
     );
     let result: Value | null = null;
     return {

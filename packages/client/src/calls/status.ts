@@ -46,6 +46,8 @@ const meaningsByText: readonly (readonly [text: string, meaning: Meaning])[] = [
   ["request canceled", unknown("unavailable")],
   ["unhealthy cluster", refused("unavailable", "wait until all members are connected")],
   ["too many requests", refusedForNow("too-many-requests", "reduce the request rate, or retry later")],
+  ["response would be too large", refused("too-large")],
+  ["txn response is too large", { ...unknown("too-large"), isTransient: false }],
   ["not supported for learner", refusedForNow("learner", "add a voting member to the endpoints")],
   ["database space exceeded", refused("no-space", "compact, defragment, then disarm the alarm")],
   ["corrupt cluster", refused("corrupt", "see which member raised the alarm before trusting any")],

@@ -3,6 +3,7 @@
  * `http-listener.ts`.
  */
 
+import { callEnded, OverloadError } from "@quorate/foundation";
 import { MemberError } from "@quorate/member";
 import { RpcCode, RpcError, toRpcError } from "@quorate/server";
 import { StoreError } from "@quorate/store";
@@ -132,6 +133,9 @@ export class Api {
   private asConsulError(head: RequestHead, error: unknown): ConsulError {
     if (error instanceof ConsulError) return error;
     if (error instanceof MemberError) return ofMember(error);
+    if (error instanceof OverloadError)
+      return new ConsulError(error.code === "busy" ? 429 : 413, error.message);
+    if (error === callEnded()) return new ConsulError(500, "the client has disconnected");
     if (error instanceof RpcError) return ofStore(error);
     // A member that is damaged, is stopping or lacks an encryption key has reported that itself.
     const status = error instanceof StoreError ? toRpcError(error) : null;

@@ -6,6 +6,7 @@
  * all, and identical queries share one read and one response body.
  */
 
+import type { CallAccount } from "@quorate/foundation";
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import type { Blocking, ConsulRequest } from "./request.ts";
 import { ConsulError, type ConsulResponse } from "./response.ts";
@@ -17,8 +18,8 @@ export type Resource = {
   readonly shape: string;
   /** Changes whenever a read might return something else. */
   readonly version: () => number | string;
-  /** Reads the current local state. */
-  readonly look: () => QueryResult | Promise<QueryResult>;
+  /** Reads the current local state. A large read is charged to `account`, which lasts as long as requests share the result. */
+  readonly look: (account?: CallAccount) => QueryResult | Promise<QueryResult>;
   /** Calls back, possibly spuriously, when the index may have increased. Returns a function that unsubscribes. */
   readonly watch: (wake: () => void) => () => void;
   /** The index that the client knows, if the request expresses it in another way. */
@@ -76,6 +77,8 @@ type Shared = {
   readonly version: number | string;
   readonly look: Promise<QueryResult>;
   answer: Promise<ConsulResponse> | null;
+  /** Returns the memory of the read, once it has ended. */
+  readonly release: () => void;
 };
 
 /** Holds blocking queries and responds to them. */
@@ -102,7 +105,7 @@ export class BlockingQueries {
   async answer(request: ConsulRequest, resource: Resource): Promise<ConsulResponse> {
     const { after: named, waitMs } = request.blocking;
     const { after = named } = resource;
-    const { index, newest = index } = await this.look(resource).look;
+    const { index, newest = index } = await this.look(request, resource).look;
     if (after > newest) await this.slowDown(request);
     if (after === 0 || index > after || after > newest) return this.finish(request, resource, 0);
     if (this.waits.size >= waitsMax)
@@ -135,7 +138,7 @@ export class BlockingQueries {
     try {
       // The resource may have changed between the first read and the start of the watch.
       while (!wait.isOver) {
-        const index = await this.indexOf(resource);
+        const index = await this.indexOf(request, resource);
         if (index > after) break;
         if (index === after) cancelCatchUp?.();
         else if (index !== firstIndex && resource.isEventuallyConsistent === true)
@@ -151,13 +154,13 @@ export class BlockingQueries {
     }
   }
 
-  private async indexOf(resource: Resource): Promise<number> {
-    return (await this.look(resource).look).index;
+  private async indexOf(request: ConsulRequest, resource: Resource): Promise<number> {
+    return (await this.look(request, resource).look).index;
   }
 
   /** Adds the index to a response. If nothing has changed, it is at least the client's index. */
   private async finish(request: ConsulRequest, resource: Resource, after: number): Promise<ConsulResponse> {
-    const shared = this.look(resource);
+    const shared = this.look(request, resource);
     const { index, answer } = await shared.look;
     shared.answer ??= Promise.resolve(answer());
     const { status, headers, body } = await shared.answer;
@@ -166,23 +169,33 @@ export class BlockingQueries {
     return { status, headers: { ...headers, "X-Consul-Index": String(Math.max(1, index, after)) }, body };
   }
 
-  private look(resource: Resource): Shared {
+  private look({ head }: ConsulRequest, resource: Resource): Shared {
     const version = resource.version();
     const { shape } = resource;
     const known = this.shared.get(shape);
     if (known?.version === version) return known;
-    const look = Promise.resolve(resource.look());
-    const shared: Shared = { version, look, answer: null };
+    known?.release();
+    const account = head.openAccount?.();
+    const look = new Promise<QueryResult>((resolve) => resolve(resource.look(account)));
+    const close = (): void => account?.close();
+    const shared: Shared = { version, look, answer: null, release: () => void look.then(close, close) };
     if (this.shared.size === 0) this.wheel.at(sharedMs, () => this.expireShared());
     this.shared.set(shape, shared);
     // A failed read is not shared with later requests.
-    look.catch(() => this.shared.delete(shape));
+    look.catch(() => {
+      close();
+      if (this.shared.get(shape) === shared) this.shared.delete(shape);
+    });
     return shared;
   }
 
   /** Drops the shared responses after the queries that are queued now have taken them, however long that takes. */
   private expireShared(): void {
-    const resume = (): void => this.deps.clock.defer(() => this.shared.clear());
+    const expire = (): void => {
+      for (const { release } of this.shared.values()) release();
+      this.shared.clear();
+    };
+    const resume = (): void => this.deps.clock.defer(expire);
     this.wake({ isOver: true, isWoken: false, isQueued: false, resume });
   }
 

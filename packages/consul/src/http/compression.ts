@@ -10,8 +10,6 @@ import type { ConsulResponse } from "./response.ts";
 const bodyBytesMin = 1024;
 /** Up to this size, compressing in place is cheaper than a round trip to the thread pool. */
 const inlineBytesMax = 16 * 1024;
-/** While this many bytes wait for the thread pool, further large bodies are sent uncompressed. */
-const backlogBytesMax = 256 * 1024 * 1024;
 
 const gzipInPool = promisify(gzip);
 const compressedBodies = new WeakMap<Uint8Array, Promise<Uint8Array>>();
@@ -31,30 +29,34 @@ export function acceptsGzip(header: string | readonly string[] | undefined): boo
   return weight > 0 && weight >= (weights.get("identity") ?? 0);
 }
 
-/** Returns a response in the encoding that the request's `Accept-Encoding` header asks for. */
+/**
+ * Returns a response in the encoding that the request's `Accept-Encoding` header asks for. While `backlogBytesMax` wait for the thread
+ * pool, a large body is sent uncompressed.
+ */
 export async function encodeAnswer(
   answer: ConsulResponse,
   acceptEncoding: string | readonly string[] | undefined,
+  backlogBytesMax = 256 * 1024 * 1024,
 ): Promise<ConsulResponse> {
   const headers = { ...answer.headers, Vary: "Accept-Encoding" };
   const { status, body } = answer;
   const isWanted = body.length >= bodyBytesMin && acceptsGzip(acceptEncoding);
-  const compressed = isWanted ? await compressOnce(body) : body;
+  const compressed = isWanted ? await compressOnce(body, backlogBytesMax) : body;
   if (compressed.length >= body.length) return { status, headers, body };
   return { status, headers: { ...headers, "Content-Encoding": "gzip" }, body: compressed };
 }
 
-function compressOnce(body: Uint8Array): Promise<Uint8Array> {
+function compressOnce(body: Uint8Array, backlogBytesMax: number): Promise<Uint8Array> {
   let compressed = compressedBodies.get(body);
   if (compressed === undefined) {
-    compressed = compress(body);
+    compressed = compress(body, backlogBytesMax);
     compressedBodies.set(body, compressed);
   }
   return compressed;
 }
 
 /** Returns the body itself if it cannot be compressed now. */
-async function compress(body: Uint8Array): Promise<Uint8Array> {
+async function compress(body: Uint8Array, backlogBytesMax: number): Promise<Uint8Array> {
   if (body.length <= inlineBytesMax) return gzipSync(body);
   if (backlogBytes >= backlogBytesMax) return body;
   backlogBytes += body.length;

@@ -2,6 +2,7 @@
  * Connects sockets to the API: reads bodies, enforces limits and detects clients that disconnect.
  */
 
+import { type CallAccount, type MemoryBudget, workUnitBytes } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import type { HttpRequest, HttpResponse } from "@quorate/server";
 import type { Api } from "./api.ts";
@@ -17,27 +18,40 @@ const bodyMs = 60_000;
 /** The response while no member is attached to the API. */
 const noMember = textResponse(500, "No cluster leader", { "X-Consul-KnownLeader": "false" });
 
-const overloaded = textResponse(429, "the server holds too many unfinished requests; try again");
+/** The memory of a request's objects, with those of Node's HTTP server. */
+const requestBytes = 4096;
+/** A list of keys exists as rows and as entries, and in Base64 as text and as bytes. */
+const responseCopies = 5;
+/** Node's HTTP server takes about as long for a request as the store does for this many keys. */
+const requestUnits = 16;
 
-/** Bytes that the bodies of all unfinished requests of a listener may still take. */
-export type BodyBudget = { freeBytes: number };
+/** What a listener serves once it has a member. */
+export type Served = { readonly api: Api; readonly budget: MemoryBudget };
 
-/** Serves one request. `api` is null while no member is attached. @throws Error if the response cannot be written */
+/** Serves one request. `served` is null while no member is attached. @throws Error if the response cannot be written */
 export async function serveRequest(
-  api: Api | null,
-  budget: BodyBudget,
+  served: Served | null,
   clock: MemberClock,
   request: HttpRequest,
   response: HttpResponse,
 ): Promise<void> {
-  if (api === null) {
+  if (served === null) {
     respond(request, response, noMember);
     return;
   }
-  const head = headOf(request, response);
-  const found = api.find(head);
+  const { api, budget } = served;
+  const plainHead = headOf(request, response);
+  const found = api.find(plainHead);
   if (!("route" in found)) {
     respond(request, response, found);
+    return;
+  }
+  const openAccount = () => budget.open(plainHead.peer, found.route.isEssential, responseCopies);
+  const account = openAccount();
+  const head = { ...plainHead, account, openAccount };
+  head.onClose(() => account.close());
+  if (!account.take(requestBytes + head.url.length)) {
+    respond(request, response, textResponse(429, account.requestError().message));
     return;
   }
   const rejection = await api.admit(found, head);
@@ -46,16 +60,45 @@ export async function serveRequest(
     return;
   }
   const bodyBytesMax = found.route.bodyBytesMax ?? bodyBytesDefault;
-  const body = await readBody(request, bodyBytesMax, budget, clock);
+  const body = await readBody(request, bodyBytesMax, account, clock);
   if (body === "gone") return;
-  if (body === "overloaded") respond(request, response, overloaded);
+  if (body === "overloaded") respond(request, response, textResponse(429, account.requestError().message));
   else if (body === "too-large")
     respond(request, response, textResponse(413, `Request body too large, max size: ${bodyBytesMax} bytes`));
   else {
-    const answer = await api.answer(found, head, body);
-    if (response.destroyed) return;
-    respond(request, response, await encodeAnswer(answer, head.headers["accept-encoding"]), api.isClosing);
+    const units = requestUnits + body.length / workUnitBytes;
+    // It fails only if the client has left while the request waited.
+    const answer = await Promise.resolve(account.run(units, () => api.answer(found, head, body))).catch(
+      () => null,
+    );
+    if (answer === null || response.destroyed) return;
+    const backlogBytesMax = budget.shares.responseReserveBytes;
+    const encoded = await encodeAnswer(answer, head.headers["accept-encoding"], backlogBytesMax);
+    respond(request, response, encoded, api.isClosing);
+    account.releaseBuilt();
+    if (response.writableLength > 0 && !account.isClosed) chargeUnsent(encoded.body, account, response);
   }
+}
+
+/** For each body, the responses that have not sent it yet. The first one is charged. */
+const senders = new WeakMap<Uint8Array, Set<() => void>>();
+
+/** Blocking queries share a body, which must count once. */
+function chargeUnsent(body: Uint8Array, account: CallAccount, response: HttpResponse): void {
+  const charges = senders.get(body) ?? new Set();
+  senders.set(body, charges);
+  const charge = (): void =>
+    account.holdUnsent(body.length, {
+      get bufferedBytes() {
+        return response.writableLength;
+      },
+      abort: () => response.destroy(),
+    });
+  if (charges.add(charge).size === 1) charge();
+  response.once("close", () => {
+    charges.delete(charge);
+    charges.values().next().value?.();
+  });
 }
 
 function headOf(request: HttpRequest, response: HttpResponse): RequestHead {
@@ -80,7 +123,7 @@ type Body = Uint8Array | "too-large" | "overloaded" | "gone";
 function readBody(
   request: HttpRequest,
   bytesMax: number,
-  budget: BodyBudget,
+  account: CallAccount,
   clock: MemberClock,
 ): Promise<Body> {
   const { "content-length": length, "transfer-encoding": encoding } = request.headers;
@@ -95,17 +138,14 @@ function readBody(
     const end = (body: Body): void => {
       cancelTimeout();
       request.off("data", take);
-      budget.freeBytes += bytes;
-      bytes = 0;
       pieces.length = 0;
       resolve(body);
     };
     const take = (piece: Uint8Array): void => {
       pieces.push(piece);
       bytes += piece.length;
-      budget.freeBytes -= piece.length;
       if (bytes > bytesMax) end("too-large");
-      else if (budget.freeBytes < 0) end("overloaded");
+      else if (!account.take(piece.length)) end("overloaded");
     };
     request.on("data", take);
     request.once("end", () => end(pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces)));

@@ -2,7 +2,7 @@
  * A request as routes see it, with the parameters that all of them have in common.
  */
 
-import { parseDurationMs } from "@quorate/foundation";
+import { type CallAccount, parseDurationMs } from "@quorate/foundation";
 import { parseBody } from "./fields.ts";
 import { badRequest } from "./response.ts";
 import { findUnknownFields, type KnownFields } from "./unknown-fields.ts";
@@ -21,6 +21,10 @@ export type RequestHead = {
   readonly connection: object;
   /** Calls back when the client disconnects. */
   readonly onClose: (callback: () => void) => void;
+  /** The request's part of the memory budget. @internal */
+  readonly account?: CallAccount;
+  /** Opens another account for the same client, for a read that may outlive the request. @internal */
+  readonly openAccount?: () => CallAccount;
 };
 
 /** The required consistency. `default` and `consistent` are linearizable; `stale` is this member's current state. */

@@ -2,8 +2,11 @@
  * `/v1/kv`: single keys and prefixes.
  */
 
+import type { CallAccount } from "@quorate/foundation";
+import { type MemberClock, nextIteration } from "@quorate/member";
 import { type Caller, type OutsideRequest, RpcCode, RpcError } from "@quorate/server";
 import type { Resource } from "../http/blocking.ts";
+import { toJson } from "../http/json.ts";
 import type { ConsulRequest, RequestHead } from "../http/request.ts";
 import {
   badRequest,
@@ -36,7 +39,9 @@ export function admit<Known extends Caller>(
   isForRegistry = false,
 ): Promise<Known> {
   const what = `${head.method} ${path}`;
-  const caller = admitted.get(head) ?? callers.admit({ what, credentials, peer: head.peer, isForRegistry });
+  const caller =
+    admitted.get(head) ??
+    callers.admit({ what, credentials, peer: head.peer, isForRegistry, account: head.account });
   admitted.set(head, caller);
   return caller as Promise<Known>;
 }
@@ -63,6 +68,30 @@ export async function admitToKeys(callers: Asking, request: ConsulRequest, keys:
 /** The store keys that writing a key requires. */
 const keysOf = (key: string): string =>
   `consul/kv/${key} and consul/kv-meta/${key}, or for locks for consul/session`;
+
+/** Values that are converted to JSON in one event-loop iteration: a few milliseconds. */
+const partBytesMax = 1024 * 1024;
+
+/** A list of entries as JSON. A long one is converted in steps. */
+async function entriesResponse(
+  entries: readonly Entry[],
+  isPretty: boolean,
+  clock: MemberClock,
+): Promise<ConsulResponse> {
+  const [open, comma, close] = isPretty ? ["[\n", ",\n", "\n]\n"] : ["[", ",", "]"];
+  const parts: Buffer[] = [];
+  for (let from = 0, to = 0; from < entries.length; from = to) {
+    if (from > 0) await nextIteration(clock);
+    for (let bytes = 0; to < entries.length && bytes < partBytesMax; to++)
+      bytes += 512 + (entries[to] as Entry).value.length;
+    const text = toJson(
+      entries.slice(from, to).map((entry) => describeEntry(entry)),
+      isPretty,
+    );
+    parts.push(Buffer.from(`${from === 0 ? open : comma}${text.slice(open.length, -close.length)}`));
+  }
+  return { ...jsonResponse([], isPretty), body: Buffer.concat([...parts, Buffer.from(close)]) };
+}
 
 /** The routes of keys. */
 export function kvRoutes(kv: KvStore, callers: Asking): readonly Route[] {
@@ -96,22 +125,19 @@ async function read(kv: KvStore, callers: Asking, request: ConsulRequest): Promi
       : request.has("raw")
         ? "raw"
         : "entry";
-  const look = (): Promise<KvEntries> =>
-    isList ? kv.entries(caller, name, way !== "keys") : kv.entry(caller, name);
-  const answer = ({ entries }: KvEntries): ConsulResponse => {
+  const look = (account?: CallAccount): Promise<KvEntries> =>
+    isList ? kv.entries(caller, name, way !== "keys", account) : kv.entry(caller, name);
+  const answer = ({ entries }: KvEntries): ConsulResponse | Promise<ConsulResponse> => {
     if (entries.length === 0 && !(way === "keys" && name === "")) return emptyResponse(404);
     if (way === "keys") return jsonResponse(namesOf(entries, name, separator), isPretty);
     if (way === "raw") return rawAnswer(entries[0] as Entry);
-    return jsonResponse(
-      entries.map((entry) => describeEntry(entry)),
-      isPretty,
-    );
+    return entriesResponse(entries, isPretty, kv.clock);
   };
   return {
     shape: JSON.stringify(["kv", way, name, separator, isPretty, caller.user]),
     version: () => kv.version,
-    look: async () => {
-      const found = await look();
+    look: async (account) => {
+      const found = await look(account);
       return { index: found.index, newest: found.newest, answer: () => answer(found) };
     },
     watch: (wake) => kv.watch(name, isList, wake),

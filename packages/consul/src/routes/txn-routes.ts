@@ -26,7 +26,12 @@ export function txnRoutes(kv: KvStore, callers: Asking): readonly Route[] {
 async function transact(kv: KvStore, callers: Asking, request: ConsulRequest): Promise<ConsulResponse> {
   const operations = readOperations(request.json(bodyFields.transaction));
   const caller = await admitToKeys(callers, request, "all of its keys below consul/kv/ and consul/kv-meta/");
-  const { results, failures } = await kv.transact(caller, operations, request.consistency);
+  const { results, failures } = await kv.transact(
+    caller,
+    operations,
+    request.consistency,
+    request.head.account,
+  );
   const { isPretty } = request;
   if (failures.length > 0) {
     const errors = failures.map(({ opIndex, what }) => ({ OpIndex: opIndex, What: what }));

@@ -2,7 +2,8 @@
  * Consul's keys in the replicated store: writes under the caller's identity, and blocking reads.
  */
 
-import { definiteError } from "@quorate/member";
+import type { CallAccount } from "@quorate/foundation";
+import { definiteError, type MemberClock } from "@quorate/member";
 import type { Caller } from "@quorate/server";
 import { type Result, rangeRequest, systemPrincipal } from "@quorate/store";
 import type { StoreMember } from "@quorate/store-member";
@@ -17,6 +18,7 @@ import type { LockRelease } from "./lock-release.ts";
 /** The dependencies of a {@link KvStore}. */
 export type KvStoreDeps = {
   readonly storeMember: StoreMember;
+  readonly clock: MemberClock;
   readonly changes: Changes;
   readonly locks: LockRelease;
 };
@@ -59,11 +61,13 @@ export function demandLeader({ member }: StoreMember): void {
 
 /** The keys. */
 export class KvStore {
+  readonly clock: MemberClock;
   private readonly deps: KvStoreDeps;
   private readonly reader: EntryReader;
 
   constructor(deps: KvStoreDeps) {
     this.deps = deps;
+    this.clock = deps.clock;
     this.reader = new EntryReader(deps.storeMember.store);
   }
 
@@ -75,6 +79,7 @@ export class KvStore {
     caller: Caller,
     operations: readonly KvOperation[],
     consistency: Consistency = "default",
+    account?: CallAccount,
   ): Promise<KvOutcome> {
     const { storeMember, locks } = this.deps;
     await this.demand(caller, operations);
@@ -82,7 +87,8 @@ export class KvStore {
     // A failure or a no-op is reported only from a confirmed state.
     let isConfirmed = consistency === "stale" && operations.every(isRead);
     for (let tries = 0; tries < triesMax; tries++) {
-      const trial = new KvTrial(storeMember.store, operations);
+      account?.releaseBuilt();
+      const trial = new KvTrial(storeMember.store, operations, account);
       if (trial.ended.size > 0 && !operations.every(isRead)) {
         for (const [session, key] of trial.ended) await locks.release(session, key);
         continue;
@@ -137,9 +143,14 @@ export class KvStore {
   }
 
   /** All entries below a beginning, in order; their values only if they are wanted. @throws RpcError; MemberError */
-  async entries(caller: Caller, prefix: string, withValues: boolean): Promise<KvEntries> {
+  async entries(
+    caller: Caller,
+    prefix: string,
+    withValues: boolean,
+    account?: CallAccount,
+  ): Promise<KvEntries> {
     for (;;) {
-      const found = await this.entriesAtOnce(caller, prefix, withValues);
+      const found = await this.entriesAtOnce(caller, prefix, withValues, account);
       if (found !== null) return found;
     }
   }
@@ -149,12 +160,14 @@ export class KvStore {
     caller: Caller,
     prefix: string,
     withValues: boolean,
+    account: CallAccount | undefined,
   ): Promise<KvEntries | null> {
     const { storeMember, changes } = this.deps;
+    account?.releaseBuilt();
     const place = valuesBelow(prefix);
     const request = rangeRequest({ ...place, keysOnly: !withValues });
     const { kvs, revision } = await caller.ask((options) =>
-      storeMember.range(request, "serializable", options),
+      storeMember.range(request, "serializable", { ...options, account }),
     );
     const metas = await storeMember.range(rangeRequest({ ...metasBelow(prefix), revision }), "serializable", {
       principal: systemPrincipal,

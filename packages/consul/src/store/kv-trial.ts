@@ -4,6 +4,7 @@
  */
 
 import { compareBytes, equalBytes, successorOf } from "@quorate/bytes";
+import type { CallAccount } from "@quorate/foundation";
 import {
   type Compare,
   CompareResult,
@@ -99,11 +100,13 @@ export class KvTrial {
   private readonly cleared: string[] = [];
   private readonly listed: string[] = [];
   private readonly delaysOf = new Set<string>();
+  private readonly account: CallAccount | undefined;
   private listedEntries = 0;
   private listedBytes = 0;
 
-  /** Runs the operations on a draft. Failed ones leave no trace, and the others still produce their results. */
-  constructor(store: Store, operations: readonly KvOperation[]) {
+  /** Runs the operations on a draft. Failed ones leave no trace, and the others still produce their results. Listed entries are charged to `account`. */
+  constructor(store: Store, operations: readonly KvOperation[], account?: CallAccount) {
+    this.account = account;
     this.store = store;
     this.reader = new EntryReader(store);
     for (const [opIndex, operation] of operations.entries()) {
@@ -268,7 +271,9 @@ export class KvTrial {
       throw new ConsulError(413, `Transaction lists more than ${treeEntriesMax} keys; read them by ?recurse`);
     for (const name of names) {
       if (name === null) continue;
-      this.listedBytes += name.length + (this.look(name).entry?.value.length ?? 0);
+      const bytes = name.length + (this.look(name).entry?.value.length ?? 0);
+      if (this.account?.add(bytes) === false) throw this.account.responseError();
+      this.listedBytes += bytes;
       if (++this.listedEntries > listedEntriesMax || this.listedBytes > listedBytesMax) {
         const limits = `${listedEntriesMax} keys or ${listedBytesMax} bytes`;
         throw new ConsulError(413, `Transaction lists more than ${limits} in all; read them by ?recurse`);

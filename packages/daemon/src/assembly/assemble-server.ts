@@ -51,12 +51,13 @@ import {
 } from "@quorate/server";
 import type { Disk } from "@quorate/storage";
 import type { EncryptionSettings, StoreMember, StoreMemberSettings } from "@quorate/store-member";
+import { makeBudget } from "./member-budget.ts";
 import { withRealPorts } from "./member-settings.ts";
 
 /** What the server attaches to its member. */
 export type MemberWiring = Pick<
   StoreMemberSettings,
-  "tracer" | "onEvent" | "onStoreEvent" | "onWork" | "encryption" | "signal"
+  "tracer" | "onEvent" | "onStoreEvent" | "onWork" | "encryption" | "signal" | "memory"
 >;
 
 /** A running member, and the ID of its cluster. */
@@ -148,6 +149,7 @@ async function assemble(
   const router = new Router();
   const log = loggerFor(options.log);
   const emit = options.log === undefined ? () => undefined : logRpcEvents(options.log, () => clock.now());
+  const budget = makeBudget(settings, seams, log);
   const health = new MemberHealth();
   const http = new ServerHttp(settings, seams, health, emit, options.recentLog);
   const rpc = await RpcServer.startOn(rpcSeams(seams), {
@@ -160,6 +162,7 @@ async function assemble(
     http: (shared) => http.make(shared),
     refusal: new RpcError(RpcCode.unavailable, "etcdserver: server is starting"),
     limits: rpcLimits(settings),
+    budget,
     toRpcError(error) {
       const status = toRpcError(error);
       // Clients give up on a corrupt cluster, but try another member when one has stopped.
@@ -187,7 +190,7 @@ async function assemble(
     );
     const { storeMember, clusterId } = await seams.startMember(
       { ...settings, advertiseClientUrls },
-      memberWiring(settings, options, { http, health, keyring }),
+      { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares },
     );
     teardown.add(() => storeMember.stop());
     keyring?.attach(storeMember);
@@ -201,6 +204,7 @@ async function assemble(
       fillRandom,
       passwords: seams.openPasswords(settings.auth.bcryptCost),
       auditSink: options.onAudit ?? null,
+      budget,
     });
     teardown.add(() => core.login.close());
     http.member.attach(storeMember, {
@@ -256,7 +260,7 @@ async function assemble(
     teardown.add(() => backups?.stop());
     const peerScheme = settings.peerTls === null ? "http" : "https";
     const server = new Server(
-      { rpc, peerScheme, health, callers, registry, keyring, consul, teardown },
+      { rpc, budget, peerScheme, health, callers, registry, keyring, consul, teardown },
       storeMember,
     );
     await consul?.open(server);

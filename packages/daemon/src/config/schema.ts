@@ -244,6 +244,13 @@ export const schema = [
       help: "database size at which writes are rejected; 0 means 2 GiB, and a negative number disables the quota",
     },
     {
+      name: "memory-budget",
+      kind: "text",
+      support: "quorate",
+      feeds: "memoryBudgetBytes",
+      help: "memory for requests, responses, watches, buffers and caches, such as 256MiB; by default half of the container's or machine's",
+    },
+    {
       name: "max-txn-ops",
       kind: "whole",
       default: "128",

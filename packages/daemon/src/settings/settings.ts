@@ -3,7 +3,7 @@
  */
 
 import type { ConsulSettings } from "@quorate/consul";
-import { parseDurationMs } from "@quorate/foundation";
+import { memoryBudgetBytesMin, parseDurationMs } from "@quorate/foundation";
 import { checkNetworks, type InitialMember, type ServerSettings } from "@quorate/server";
 import type { TracingSettings } from "@quorate/tracing";
 import type { TimeServer } from "../clock-check.ts";
@@ -82,6 +82,7 @@ export function readSettings(
     ...joining,
     ...readPeerSecret(values, addresses.listenPeerUrls, readFile),
     ...readTiming(values),
+    ...readMemoryBudget(values),
     ...readListenerOptions(values),
     clientTls: readClientTls(
       values,
@@ -129,6 +130,23 @@ function readClusterId(values: FlagValues): Pick<ServerSettings, "joinClusterId"
       `${values.shown("initial-cluster-id")} needs --initial-cluster-state existing, or --join`,
     );
   return { joinClusterId: BigInt(`0x${text}`) };
+}
+
+/** Takes the units of Kubernetes (`256Mi`, `256M`), with or without a final B. */
+function readMemoryBudget(values: FlagValues): Pick<ServerSettings, "memoryBudgetBytes"> {
+  const text = values.text("memory-budget");
+  if (text === "" || text === "0") return {};
+  const [, number, prefix = "", binary] = /^(\d{1,15}(?:\.\d{1,9})?) ?(?:([kmgt])(i)?)?b?$/i.exec(text) ?? [];
+  const power = prefix === "" ? 0 : "kmgt".indexOf(prefix.toLowerCase()) + 1;
+  const bytes = Math.floor(Number(number) * (binary === undefined ? 1000 : 1024) ** power);
+  if (!Number.isSafeInteger(bytes)) return values.reject("memory-budget", "a size, such as 256MiB or 2GiB");
+  const requestBytesMax = values.number("max-request-bytes");
+  const bytesMin = memoryBudgetBytesMin(requestBytesMax);
+  if (bytes < bytesMin)
+    throw configError(
+      `${values.shown("memory-budget")} is too small for requests of ${requestBytesMax} bytes; give at least ${Math.ceil(bytesMin / 2 ** 20)}MiB, or lower --max-request-bytes`,
+    );
+  return { memoryBudgetBytes: bytes };
 }
 
 function readTimeServer(values: FlagValues): TimeServer | null {

@@ -23,6 +23,7 @@ import type { Actions } from "./actions.ts";
 import { type Child, h, type View } from "./dom.ts";
 import type { Feed } from "./feed.ts";
 import { levelSign, memberMark, timeText } from "./formatting.ts";
+import { table } from "./tables.ts";
 import type { Timelines } from "./timelines.ts";
 
 /** Older data are shown in grey. */
@@ -52,6 +53,7 @@ export class Overview {
       !isStale && this.findings(cluster),
       this.members(cluster),
       !isStale && h("div", { class: "columns", key: "columns" }, links(cluster), limits(cluster)),
+      !isStale && heaviestClients(cluster),
       this.timelines.view(),
       this.moments(cluster),
     ];
@@ -440,5 +442,37 @@ function limits(cluster: ClusterView): View {
       clocks.length > 0 &&
         h("li", { key: "clocks" }, levelSign("warning"), h("span", {}, `${listText(clocks)}.`)),
     ),
+  );
+}
+
+/** The clients that cause most of each member's work and memory. A cluster under light load has none. */
+function heaviestClients({ members }: ClusterView): Child {
+  const rate = (perSecond: number): string => perSecond.toLocaleString("en", { maximumSignificantDigits: 2 });
+  const rows = members.flatMap(({ id, name, view }) =>
+    (view?.clients ?? []).map(({ peer, user, connections, ...load }): [string, readonly Child[]] => [
+      `${id} ${peer}`,
+      [
+        `${peer}${connections > 1 ? ` and ${connections - 1} more` : ""}`,
+        user ?? "anonymous",
+        name,
+        rate(load.workPerSecond),
+        sizeText(load.memoryBytes),
+        rate(load.rejectionsPerSecond),
+      ],
+    ]),
+  );
+  return (
+    rows.length > 0 &&
+    h(
+      "section",
+      { key: "clients", "aria-labelledby": "clients-title" },
+      h("h2", { id: "clients-title" }, "Heaviest clients"),
+      table(["Connection", "User", "Member", "Work per second", "Memory", "Rejections per second"], rows),
+      h(
+        "p",
+        { class: "quiet" },
+        "A unit of work is one request, one key, or 2 KiB. Rates cover the last 10 to 20 seconds.",
+      ),
+    )
   );
 }

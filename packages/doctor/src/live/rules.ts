@@ -11,6 +11,7 @@ import {
   unresponsiveMembers,
 } from "./availability.ts";
 import { expiringCertificates, rejectedCertificates } from "./certificates.ts";
+import { heavyClients } from "./clients.ts";
 import { wrongClocks } from "./clocks.ts";
 import { type Cluster, clusterOf, type Draft, type Rule } from "./cluster.ts";
 import { differentData, failedBackups, incomparableHashes, lowResources, noSpace } from "./data.ts";
@@ -44,6 +45,7 @@ const rules: readonly Rule[] = [
   oneWayLinks,
   leaderlessMembers,
   lowResources,
+  heavyClients,
   slowDisks,
   slowLeaders,
   wrongClocks,
@@ -89,10 +91,14 @@ export const examinedMetrics: readonly string[] = [
   "process_start_time_seconds",
   "quorate_backups_total",
   "quorate_cert_expiry_timestamp_seconds",
+  "quorate_client_memory_bytes",
+  "quorate_client_rejections_per_second",
+  "quorate_client_work_per_second",
   "quorate_disk_stalled",
   "quorate_event_loop_stall_seconds",
   "quorate_isolated",
   "quorate_leader_lost_total",
+  "quorate_memory_budget_bytes",
   "quorate_memory_limit_bytes",
   "quorate_peer_clock_offset_seconds",
   "quorate_peer_last_contact_seconds",

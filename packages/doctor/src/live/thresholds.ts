@@ -32,6 +32,9 @@ export const thresholds = {
   /** The used share of the quota, the disk, memory or file descriptors. */
   usageHigh: 0.8,
   usageCritical: 0.95,
+  /** One client holds much memory: this share of the budget, or this many bytes. */
+  clientShare: 1 / 16,
+  clientBytes: 128 * 1024 * 1024,
   /** A problem is over if the logs have no sign of it for this long, and is no longer mentioned after `logKeptMs`. */
   logCurrentMs: 120_000,
   logKeptMs: 3_600_000,

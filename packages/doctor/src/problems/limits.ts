@@ -60,7 +60,7 @@ export const limitProblems: Problems = {
   "too-many-requests": {
     rule: "overloaded",
     severity: "warning",
-    pattern: /etcdserver: too many requests/,
+    pattern: /etcdserver: too many requests(?!: )/,
     title: "rejects writes because it cannot apply them fast enough",
     cause:
       "more than 5,000 committed entries are waiting to be applied: writes or lease expiries arrive faster than its disk and CPU allow",
@@ -68,6 +68,13 @@ export const limitProblems: Problems = {
       "iostat -x 1; top   # on its machine",
       "reduce the rate of writes, and spread out leases that expire at the same time",
     ],
+  },
+  "unread-responses": {
+    rule: "overloaded",
+    severity: "warning",
+    title: "drops responses that a client does not read",
+    cause: "the client requests more than it reads, and other calls need the memory",
+    remedy: () => ["fix or stop the client that the log names", "or raise --memory-budget"],
   },
   "send-buffer-full": {
     rule: "overloaded",

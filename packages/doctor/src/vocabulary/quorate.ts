@@ -148,6 +148,7 @@ const meanings: Meanings = {
   "descriptor-limit": (field) => problem("open-files", `it rejects connections at ${field("url")}`),
   "foreign-page-allowed": routine,
   "request-fields-ignored": routine,
+  "response-dropped": (field) => problem("unread-responses", field("peer")),
   "request-slow": (field) =>
     as("slow-request", { peer: field("peer"), ms: number(field("durationMs")), detail: field("path") }),
   "internal-error": (field) => problem(problemIn(field("error"), false) || "internal-error", field("error")),

@@ -237,7 +237,7 @@ export class Engine implements LoopContext {
    * Calls `run` on a state that is recent enough, or rejects on timeout. Without `timeoutMs`, the timeout is
    * `requestTimeoutMs` and excludes time spent applying a long command here, which delays everything after it.
    */
-  read<Value>(run: () => Value, consistency: Consistency, timeoutMs?: number): Promise<Value> {
+  read<Value>(run: () => Value, consistency: Consistency | "round", timeoutMs?: number): Promise<Value> {
     this.checkRunning();
     const isStale = consistency === "stale";
     if (isStale && this.recovery.isDone) return Promise.resolve(run());
@@ -257,7 +257,11 @@ export class Engine implements LoopContext {
         reject,
       };
       if (isStale) this.recovery.hold(read);
-      else this.reads.add(this.tracer === null ? read : this.tracer.read(read), consistency === "lease");
+      else
+        this.reads.add(
+          this.tracer === null ? read : this.tracer.read(read),
+          consistency === "linearizable" ? "safe" : consistency,
+        );
       this.wake();
     });
   }

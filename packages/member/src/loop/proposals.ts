@@ -71,18 +71,26 @@ export class Proposals {
     this.times = new WriteTimes(() => loop.clock.now());
     const { proposalsMax, proposalBytesMax } = loop.limits;
     this.table = new ProposalTable({ proposalsMax, bytesMax: proposalBytesMax });
+    loop.replica.recipientOf = (origin) =>
+      this.isOwn(origin) ? this.table.recipientOf(origin.serial) : null;
   }
 
   // --- callers
 
   /** Proposes, and resolves with the result; see docs/member.md for the outcomes, and `Engine.read` for the time that it may take. */
-  submit(body: EnvelopeBody, timeoutMs?: number): Promise<unknown> {
+  submit(body: EnvelopeBody, timeoutMs?: number, recipient?: object): Promise<unknown> {
     const serial = this.nextSerial++;
     // One promise for each proposal: an exception in here rejects it.
     return new Promise((resolve, reject) => {
       const data = encodeEnvelope(this.origin(serial), body);
       this.admit(body, data.length);
-      this.wait(serial, data.length, timeoutMs, { resolve: ({ result }) => resolve(result), reject });
+      this.wait(
+        serial,
+        data.length,
+        timeoutMs,
+        { resolve: ({ result }) => resolve(result), reject },
+        recipient,
+      );
       this.waiting.push({ serial, data });
       this.loop.wake();
     });
@@ -135,11 +143,28 @@ export class Proposals {
     return { member: this.loop.id, nonce: this.loop.nonce, serial };
   }
 
-  private wait(serial: number, bytes: number, timeoutMs: number | undefined, waiter: Waiter): void {
+  private isOwn({ member, nonce }: Origin): boolean {
+    return member === this.loop.id && nonce === this.loop.nonce;
+  }
+
+  private wait(
+    serial: number,
+    bytes: number,
+    timeoutMs: number | undefined,
+    waiter: Waiter,
+    recipient?: object,
+  ): void {
     const { clock, limits } = this.loop;
     this.times.begin(serial);
     const deadlineMs = clock.now() + (timeoutMs ?? limits.requestTimeoutMs);
-    this.table.add(serial, bytes, deadlineMs, this.traced(serial, waiter), timeoutMs === undefined);
+    this.table.add(
+      serial,
+      bytes,
+      deadlineMs,
+      this.traced(serial, waiter),
+      timeoutMs === undefined,
+      recipient,
+    );
   }
 
   private traced(serial: number, waiter: Waiter): Waiter {
@@ -184,7 +209,7 @@ export class Proposals {
   /** Settles what an applied entry settles. */
   settle(applied: Applied): void {
     const { origin } = applied;
-    const isOwn = origin !== null && origin.member === this.loop.id && origin.nonce === this.loop.nonce;
+    const isOwn = origin !== null && this.isOwn(origin);
     if (isOwn) this.times.end(origin.serial);
     this.table.settle(applied, isOwn);
   }
@@ -348,6 +373,7 @@ function forwardError(error: unknown): MemberError {
 type Pending = {
   readonly serial: number;
   readonly waiter: Waiter;
+  readonly recipient: object | undefined;
   deadlineMs: number;
   readonly isPatient: boolean;
   readonly bytes: number;
@@ -398,10 +424,18 @@ export class ProposalTable {
   }
 
   /** Adds a pending proposal. With `isPatient`, time spent on long commands does not count towards its timeout. */
-  add(serial: number, bytes: number, deadlineMs: number, waiter: Waiter, isPatient = false): void {
+  add(
+    serial: number,
+    bytes: number,
+    deadlineMs: number,
+    waiter: Waiter,
+    isPatient = false,
+    recipient?: object,
+  ): void {
     this.pending.set(serial, {
       serial,
       waiter,
+      recipient,
       deadlineMs,
       isPatient,
       bytes,
@@ -410,6 +444,12 @@ export class ProposalTable {
       term: 0,
     });
     this.bytes += bytes;
+  }
+
+  /** What a pending proposal was submitted with; null if its caller has stopped waiting. */
+  recipientOf(serial: number): object | undefined | null {
+    const waiting = this.pending.get(serial);
+    return waiting === undefined ? null : waiting.recipient;
   }
 
   has(serial: number): boolean {

@@ -1,6 +1,7 @@
 /**
  * Linearizable reads: one ReadIndex request (thesis §6.4) serves all reads that arrived before it was sent. Reads that
- * may rely on the leader's lease use separate requests from those that may not.
+ * may rely on the leader's lease use separate requests from those that may not. So do confirmations of leadership, which wait neither
+ * for apply nor for other reads, and have their own limit.
  *
  * A request without a response may be lost or merely slow, so it is repeated and also stays open. The first response
  * serves the reads.
@@ -13,8 +14,9 @@ import type { LoopContext } from "./context.ts";
 import { toMemberError } from "./core.ts";
 import type { PendingRead } from "./waiters.ts";
 
-type Mode = "safe" | "lease";
-const modes: readonly Mode[] = ["safe", "lease"];
+/** How a read is confirmed. `round` is like `safe`, but runs without waiting for its index to be applied. */
+export type ReadMode = "safe" | "lease" | "round";
+const modes: readonly ReadMode[] = ["round", "safe", "lease"];
 
 /** How long reads run before yielding to heartbeats and sockets. */
 const sliceMs = 10;
@@ -23,7 +25,7 @@ const readsPerClockCheck = 8;
 
 type Batch = {
   readonly requestId: number;
-  readonly mode: Mode;
+  readonly mode: ReadMode;
   readonly term: number;
   askedAtMs: number;
   reads: PendingRead[];
@@ -35,10 +37,10 @@ type Batch = {
 export class Reads {
   private readonly loop: LoopContext;
   /** Reads for which no request has been sent yet. */
-  private readonly waiting: Record<Mode, PendingRead[]> = { safe: [], lease: [] };
+  private readonly waiting: Record<ReadMode, PendingRead[]> = { safe: [], lease: [], round: [] };
   private batches: Batch[] = [];
   /** Whether a request must be repeated, even if no other read is waiting. */
-  private readonly isRepeatDue: Record<Mode, boolean> = { safe: false, lease: false };
+  private readonly isRepeatDue: Record<ReadMode, boolean> = { safe: false, lease: false, round: false };
   private requests = 0;
 
   constructor(loop: LoopContext) {
@@ -46,22 +48,28 @@ export class Reads {
   }
 
   private get size(): number {
-    let size = this.waiting.safe.length + this.waiting.lease.length;
-    for (const batch of this.batches) size += batch.reads.length;
-    return size;
+    return this.count(false) + this.count(true);
+  }
+
+  /** The number of confirmations of leadership, or of the other reads. */
+  private count(isRound: boolean): number {
+    const { safe, lease, round } = this.waiting;
+    let count = isRound ? round.length : safe.length + lease.length;
+    for (const { mode, reads } of this.batches) if ((mode === "round") === isRound) count += reads.length;
+    return count;
   }
 
   /** Adds a read. @throws MemberError `too-many-requests` at the bound. */
-  add(read: PendingRead, mayUseLease: boolean): void {
-    const { size } = this;
+  add(read: PendingRead, mode: ReadMode): void {
+    const count = this.count(mode === "round");
     const { leaseReads, limits } = this.loop;
-    if (size >= limits.readsMax) {
+    if (count >= limits.readsMax) {
       throw definiteError(
         "too-many-requests",
-        `${size} reads are already pending, and the limit is ${limits.readsMax}; try again later`,
+        `${count} reads are already pending, and the limit is ${limits.readsMax}; try again later`,
       );
     }
-    this.waiting[mayUseLease && leaseReads ? "lease" : "safe"].push(read);
+    this.waiting[mode === "lease" && !leaseReads ? "safe" : mode].push(read);
   }
 
   /** Sends the leader one request per mode for the waiting reads. */
@@ -82,7 +90,7 @@ export class Reads {
         index: 0,
       };
       this.batches.push(batch);
-      const outcome = node.readIndex(batch.requestId, mode);
+      const outcome = node.readIndex(batch.requestId, mode === "round" ? "safe" : mode);
       this.loop.check(outcome);
       if (!outcome.ok) this.refuse(batch, toMemberError(outcome));
     }
@@ -110,6 +118,11 @@ export class Reads {
     const { clock } = this.loop;
     let count = 0;
     let endMs = 0;
+    for (const batch of this.batches) {
+      if (batch.mode !== "round" || batch.index === 0) continue;
+      for (const read of batch.reads.splice(0)) read.run();
+      this.dropEmpty();
+    }
     for (const batch of this.batches) {
       if (batch.index === 0 || batch.index > applied) continue;
       const { reads } = batch;

@@ -67,6 +67,8 @@ export class Replica<Result> {
   readonly durable: DurableState | null;
   /** Called when a commit of the machine ended. */
   onFlushEnded: (error: Error | null) => void = () => undefined;
+  /** Finds the {@link Command.recipient} of a proposal. */
+  recipientOf: (origin: Origin) => unknown = () => null;
   private readonly machine: StateMachine<Result>;
   private readonly codec: ResultCodec<Result>;
   private readonly sessionsMax: number;
@@ -273,8 +275,10 @@ export class Replica<Result> {
     return true;
   }
 
-  private takeCommand(entry: Entry, { origin, payload }: CommandEnvelope, results: Line[]): void {
-    this.commands.push({ index: entry.index, term: entry.term, data: payload });
+  private takeCommand(entry: Entry, { kind, origin, payload }: CommandEnvelope, results: Line[]): void {
+    // Every member keeps the result of a session's command.
+    const recipient = kind === "command" ? this.recipientOf(origin) : undefined;
+    this.commands.push({ index: entry.index, term: entry.term, data: payload, recipient });
     results.push(lineOf(entry, origin, undefined, null));
   }
 

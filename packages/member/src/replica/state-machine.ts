@@ -10,6 +10,11 @@ export type Command = {
   readonly term: number;
   /** The proposed bytes. They belong to the log: do not modify them or keep views of them for long. */
   readonly data: Uint8Array;
+  /**
+   * What the caller at this member passed as `recipient`; null if nobody here will read the result. The state must not depend on it.
+   * @internal
+   */
+  readonly recipient?: unknown;
 };
 
 /** A point-in-time state, read chunk by chunk while the machine keeps applying commands. */

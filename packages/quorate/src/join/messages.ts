@@ -45,6 +45,9 @@ export type FromThread =
 /** Bytes before a gRPC message: a compression flag and the length. */
 export const prefixBytes = 5;
 
+/** The application acknowledges a call's last message from this size on. */
+export const acknowledgedBytesMin = 16 * 1024;
+
 /** Sends the messages of one task as one array, because each transfer between threads wakes the other one. */
 export class Outbox<Message> {
   private readonly port: MessagePort | Worker;

@@ -15,9 +15,9 @@ import {
   untilCurrent,
 } from "@quorate/daemon/embedded";
 import { errorMessage } from "@quorate/foundation";
-import { clusterIdOf } from "@quorate/member";
+import { clusterIdOf, memberLimitsDefault } from "@quorate/member";
 import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
-import { loggerFor, type Server, type ServerLog } from "@quorate/server";
+import { defaultMemoryBudgetBytes, loggerFor, type Server, type ServerLog } from "@quorate/server";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
 import { ThreadCalls } from "./thread-calls.ts";
 
@@ -26,7 +26,12 @@ const standaloneToken = "quorate-standalone";
 const remindEveryMs = 1000;
 
 if (parentPort === null) throw new Error("this file runs only as the thread of join()");
-const { settings } = workerData as ThreadData;
+const { settings: given } = workerData as ThreadData;
+// The application needs most of the memory.
+const memoryBudgetBytes =
+  given.memoryBudgetBytes ||
+  defaultMemoryBudgetBytes(1 / 4, given.requestBytesMax ?? memberLimitsDefault.commandBytesMax);
+const settings = { ...given, memoryBudgetBytes };
 const isStandalone = settings.join === undefined;
 const outbox = new Outbox<FromThread>(parentPort);
 const calls = new ThreadCalls((response) => outbox.send(response));

@@ -4,7 +4,7 @@
 
 import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
 import type { Server } from "@quorate/server";
-import type { CallRequest, CallResponse } from "./messages.ts";
+import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "./messages.ts";
 
 /** A stream's responses that the application has not taken yet. Beyond this, a watch falls behind and catches up from the store. */
 const windowBytes = 1024 * 1024;
@@ -52,6 +52,7 @@ class ThreadWire implements CallWire {
   /** Requests that the call has not been given yet; null is the end of the stream. */
   private readonly inbox: (Uint8Array | null)[] = [];
   private isPaused = false;
+  private isEnded = false;
   private isClosed = false;
 
   constructor(id: number, send: (response: CallResponse) => void, onClosed: () => void) {
@@ -61,7 +62,7 @@ class ThreadWire implements CallWire {
   }
 
   write(frame: Uint8Array): boolean {
-    if (this.isClosed) return true;
+    if (this.isClosed || this.isEnded) return true;
     // A view would be sent with the whole buffer behind it.
     this.send({ kind: "message", id: this.id, frame: new Uint8Array(frame) });
     this.bufferedBytes += frame.length;
@@ -69,7 +70,8 @@ class ThreadWire implements CallWire {
   }
 
   end(frame: Uint8Array | null, code: RpcCode, text: string): void {
-    if (this.isClosed) return;
+    if (this.isClosed || this.isEnded) return;
+    this.isEnded = true;
     this.send({
       kind: "status",
       id: this.id,
@@ -77,6 +79,18 @@ class ThreadWire implements CallWire {
       code,
       text,
     });
+    // A large response counts against the budget until the application has taken it.
+    if (frame !== null && frame.length >= acknowledgedBytesMin) this.bufferedBytes += frame.length;
+    else this.close();
+  }
+
+  /** What was posted cannot be taken back, but a stream's further responses can be stopped. */
+  abort(): void {
+    this.end(
+      null,
+      RpcCode.unavailable,
+      "etcdserver: the application did not read this call's responses in time",
+    );
     this.close();
   }
 
@@ -90,11 +104,10 @@ class ThreadWire implements CallWire {
   }
 
   receive(request: Exclude<CallRequest, { kind: "start" }>): void {
-    if (request.kind === "cancel") this.close();
+    if (request.kind === "cancel" || (this.isEnded && request.kind === "consumed")) this.close();
     else if (request.kind === "consumed") {
-      const wasFull = this.bufferedBytes >= windowBytes;
       this.bufferedBytes -= request.bytes;
-      if (wasFull && this.bufferedBytes < windowBytes) this.receiver?.onDrain();
+      if (this.bufferedBytes < windowBytes) this.receiver?.onDrain();
     } else {
       this.inbox.push(request.kind === "message" ? request.frame : null);
       this.deliver();
@@ -112,6 +125,7 @@ class ThreadWire implements CallWire {
 
   private close(): void {
     this.isClosed = true;
+    this.bufferedBytes = 0;
     this.onClosed();
     // The call may be ending itself, or may not have been returned yet.
     queueMicrotask(() => this.receiver?.onClose());

@@ -3,7 +3,7 @@
  */
 
 import type { CallListener, Channel, ChannelCall } from "@quorate/client/channel";
-import { type CallRequest, type CallResponse, prefixBytes } from "./messages.ts";
+import { acknowledgedBytesMin, type CallRequest, type CallResponse, prefixBytes } from "./messages.ts";
 
 type OpenCall = { readonly listener: CallListener; isPaused: boolean; unacknowledgedBytes: number };
 
@@ -43,6 +43,8 @@ export class ThreadChannel implements Channel {
 
   receive(response: CallResponse): void {
     const { id, frame } = response;
+    if (response.kind === "status" && frame !== null && frame.length >= acknowledgedBytesMin)
+      this.send({ kind: "consumed", id, bytes: frame.length });
     const call = this.calls.get(id);
     if (call === undefined) return;
     if (frame !== null) call.listener.onMessage(frame.subarray(prefixBytes));

@@ -14,6 +14,11 @@ import { RpcCode, RpcError } from "./rpc-error.ts";
 import { StreamCall } from "./stream-call.ts";
 import { UnaryCall } from "./unary-call.ts";
 
+/** The memory of a call's objects. */
+const callBytes = 2048;
+/** A JSON response exists as rows, and in Base64 as text and as bytes. */
+const jsonCopies = 4;
+
 /** The request headers that the RPC server itself uses. */
 export type CallHead = {
   readonly path: string;
@@ -36,9 +41,7 @@ export function acceptCall(
     const route = router.find(head.path);
     if (route === undefined) throw unknownMethod(router, head.path);
     const decompress = decompressorOf(head.encoding);
-    const timeoutMs = timeoutOf(head.timeout);
-    const context = new RequestContext(head.path, "grpc", timeoutMs, head.rawHeaders, connection);
-    checkOrigin(environment, context);
+    const context = makeContext(environment, route, "grpc", head, connection);
     return makeCall(environment, route, protobufCodec, context, wire, decompress);
   } catch (error) {
     return rejectCall(environment, head.path, wire, error);
@@ -56,11 +59,34 @@ export function acceptJsonCall(
   const { path } = route.method;
   try {
     mustServe(environment);
-    const connection = { peer, certificateName: null };
-    const context = new RequestContext(path, "gateway", timeoutOf(head.timeout), head.rawHeaders, connection);
+    const connection = { peer, certificateName: null, responseCopies: jsonCopies };
+    const context = makeContext(environment, route, "gateway", head, connection);
     return makeCall(environment, route, jsonCodec, context, wire, null);
   } catch (error) {
     return rejectCall(environment, path, wire, error);
+  }
+}
+
+/** Opens the call's account, which the call must close. @throws RpcError, OverloadError */
+function makeContext(
+  environment: CallEnvironment,
+  { method, isEssential = false }: Route,
+  via: "grpc" | "gateway",
+  { timeout, rawHeaders }: Pick<CallHead, "timeout" | "rawHeaders">,
+  connection: CallConnection,
+): RequestContext {
+  const timeoutMs = timeoutOf(timeout);
+  const account = environment.budget.open(connection.peer, isEssential, connection.responseCopies);
+  try {
+    let bytes = callBytes;
+    for (const text of rawHeaders) bytes += text.length;
+    if (!account.take(bytes)) throw account.requestError();
+    const context = new RequestContext(method.path, via, timeoutMs, rawHeaders, connection, account);
+    if (via === "grpc") checkOrigin(environment, context);
+    return context;
+  } catch (error) {
+    account.close();
+    throw error;
   }
 }
 

@@ -4,8 +4,7 @@
  */
 
 import type { DecodeLimits } from "@quorate/etcd-api";
-import type { Clock } from "@quorate/foundation";
-import type { ByteBudget } from "./byte-budget.ts";
+import type { CallAccount, Clock } from "@quorate/foundation";
 import type { Decompress } from "./compression.ts";
 import type { Route } from "./router.ts";
 import type { RpcError } from "./rpc-error.ts";
@@ -16,15 +15,13 @@ export type FrameLimits = {
   readonly messageBytesMax: number;
   /** Elements of all lists of a message, for a codec whose decoder does not count them. Default: no limit. */
   readonly elementsMax?: number;
-  /** The budget for incomplete and unread messages, shared by all calls. */
-  readonly budget: ByteBudget;
 };
 
 /** Splits received bytes into messages. */
 export type MessageSource = {
   /** The number of buffered bytes. */
   readonly heldBytes: number;
-  /** Adds what arrived. @throws RpcError */
+  /** Adds what arrived. @throws RpcError, OverloadError */
   push(bytes: Uint8Array): void;
   /**
    * Returns the next complete message, or null if more bytes are needed.
@@ -51,7 +48,8 @@ export async function runSteps<Result>(steps: Steps<Result>, clock: Required<Clo
 export type CallCodec = {
   /** Returns the message if the bytes are exactly one uncompressed message, and otherwise null. */
   only(bytes: Uint8Array, messageBytesMax: number): Uint8Array | null;
-  makeSource(limits: FrameLimits, decompress: Decompress | null): MessageSource;
+  /** The source charges the bytes that it holds to `account`. */
+  makeSource(limits: FrameLimits, account: CallAccount, decompress: Decompress | null): MessageSource;
   /** @throws RpcError */
   decode(route: Route, bytes: Uint8Array, limits: DecodeLimits): object;
   encode(route: Route, message: object): Uint8Array;

@@ -3,9 +3,15 @@
  */
 
 import type { DecodeLimits } from "@quorate/etcd-api";
-import { type Clock, errorMessage } from "@quorate/foundation";
+import {
+  type Clock,
+  errorMessage,
+  MemoryBudget,
+  memoryBudgetBytesMin,
+  memoryShares,
+  OverloadError,
+} from "@quorate/foundation";
 import type { RpcLimits } from "../rpc-limits.ts";
-import type { ByteBudget } from "./byte-budget.ts";
 import type { CallContext } from "./call.ts";
 import type { FrameLimits } from "./call-codec.ts";
 import type { CallTracer } from "./call-tracer.ts";
@@ -38,10 +44,13 @@ export type CallGate = {
 export type CallEnvironment = {
   readonly clock: Required<Clock>;
   readonly gate: CallGate;
+  readonly budget: MemoryBudget;
   readonly frameLimits: FrameLimits;
   readonly decodeLimits: DecodeLimits;
   /** How long a client may take to send a request. */
   readonly requestMs: number;
+  /** What a client may still send on a stream that is paused. */
+  readonly streamWindowBytes: number;
   /** Converts a handler's error to a status. Returns null for an unknown error. */
   readonly toRpcError: (error: unknown) => RpcError | null;
   readonly observer: CallObserver;
@@ -54,7 +63,8 @@ export type CallEnvironment = {
 /** The options of {@link makeCallEnvironment}; see `RpcServerOptions` for those that may be left out. */
 export type CallEnvironmentOptions = Pick<CallEnvironment, "clock" | "report"> &
   Partial<
-    Pick<CallEnvironment, "toRpcError" | "observer" | "tracer"> & Pick<CallGate, "refusal" | "gatekeeper">
+    Pick<CallEnvironment, "budget" | "toRpcError" | "observer" | "tracer"> &
+      Pick<CallGate, "refusal" | "gatekeeper">
   >;
 
 /** The maximum nesting depth of a request message. Transactions nest. */
@@ -67,16 +77,14 @@ const noObserver: CallObserver = {
   sent: () => undefined,
 };
 
-/** Creates the state that the calls of one server share. Buffered requests are charged to `budget`. */
-export function makeCallEnvironment(
-  options: CallEnvironmentOptions,
-  limits: RpcLimits,
-  budget: ByteBudget,
-): CallEnvironment {
+/** Creates the state that the calls of one server share. */
+export function makeCallEnvironment(options: CallEnvironmentOptions, limits: RpcLimits): CallEnvironment {
   return {
     clock: options.clock,
     gate: { refusal: options.refusal ?? null, gatekeeper: options.gatekeeper ?? null, streams: new Set() },
-    frameLimits: { messageBytesMax: limits.messageBytesMax, budget },
+    frameLimits: { messageBytesMax: limits.messageBytesMax },
+    budget: options.budget ?? ownBudget(limits, options.clock),
+    streamWindowBytes: limits.streamWindowBytes,
     decodeLimits: { depthMax: requestDepthMax, elementsMax: limits.requestElementsMax },
     requestMs: limits.requestMs,
     toRpcError: options.toRpcError ?? (() => null),
@@ -86,11 +94,21 @@ export function makeCallEnvironment(
   };
 }
 
+/** The budget of a server that shares none with a member. */
+function ownBudget(
+  { bufferedRequestBytesMax, messageBytesMax }: RpcLimits,
+  clock: Required<Clock>,
+): MemoryBudget {
+  const shares = memoryShares(Math.max(2 ** 32, memoryBudgetBytesMin(messageBytesMax)), messageBytesMax);
+  return new MemoryBudget({ ...shares, requestBytes: bufferedRequestBytesMax }, clock);
+}
+
 /** Converts a thrown value to a status. An unexpected error is reported, and becomes UNKNOWN with its message. */
 export function statusOf(environment: CallEnvironment, path: string, error: unknown): RpcError {
   if (error instanceof RpcError) return error;
   const known = environment.toRpcError(error);
   if (known !== null && known.code !== RpcCode.unknown) return known;
+  if (error instanceof OverloadError) return new RpcError(RpcCode.resourceExhausted, error.message);
   environment.report(path, error);
   return known ?? new RpcError(RpcCode.unknown, errorMessage(error));
 }

@@ -11,6 +11,8 @@ export type CallConnection = {
   readonly peer: string;
   /** Common name of the client's verified certificate. */
   readonly certificateName: string | null;
+  /** How many copies of a response exist at once while it is encoded and sent; see `MemoryBudget.open`. */
+  readonly responseCopies?: number;
   /** The server closed the connection after unanswered pings. The client may not have noticed. */
   isGivenUp?: boolean;
 };
@@ -29,8 +31,8 @@ export type CallWire = {
   resume(): void;
   /** Bytes that were written but not yet accepted by the connection. */
   readonly bufferedBytes: number;
-  /** Whether the shared connection has reached its limit of unsent bytes. Absent if it is not shared. */
-  readonly isCongested?: boolean;
+  /** Drops those bytes and breaks the call, so that its client treats the outcome as unknown. */
+  abort?(): void;
 };
 
 /** The callbacks of a call for events of its stream. */
@@ -39,7 +41,7 @@ export type CallReceiver = {
   onBytes(bytes: Uint8Array): void;
   /** The client has sent everything. */
   onHalfClose(): void;
-  /** There is room again after `write` gave false. */
+  /** There is room again. Called at least after `write` gave false. */
   onDrain(): void;
   /** The stream is closed, for any reason. This is the last callback. */
   onClose(): void;

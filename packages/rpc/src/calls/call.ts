@@ -3,6 +3,7 @@
  * socket.
  */
 
+import type { CallAccount } from "@quorate/foundation";
 import type { Identity } from "./identity.ts";
 import type { RpcError } from "./rpc-error.ts";
 
@@ -23,6 +24,8 @@ export type CallContext = {
   readonly signal: AbortSignal;
   /** Whether the server closed the connection after unanswered pings. The client may not have noticed. */
   readonly isGivenUp?: boolean;
+  /** The call's part of the member's memory budget; without it, the call is not limited. @internal */
+  readonly account?: CallAccount | undefined;
   /** The caller, as set by the admission check. Null if the caller is anonymous or authentication is disabled. */
   identity: Identity | null;
   /** Why the last message was rejected, on streams where that does not end the call (watch). */

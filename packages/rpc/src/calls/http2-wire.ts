@@ -3,36 +3,25 @@
  */
 
 import { type Block, encodeBlock, type Field } from "../http2/hpack-encoder.ts";
+import { ErrorCode } from "../http2/http2-error.ts";
 import type { Http2Stream } from "../http2/http2-stream.ts";
-import type { RpcLimits } from "../rpc-limits.ts";
-import type { ByteBudget } from "./byte-budget.ts";
 import type { CallWire } from "./call-wire.ts";
 import { acceptedEncodings } from "./compression.ts";
 import { RpcCode } from "./rpc-error.ts";
-import { WindowGate } from "./window-gate.ts";
 
 /** The content type for which connections have precomputed response headers. */
 export const usualContentType = "application/grpc";
 
-/** The limits that a server's streams share. */
-export type WireBounds = {
-  readonly limits: Pick<RpcLimits, "sinkBytesMax" | "streamWindowBytes">;
-  /** Counts what clients may still send on streams that are paused. */
-  readonly budget: ByteBudget;
-};
-
 /** The wire of one call. */
 export class Http2Wire implements CallWire {
   private readonly stream: Http2Stream;
-  private readonly bounds: WireBounds;
+  private readonly sinkBytesMax: number;
   private readonly contentType: string;
   private isResponded = false;
-  /** Created on the first pause, which most streams never reach. */
-  private gate: WindowGate | null = null;
 
-  constructor(stream: Http2Stream, bounds: WireBounds, contentType: string) {
+  constructor(stream: Http2Stream, sinkBytesMax: number, contentType: string) {
     this.stream = stream;
-    this.bounds = bounds;
+    this.sinkBytesMax = sinkBytesMax;
     this.contentType = contentType;
   }
 
@@ -40,18 +29,13 @@ export class Http2Wire implements CallWire {
     return this.stream.bufferedBytes;
   }
 
-  get isCongested(): boolean {
-    return this.stream.isCongested;
-  }
-
   write(frame: Uint8Array): boolean {
-    const { stream, bounds } = this;
+    const { stream } = this;
     if (stream.isClosed) return true;
     if (!this.isResponded) this.respond();
     stream.write(frame);
-    if (stream.bufferedBytes < bounds.limits.sinkBytesMax) return true;
-    stream.requestDrain();
-    return false;
+    if (stream.bufferedBytes > 0) stream.requestDrain();
+    return stream.bufferedBytes < this.sinkBytesMax;
   }
 
   end(frame: Uint8Array | null, code: RpcCode, message: string): void {
@@ -66,14 +50,16 @@ export class Http2Wire implements CallWire {
   }
 
   pause(): void {
-    const { limits, budget } = this.bounds;
-    this.gate ??= new WindowGate(this.stream, limits.streamWindowBytes, budget);
-    this.gate.pause();
+    this.stream.pause();
   }
 
-  /** An ending call resumes its stream, which releases its share of the budget. */
   resume(): void {
-    this.gate?.resume();
+    this.stream.resume();
+  }
+
+  /** gRPC clients resume a watch after INTERNAL_ERROR, and do not repeat a write. */
+  abort(): void {
+    this.stream.reset(ErrorCode.internalError);
   }
 
   private respond(): void {

@@ -11,7 +11,7 @@ import {
   toJson,
   toJsonTextInParts,
 } from "@quorate/etcd-api";
-import { budgetSpent } from "./byte-budget.ts";
+import type { CallAccount } from "@quorate/foundation";
 import { BytePieces } from "./byte-pieces.ts";
 import type { CallCodec, FrameLimits, MessageSource, Steps } from "./call-codec.ts";
 import { RpcCode, RpcError } from "./rpc-error.ts";
@@ -24,7 +24,7 @@ const emptyObject = new TextEncoder().encode("{}");
 /** The gateway's codec. */
 export const jsonCodec: CallCodec = {
   only: () => null,
-  makeSource: (limits) => new JsonSource(limits),
+  makeSource: (limits, account) => new JsonSource(limits, account),
   decode({ method }, bytes) {
     try {
       return fromJsonText(method.request, utf8.decode(bytes));
@@ -92,6 +92,7 @@ const inArray = -1;
  */
 export class JsonSource implements MessageSource {
   private readonly limits: FrameLimits;
+  private readonly account: CallAccount;
   private readonly pieces = new BytePieces();
   /** Complete objects that have been split off. */
   private readonly whole: Uint8Array[] = [];
@@ -99,6 +100,7 @@ export class JsonSource implements MessageSource {
   /** Text that has not been read yet. */
   private readonly unread: Uint8Array[] = [];
   private unreadBytes = 0;
+  private chargedBytes = 0;
   /** The open containers, outermost first: an object's comma count, or `inArray`. */
   private readonly open: number[] = [];
   /** Commas in all arrays of the object that is being read. */
@@ -106,7 +108,8 @@ export class JsonSource implements MessageSource {
   private isInString = false;
   private isEscaped = false;
 
-  constructor(limits: FrameLimits) {
+  constructor(limits: FrameLimits, account: CallAccount) {
+    this.account = account;
     this.limits = limits;
   }
 
@@ -115,8 +118,8 @@ export class JsonSource implements MessageSource {
   }
 
   push(bytes: Uint8Array): void {
-    const { budget } = this.limits;
-    if (!budget.take(bytes.length)) throw budgetSpent(budget);
+    if (!this.account.take(bytes.length)) throw this.account.requestError();
+    this.chargedBytes += bytes.length;
     this.unread.push(bytes);
     this.unreadBytes += bytes.length;
     this.readAhead();
@@ -127,31 +130,34 @@ export class JsonSource implements MessageSource {
     const first = this.whole.shift();
     if (first === undefined) return null;
     this.wholeBytes -= first.length;
-    this.limits.budget.give(first.length);
+    this.release();
     return first;
   }
 
   clear(): void {
-    this.limits.budget.give(this.heldBytes);
     this.pieces.clear();
     this.whole.length = 0;
     this.wholeBytes = 0;
     this.unread.length = 0;
     this.unreadBytes = 0;
+    this.release();
+  }
+
+  /** Returns the charge for the bytes that were taken, skipped or dropped. */
+  private release(): void {
+    this.account.give(this.chargedBytes - this.heldBytes);
+    this.chargedBytes = this.heldBytes;
   }
 
   private readAhead(): void {
     while (this.whole.length < cutAheadMax) {
       const bytes = this.unread.shift();
       if (bytes === undefined) return;
-      // The remainder is charged to the budget again; white space between objects is not.
       this.unreadBytes -= bytes.length;
-      this.limits.budget.give(bytes.length);
       const rest = bytes.subarray(this.read(bytes));
-      if (rest.length === 0) continue;
-      this.limits.budget.take(rest.length);
-      this.unread.unshift(rest);
+      if (rest.length > 0) this.unread.unshift(rest);
       this.unreadBytes += rest.length;
+      this.release();
     }
   }
 
@@ -245,11 +251,10 @@ export class JsonSource implements MessageSource {
   }
 
   private keep(bytes: Uint8Array): void {
-    const { messageBytesMax, budget } = this.limits;
+    const { messageBytesMax } = this.limits;
     if (this.pieces.length + bytes.length > messageBytesMax) {
       throw new RpcError(RpcCode.resourceExhausted, `a request is larger than ${messageBytesMax} bytes`);
     }
-    if (!budget.take(bytes.length)) throw budgetSpent(budget);
     this.pieces.push(bytes);
   }
 

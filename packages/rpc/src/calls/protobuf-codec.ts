@@ -3,7 +3,7 @@
  */
 
 import { DecodeError, decode, isLong, type MessageType, sizeInParts, writeInParts } from "@quorate/etcd-api";
-import { budgetSpent } from "./byte-budget.ts";
+import type { CallAccount } from "@quorate/foundation";
 import { BytePieces } from "./byte-pieces.ts";
 import type { CallCodec, FrameLimits, MessageSource, Steps } from "./call-codec.ts";
 import type { Decompress } from "./compression.ts";
@@ -26,7 +26,7 @@ function onlyMessage(bytes: Uint8Array, messageBytesMax: number): Uint8Array | n
 /** gRPC's codec. */
 export const protobufCodec: CallCodec = {
   only: onlyMessage,
-  makeSource: (limits, decompress) => new MessageFrames(limits, decompress),
+  makeSource: (limits, account, decompress) => new MessageFrames(limits, account, decompress),
   decode(route, bytes, limits) {
     try {
       return decode(route.method.request, bytes, limits);
@@ -76,10 +76,12 @@ function changed(name: string): Error {
  */
 export class MessageFrames implements MessageSource {
   private readonly limits: FrameLimits;
+  private readonly account: CallAccount;
   private readonly decompress: Decompress | null;
   private readonly pieces = new BytePieces();
 
-  constructor(limits: FrameLimits, decompress: Decompress | null) {
+  constructor(limits: FrameLimits, account: CallAccount, decompress: Decompress | null) {
+    this.account = account;
     this.limits = limits;
     this.decompress = decompress;
   }
@@ -89,7 +91,7 @@ export class MessageFrames implements MessageSource {
   }
 
   push(bytes: Uint8Array): void {
-    if (!this.limits.budget.take(bytes.length)) throw budgetSpent(this.limits.budget);
+    if (!this.account.take(bytes.length)) throw this.account.requestError();
     this.pieces.push(bytes);
   }
 
@@ -99,7 +101,7 @@ export class MessageFrames implements MessageSource {
     if (pieces.length < prefixBytes) return null;
     const prefix = pieces.peek(prefixBytes);
     const length = lengthAt(prefix);
-    const { messageBytesMax, budget } = this.limits;
+    const { messageBytesMax } = this.limits;
     if (length > messageBytesMax) {
       throw new RpcError(
         RpcCode.resourceExhausted,
@@ -116,12 +118,12 @@ export class MessageFrames implements MessageSource {
       return null;
     }
     const message = pieces.take(prefixBytes + length).subarray(prefixBytes);
-    budget.give(prefixBytes + length);
+    this.account.give(prefixBytes + length);
     return flag === 1 && decompress !== null ? decompress(message, messageBytesMax) : message;
   }
 
   clear(): void {
-    this.limits.budget.give(this.pieces.length);
+    this.account.give(this.pieces.length);
     this.pieces.clear();
   }
 }

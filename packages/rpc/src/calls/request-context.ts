@@ -2,6 +2,7 @@
  * The `CallContext` of a network call. Metadata and the abort signal are computed on first use.
  */
 
+import type { CallAccount } from "@quorate/foundation";
 import type { CallContext } from "./call.ts";
 import type { CallConnection } from "./call-wire.ts";
 import type { Identity } from "./identity.ts";
@@ -12,6 +13,7 @@ export class RequestContext implements CallContext {
   readonly path: string;
   readonly via: "grpc" | "gateway";
   readonly timeoutMs: number | null;
+  readonly account: CallAccount;
   identity: Identity | null = null;
   refusal: RpcError | null = null;
   private readonly connection: CallConnection;
@@ -26,7 +28,9 @@ export class RequestContext implements CallContext {
     timeoutMs: number | null,
     rawHeaders: readonly string[],
     connection: CallConnection,
+    account: CallAccount,
   ) {
+    this.account = account;
     this.path = path;
     this.via = via;
     this.timeoutMs = timeoutMs;

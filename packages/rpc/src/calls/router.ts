@@ -7,7 +7,9 @@ import type { CallContext, DuplexHandler, ServerStreamHandler, UnaryHandler } fr
 
 /** Options of a route. */
 export type RouteOptions = {
-  /** The method has no side effects, so an error may replace its response while the connection is congested. Default false. */
+  /** Calls keep leases, registrations or the member alive, so other traffic must not delay them. Default false. */
+  readonly isEssential?: boolean;
+  /** @deprecated Has no effect: reads wait until there is memory for their responses. */
   readonly isDroppable?: boolean;
 };
 

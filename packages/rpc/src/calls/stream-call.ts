@@ -2,13 +2,12 @@
  * A server-streaming or bidirectional call.
  */
 
-import type { CancelTimer } from "@quorate/foundation";
+import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
 import type { ResponseSink, SharedFrames } from "./call.ts";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
-import { congestionError } from "./congestion.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode, type RpcError } from "./rpc-error.ts";
@@ -16,8 +15,10 @@ import { RpcCode, type RpcError } from "./rpc-error.ts";
 /** The buffered request bytes at which the stream is paused. */
 const waitingBytesMax = 65_536;
 
-/** Requests of one stream that are handled in one event-loop iteration; each KiB of a request counts as another. */
-const requestsPerIterationMax = 256;
+/** A stream waits for its client's turn once for this much work, so that a busy member still handles its requests in batches. */
+const unitsPerTurn = 64;
+/** A request passes several promises on its way to the handler. */
+const requestUnits = 4;
 
 /** A server-streaming or bidirectional route. */
 type StreamRoute = Exclude<Route, { kind: "unary" }>;
@@ -35,7 +36,11 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
   private isEnded = false;
   private drain: PromiseWithResolvers<void> | null = null;
   private isFull = false;
-  private handledSinceYield = 0;
+  /** The work that the last turn still allows. */
+  private unitsLeft = 0;
+  private requestBytes = 0;
+  /** Among the frames that were written since the wire was last empty. */
+  private largestFrameBytes = 0;
 
   constructor(
     environment: CallEnvironment,
@@ -51,8 +56,8 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     this.context = context;
     this.wire = wire;
     this.startedAt = environment.clock.now();
-    const source = codec.makeSource(environment.frameLimits, decompress);
-    this.requests = new RequestQueue<object>(source, codec, wire, (message) => this.parse(message));
+    const source = codec.makeSource(environment.frameLimits, context.account, decompress);
+    this.requests = new RequestQueue<object>(source, codec, this, (message) => this.parse(message));
     this.cancelTimer =
       context.timeoutMs === null
         ? null
@@ -94,7 +99,20 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     this.requests.halfClose();
   }
 
+  /** Stops the client, which may still send one window. @throws OverloadError if there is no memory for that */
+  pause(): void {
+    const { account } = this.context;
+    if (!account.take(this.environment.streamWindowBytes)) throw account.requestError();
+    this.wire.pause();
+  }
+
+  resume(): void {
+    this.context.account.give(this.environment.streamWindowBytes);
+    this.wire.resume();
+  }
+
   onDrain(): void {
+    this.chargeUnsent(this.context.account.unsentBytes);
     this.isFull = false;
     this.drain?.resolve();
     this.drain = null;
@@ -105,17 +123,21 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
       const reason = callCanceled();
       this.finish(reason.code, reason);
     }
+    this.context.account.close();
     this.onDrain();
   }
 
   write(message: object, frames?: SharedFrames): boolean {
-    const congested = congestionError(this.route, this.wire);
-    if (congested !== null) this.end(congested);
     if (this.isEnded) return true;
     const frame = frames?.get(this.codec) ?? this.codec.encode(this.route, message);
     frames?.set(this.codec, frame);
     this.environment.observer.sent(this.route, frame.length);
     if (!this.wire.write(frame)) this.isFull = true;
+    const { account } = this.context;
+    account.client.work += frame.length / workUnitBytes;
+    account.releaseBuilt();
+    this.largestFrameBytes = Math.max(account.unsentBytes === 0 ? 0 : this.largestFrameBytes, frame.length);
+    this.chargeUnsent(account.unsentBytes + frame.length);
     return !this.isFull;
   }
 
@@ -127,6 +149,13 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
 
   get bufferedBytes(): number {
     return this.wire.bufferedBytes;
+  }
+
+  /** A frame stays in memory until its last byte is sent. `writtenBytes` is an upper bound. */
+  private chargeUnsent(writtenBytes: number): void {
+    const { bufferedBytes } = this.wire;
+    const bytes = bufferedBytes === 0 ? 0 : Math.min(writtenBytes, bufferedBytes + this.largestFrameBytes);
+    this.context.account.holdUnsent(bytes, this.wire);
   }
 
   private async runDuplex(route: Extract<StreamRoute, { kind: "duplex" }>): Promise<void> {
@@ -149,17 +178,21 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
 
   private parse(message: Uint8Array): object | Promise<object> {
     this.environment.observer.received(this.route, message.length);
-    this.handledSinceYield += 1 + (message.length >> 10);
-    if (this.handledSinceYield > requestsPerIterationMax) return this.parseLater(message);
-    return this.parseNow(message);
-  }
-
-  /** A handler pulls requests in a chain of promises, which would continue for as long as requests are buffered. */
-  private async parseLater(message: Uint8Array): Promise<object> {
-    this.handledSinceYield = 0;
-    await new Promise<void>((resolve) => this.environment.clock.defer(resolve));
-    if (this.isEnded) throw this.context.aborted ?? callCanceled();
-    return this.parseNow(message);
+    // The handler may keep a request until it takes the next.
+    const { account } = this.context;
+    account.give(this.requestBytes);
+    this.requestBytes = 0;
+    if (!account.take(message.length)) throw account.requestError();
+    this.requestBytes = message.length;
+    const units = requestUnits + message.length / workUnitBytes;
+    this.unitsLeft -= units;
+    if (this.unitsLeft >= 0) return this.parseNow(message);
+    // A handler pulls requests in a chain of promises, which would continue for as long as requests are buffered.
+    this.unitsLeft = unitsPerTurn;
+    return account.run(units + unitsPerTurn, () => {
+      if (this.isEnded) throw this.context.aborted ?? callCanceled();
+      return this.parseNow(message);
+    });
   }
 
   private parseNow(message: Uint8Array): object | Promise<object> {
@@ -209,6 +242,7 @@ export class StreamCall implements CallReceiver, ResponseSink<object> {
     if (code !== RpcCode.ok) this.context.abort(reason);
     this.requests.fail(reason);
     this.onDrain();
+    if (this.wire.bufferedBytes === 0) this.context.account.close();
     const durationMs = this.environment.clock.now() - this.startedAt;
     this.environment.observer.ended(this.route, code, durationMs, this.context.peer);
   }
@@ -226,7 +260,7 @@ type Waiter<T> = {
 class RequestQueue<T> implements AsyncIterableIterator<T, undefined> {
   private readonly source: MessageSource;
   private readonly codec: CallCodec;
-  private readonly wire: CallWire;
+  private readonly wire: Pick<CallWire, "pause" | "resume">;
   /** Decodes a message. An exception ends the call. */
   private readonly parse: (message: Uint8Array) => T | Promise<T>;
   private waiter: Waiter<T> | null = null;
@@ -237,7 +271,7 @@ class RequestQueue<T> implements AsyncIterableIterator<T, undefined> {
   constructor(
     source: MessageSource,
     codec: CallCodec,
-    wire: CallWire,
+    wire: Pick<CallWire, "pause" | "resume">,
     parse: (message: Uint8Array) => T | Promise<T>,
   ) {
     this.source = source;
@@ -323,8 +357,8 @@ class RequestQueue<T> implements AsyncIterableIterator<T, undefined> {
 
   private stop(): void {
     if (this.isStopped) return;
-    this.isStopped = true;
     this.wire.pause();
+    this.isStopped = true;
   }
 
   private goOn(): void {

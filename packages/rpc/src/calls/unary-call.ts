@@ -3,13 +3,12 @@
  * client's half-close.
  */
 
-import type { CancelTimer } from "@quorate/foundation";
+import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { TracedCall } from "./call-tracer.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
-import { congestionError } from "./congestion.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode } from "./rpc-error.ts";
@@ -84,17 +83,23 @@ export class UnaryCall implements CallReceiver {
   onDrain(): void {}
 
   onClose(): void {
-    if (this.isEnded) return;
-    const reason = callCanceled();
-    this.context.abort(reason);
-    this.finish(reason.code);
+    if (!this.isEnded) {
+      const reason = callCanceled();
+      this.context.abort(reason);
+      this.finish(reason.code);
+    }
+    this.context.account.close();
   }
 
   private nextMessage(bytes: Uint8Array): Uint8Array | null {
     if (this.source === null) {
       const only = this.codec.only(bytes, this.environment.frameLimits.messageBytesMax);
       if (only !== null) return only;
-      this.source = this.codec.makeSource(this.environment.frameLimits, this.decompress);
+      this.source = this.codec.makeSource(
+        this.environment.frameLimits,
+        this.context.account,
+        this.decompress,
+      );
     }
     this.source.push(bytes);
     const message = this.source.next();
@@ -107,6 +112,15 @@ export class UnaryCall implements CallReceiver {
     this.cancelTimer = null;
     this.isStarted = true;
     this.environment.observer.received(this.route, message.length);
+    const { account } = this.context;
+    if (!account.take(message.length)) throw account.requestError();
+    const waiting = account.run(1 + message.length / workUnitBytes, () => this.identify(message));
+    if (!(waiting instanceof Promise)) return;
+    this.armDeadline();
+    waiting.catch((error: unknown) => this.fail(error));
+  }
+
+  private identify(message: Uint8Array): void {
     const { gatekeeper } = this.environment.gate;
     const identified =
       message.length < largeMessageBytes ? undefined : gatekeeper?.beforeDecoding?.(this.route, this.context);
@@ -197,20 +211,25 @@ export class UnaryCall implements CallReceiver {
 
   private send(frame: Uint8Array): void {
     if (this.isEnded) return;
-    const congested = congestionError(this.route, this.wire);
-    if (congested !== null) {
-      this.fail(congested);
-      return;
-    }
+    const { wire } = this;
+    const { account } = this.context;
     this.finish(RpcCode.ok);
     this.environment.observer.sent(this.route, frame.length);
-    this.wire.end(frame, RpcCode.ok, "");
+    wire.end(frame, RpcCode.ok, "");
+    if (wire.bufferedBytes === 0) {
+      account.close();
+      return;
+    }
+    // The whole frame stays in memory until its last byte is sent.
+    account.releaseBuilt();
+    account.holdUnsent(frame.length, wire);
   }
 
   private fail(error: unknown): void {
     if (this.isEnded) return;
     const status = statusOf(this.environment, this.route.method.path, error);
     this.finish(status.code, status.message);
+    this.context.account.close();
     this.wire.end(null, status.code, status.message);
   }
 

@@ -8,15 +8,21 @@
  */
 
 import type { Duplex } from "node:stream";
+import type { CallAccount } from "@quorate/foundation";
 import type { WebSocket } from "ws";
 import { acceptJsonCall } from "../calls/accept-call.ts";
-import { type ByteBudget, budgetSpent } from "../calls/byte-budget.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";
 import type { CallReceiver, CallWire } from "../calls/call-wire.ts";
 import type { Route, Router } from "../calls/router.ts";
 import { httpStatusOf, RpcCode } from "../calls/rpc-error.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
-import { type HttpRequest, type HttpResponse, respondStatus, respondWrongMethod } from "./http-exchange.ts";
+import {
+  type HttpRequest,
+  type HttpResponse,
+  peerOf,
+  respondStatus,
+  respondWrongMethod,
+} from "./http-exchange.ts";
 import { CloseCode, WebSocketAcceptor, WebSocketLink } from "./web-socket.ts";
 
 const metadataPrefix = "grpc-metadata-";
@@ -46,13 +52,11 @@ export class Gateway {
     spellingsOf: (path: string) => readonly string[],
   ) {
     this.spellingsOf = spellingsOf;
-    const { budget } = environment.frameLimits;
     this.environment = {
       ...environment,
       frameLimits: {
         messageBytesMax: limits.gatewayBodyBytesMax,
         elementsMax: limits.requestElementsMax,
-        budget,
       },
     };
     this.router = router;
@@ -74,7 +78,7 @@ export class Gateway {
     const wire = new GatewayWire(request, response, this.limits.sinkBytesMax);
     const { "grpc-timeout": timeout } = request.headers;
     const head = { timeout: typeof timeout === "string" ? timeout : null, rawHeaders: metadataOf(request) };
-    wire.attach(acceptJsonCall(this.environment, route, head, peerOf(request), wire));
+    wire.attach(acceptJsonCall(this.environment, route, head, peerOf(request.socket), wire));
     if (route.kind !== "duplex") this.limitBody(request);
   }
 
@@ -88,12 +92,13 @@ export class Gateway {
     this.webSockets ??= new WebSocketAcceptor(bodiesPerMessageMax * gatewayBodyBytesMax, bearer);
     const webSocket = this.webSockets.accept(request, socket);
     if (webSocket === null) return false;
-    const wire = new GatewaySocket(webSocket, socket, this.environment.frameLimits.budget, sinkBytesMax);
+    const account = this.environment.budget.open(peerOf(request.socket), route.isEssential);
+    const wire = new GatewaySocket(webSocket, socket, account, sinkBytesMax);
     const token = tokenOf(request, acceptsCookie);
     const metadata = metadataOf(request);
     const rawHeaders = token === null ? metadata : ["authorization", token, ...metadata];
     wire.attach(
-      acceptJsonCall(this.environment, route, { timeout: null, rawHeaders }, peerOf(request), wire),
+      acceptJsonCall(this.environment, route, { timeout: null, rawHeaders }, peerOf(request.socket), wire),
     );
     return true;
   }
@@ -125,10 +130,6 @@ function metadataOf({ rawHeaders }: HttpRequest): readonly string[] {
     else if (name.startsWith(metadataPrefix)) metadata.push(name.slice(metadataPrefix.length), value);
   }
   return metadata;
-}
-
-function peerOf({ socket }: HttpRequest): string {
-  return `${socket.remoteAddress ?? "@"}:${socket.remotePort ?? 0}`;
 }
 
 /** Formats an error within a stream or on a WebSocket, as etcd's gateway does. */
@@ -197,6 +198,10 @@ class GatewayWire implements CallWire {
     this.request.resume();
   }
 
+  abort(): void {
+    this.response.destroy();
+  }
+
   private respond(): void {
     this.response.writeHead(200, {
       "content-type": "application/json",
@@ -217,15 +222,12 @@ class GatewaySocket implements CallWire {
   private readonly sinkBytesMax: number;
   private receiver: CallReceiver | null = null;
 
-  constructor(webSocket: WebSocket, socket: Duplex, budget: ByteBudget, sinkBytesMax: number) {
+  constructor(webSocket: WebSocket, socket: Duplex, account: CallAccount, sinkBytesMax: number) {
     this.sinkBytesMax = sinkBytesMax;
-    this.link = new WebSocketLink(webSocket, socket, budget, {
+    this.link = new WebSocketLink(webSocket, socket, account, {
       onBytes: (bytes) => this.receiver?.onBytes(bytes),
       onDrain: () => this.receiver?.onDrain(),
-      onOverflow: () => {
-        const { code, message } = budgetSpent(budget);
-        this.end(null, code, message);
-      },
+      onOverflow: () => this.end(null, RpcCode.resourceExhausted, account.requestError().message),
       onClose: () => this.receiver?.onClose(),
     });
   }
@@ -259,6 +261,10 @@ class GatewaySocket implements CallWire {
 
   resume(): void {
     this.link.resume();
+  }
+
+  abort(): void {
+    this.link.terminate();
   }
 }
 

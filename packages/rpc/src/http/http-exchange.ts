@@ -36,6 +36,13 @@ export type HttpHandler = (request: HttpRequest, response: HttpResponse) => void
  */
 export type UpgradeHandler = (request: HttpRequest, socket: Duplex, rest: Buffer) => boolean;
 
+/** `address:port` of a socket's client. */
+export function peerOf(socket: Socket): string {
+  const { remoteAddress, remotePort, remoteFamily } = socket;
+  if (remoteAddress === undefined) return "@";
+  return remoteFamily === "IPv6" ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;
+}
+
 /** Sends a plain-text response. */
 export function respondText(
   response: HttpResponse,

@@ -6,33 +6,31 @@
 import type { Socket } from "node:net";
 import { Readable, Writable } from "node:stream";
 import type { CancelTimer, Clock } from "@quorate/foundation";
-import type { ByteBudget } from "../calls/byte-budget.ts";
-import { WindowGate } from "../calls/window-gate.ts";
+import type { CallEnvironment } from "../calls/call-environment.ts";
 import { encodeBlock, type Field } from "../http2/hpack-encoder.ts";
 import { ErrorCode } from "../http2/http2-error.ts";
 import type { Http2Stream } from "../http2/http2-stream.ts";
 import type { RequestHead } from "../http2/request-head.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
-import type { HttpHandler, HttpRequest, HttpResponse } from "./http-exchange.ts";
+import { type HttpHandler, type HttpRequest, type HttpResponse, peerOf } from "./http-exchange.ts";
+import { WindowGate } from "./window-gate.ts";
 
 /** The buffered response bytes at which the writer is blocked. */
 const waitingBytesMax = 65_536;
 
 /** Creates the handler of plain HTTP/2 streams. */
-export function servePlainWith(
-  http: HttpHandler,
-  limits: RpcLimits,
-  budget: ByteBudget,
-  clock: Required<Clock>,
-) {
+export function servePlainWith(http: HttpHandler, limits: RpcLimits, { budget, clock }: CallEnvironment) {
   return (stream: Http2Stream, head: RequestHead, socket: Socket): void => {
-    const gate = new WindowGate(stream, limits.streamWindowBytes, budget);
+    const account = budget.open(peerOf(socket));
+    const gate = new WindowGate(stream, limits.streamWindowBytes, account);
     const request = makeRequest(stream, head, socket, gate);
     const response = new PlainResponse(stream, head.method, clock);
     let cancelReset: CancelTimer | null = null;
     // curl treats a reset after the response as a failure, so the rest of the body is read and dropped.
     stream.discardsRequestRest = true;
     response.writable.once("finish", () => {
+      // The handler has finished, but the end of its response may still wait.
+      account.holdUnsent(stream.bufferedBytes, response);
       if (stream.isRemoteEnded || stream.isClosed) return;
       cancelReset = clock.setTimer(() => stream.reset(ErrorCode.noError), limits.headersMs);
       gate.resume();
@@ -45,7 +43,7 @@ export function servePlainWith(
       onDrain: () => response.unblock(),
       onClose: () => {
         cancelReset?.();
-        gate.release();
+        account.close();
         response.writable.destroy();
         request.destroy();
       },
@@ -137,6 +135,14 @@ class PlainResponse {
       },
     };
     return Object.defineProperties(this.writable, head) as HttpResponse;
+  }
+
+  get bufferedBytes(): number {
+    return this.stream.bufferedBytes;
+  }
+
+  abort(): void {
+    this.stream.reset(ErrorCode.internalError);
   }
 
   /** Unblocks the writer. */

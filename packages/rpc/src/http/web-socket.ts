@@ -1,15 +1,15 @@
 /**
  * The server side of a WebSocket (RFC 6455), on top of `ws`, which is loaded with the first handshake.
  *
- * `ws` buffers a message until it is complete. This file charges those bytes to the listener's budget, so that many
+ * `ws` buffers a message until it is complete. This file charges those bytes to the memory budget, so that many
  * half-sent messages cannot exhaust memory.
  */
 
 import type { IncomingMessage } from "node:http";
 import { createRequire } from "node:module";
 import type { Duplex } from "node:stream";
+import type { CallAccount } from "@quorate/foundation";
 import type * as Ws from "ws";
-import type { ByteBudget } from "../calls/byte-budget.ts";
 import type { HttpRequest } from "./http-exchange.ts";
 
 /** Receives the events of a WebSocket. None of these may throw. */
@@ -68,7 +68,7 @@ export class WebSocketAcceptor {
 export class WebSocketLink {
   private readonly webSocket: Ws.WebSocket;
   private readonly socket: Duplex;
-  private readonly budget: ByteBudget;
+  private readonly account: CallAccount;
   private readonly receiver: WebSocketReceiver;
   /** Bytes of an incomplete message that are charged to the budget. */
   private heldBytes = 0;
@@ -78,11 +78,11 @@ export class WebSocketLink {
   private isOverflowed = false;
   private isClosed = false;
 
-  /** Takes over a WebSocket after its handshake; `socket` is the connection under it. */
-  constructor(webSocket: Ws.WebSocket, socket: Duplex, budget: ByteBudget, receiver: WebSocketReceiver) {
+  /** Takes over a WebSocket after its handshake; `socket` is the connection under it. Closes `account` at its end. */
+  constructor(webSocket: Ws.WebSocket, socket: Duplex, account: CallAccount, receiver: WebSocketReceiver) {
     this.webSocket = webSocket;
     this.socket = socket;
-    this.budget = budget;
+    this.account = account;
     this.receiver = receiver;
     const complete = (payload: Buffer): void => {
       this.completedBytes += frameHeaderBytesMin + payload.length;
@@ -125,6 +125,11 @@ export class WebSocketLink {
     this.resume();
   }
 
+  /** Closes the connection at once. */
+  terminate(): void {
+    this.webSocket.terminate();
+  }
+
   pause(): void {
     this.webSocket.pause();
   }
@@ -140,8 +145,8 @@ export class WebSocketLink {
     const held = this.hasCompletedMessage ? Math.min(unread, chunkBytes) : unread;
     this.completedBytes = 0;
     this.hasCompletedMessage = false;
-    if (held <= this.heldBytes) this.budget.give(this.heldBytes - held);
-    else if (!this.budget.take(held - this.heldBytes)) {
+    if (held <= this.heldBytes) this.account.give(this.heldBytes - held);
+    else if (!this.account.take(held - this.heldBytes)) {
       this.isOverflowed = true;
       this.pause();
       this.receiver.onOverflow();
@@ -153,8 +158,7 @@ export class WebSocketLink {
   private finish(): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    this.budget.give(this.heldBytes);
-    this.heldBytes = 0;
+    this.account.close();
     this.receiver.onClose();
   }
 }

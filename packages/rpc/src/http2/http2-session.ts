@@ -34,6 +34,8 @@ export type SessionOwner = RequestSink & {
   onClose(): void;
 };
 
+/** A connection is read for this many bytes in one event-loop iteration. Node would read up to 2 MiB, which can be 40,000 calls. */
+const readBytesMax = 256 * 1024;
 const lastStreamIdMax = 0x7fff_ffff;
 const keepalivePing = Buffer.from("keepaliv", "latin1");
 const leavePing = Buffer.from("leaving.", "latin1");
@@ -53,6 +55,7 @@ export class Http2Session implements FrameSink {
   private readonly idleFrames = new TokenBucket(idleFrameRate);
   private readonly cancelSettingsTimeout: CancelTimer;
   private cancelLinger: CancelTimer | null = null;
+  private readBytes = 0;
   private hasSettings = false;
   private isAcknowledged = false;
   /** The first of two GOAWAYs was sent; resolves with the second. */
@@ -202,6 +205,13 @@ export class Http2Session implements FrameSink {
     sender.flush();
     // Stop reading from a client that does not read its responses.
     if (sender.isFlooded) this.socket.pause();
+    this.readBytes += bytes.length;
+    if (this.readBytes < readBytesMax) return;
+    this.readBytes = 0;
+    this.socket.pause();
+    this.clock.defer(() => {
+      if (!sender.isFlooded) this.socket.resume();
+    });
   }
 
   private beginData(flags: number, streamId: number, length: number, padding: number): void {

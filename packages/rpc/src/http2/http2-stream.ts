@@ -4,7 +4,6 @@
 
 import type { Block } from "./hpack-encoder.ts";
 import type { ErrorCode } from "./http2-error.ts";
-import { queuedBytesMax } from "./session-limits.ts";
 
 /** The synchronous callbacks for events of a stream. None may throw. */
 export type StreamReceiver = {
@@ -20,8 +19,6 @@ export type StreamReceiver = {
 
 /** Sends the output of streams; see `sender.ts`. */
 export type StreamSender = {
-  /** Bytes of all streams that the client has not taken yet. */
-  readonly queuedBytes: number;
   sendHead(stream: Http2Stream, block: Block, isEnd: boolean): void;
   sendBytes(stream: Http2Stream, bytes: Uint8Array): void;
   sendEnd(stream: Http2Stream, bytes: Uint8Array | null, tail: Block | null): void;
@@ -89,11 +86,6 @@ export class Http2Stream {
   /** Bytes that were written and wait for a window or for the socket. */
   get bufferedBytes(): number {
     return this.queue.bytes;
-  }
-
-  /** Whether the connection has as many unsent bytes as it may. */
-  get isCongested(): boolean {
-    return this.host.sender.queuedBytes > queuedBytesMax;
   }
 
   /** Sets the receiver. Data that arrives earlier is dropped. */

@@ -27,6 +27,8 @@ export type SenderOwner = {
   noteSent(stream: Http2Stream): void;
   /** The buffered frames are about to be written. */
   beforeFlush(): void;
+  /** See `RequestSink.onBacklog`. */
+  noteBacklog(bytes: number): void;
 };
 
 /** The output of one connection. */
@@ -35,8 +37,6 @@ export class Sender implements StreamSender {
   /** The send windows of the connection and of a new stream. */
   window = windowBytesDefault;
   streamWindow = windowBytesDefault;
-  /** Over all streams. */
-  queuedBytes = 0;
   /** Whether HEADERS or DATA were written since the client's last ping. The ping check clears it. */
   hasSpoken = false;
   private readonly socket: Duplex;
@@ -188,13 +188,13 @@ export class Sender implements StreamSender {
   /** The socket has taken everything. */
   drained(): void {
     this.isSocketFull = false;
+    this.owner.noteBacklog(0);
     this.pump();
     this.flush();
   }
 
   /** Drops the queued data of a closed stream. */
   forget(stream: Http2Stream): void {
-    this.queuedBytes -= stream.queue.bytes;
     stream.queue.clear();
     // While pumping, the stream's queue entry is skipped instead.
     if (stream.isInTurn && !this.isPumping) this.readyStreams.splice(this.readyStreams.indexOf(stream), 1);
@@ -215,7 +215,6 @@ export class Sender implements StreamSender {
   private enqueue(stream: Http2Stream, bytes: Uint8Array): void {
     if (bytes.length === 0) return;
     stream.queue.push(bytes);
-    this.queuedBytes += bytes.length;
     this.takeTurn(stream);
     this.pump();
   }
@@ -232,7 +231,6 @@ export class Sender implements StreamSender {
     const { first: piece, firstAt: start } = queue;
     const length = Math.min(piece.length - start, framePayloadBytesMax, this.window, stream.sendWindow);
     queue.drop(length);
-    this.queuedBytes -= length;
     const isLast = queue.bytes === 0;
     this.put(stream, piece, start, start + length, isLast && stream.isEnding && stream.tail === null);
     if (!isLast) return;
@@ -261,6 +259,7 @@ export class Sender implements StreamSender {
     if (this.isOff || this.socket.destroyed) return;
     this.writer.flush();
     this.isSocketFull = this.socket.writableLength >= socketBytesMax;
+    if (this.socket.writableNeedDrain) this.owner.noteBacklog(this.socket.writableLength);
   }
 }
 

@@ -30,8 +30,6 @@ export type SessionShare = {
   readonly usual: CommonResponse;
 };
 
-/** Unsent response bytes of a connection above which new streams are refused. */
-export const queuedBytesMax = 512 * 1024 * 1024;
 /** Frames without effect: SETTINGS, PRIORITY, unknown ones, empty DATA. */
 export const idleFrameRate: Rate = { perSecond: 1000, burst: 10_000 };
 /** How long a client may take to acknowledge the ping before the final GOAWAY, and then to close its side. */

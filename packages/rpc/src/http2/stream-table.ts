@@ -19,12 +19,14 @@ import { ErrorCode, Http2Error } from "./http2-error.ts";
 import { Http2Stream, type StreamHost } from "./http2-stream.ts";
 import { HeadCache, makeRequestHead, problemOfTrailers, type RequestHead } from "./request-head.ts";
 import { Sender, type SenderOwner } from "./sender.ts";
-import { queuedBytesMax, type SessionLimits, type SessionShare } from "./session-limits.ts";
+import { type SessionLimits, type SessionShare } from "./session-limits.ts";
 
 /** Receives new requests. */
 export type RequestSink = {
   /** A new request. Its handler attaches itself to the stream. */
   onRequest(stream: Http2Stream, head: RequestHead): void;
+  /** The number of bytes that the socket buffers has changed; 0 while it keeps up. */
+  onBacklog?(bytes: number): void;
 };
 
 const headersTooLarge = encodeBlock([[":status", "431"]]);
@@ -106,6 +108,10 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
       if (!stream.isClosed) this.reset(stream, ErrorCode.noError);
     }
     this.unfinished.length = 0;
+  }
+
+  noteBacklog(bytes: number): void {
+    this.owner.onBacklog?.(bytes);
   }
 
   /** A stream has sent everything. */
@@ -209,10 +215,7 @@ export class StreamTable implements StreamHost, SenderOwner, BlockSink, DataSink
   }
 
   private open(streamId: number, isEnd: boolean, head: RequestHead): void {
-    if (
-      this.streams.size >= this.limits.streamsPerConnectionMax ||
-      this.sender.queuedBytes > queuedBytesMax
-    ) {
+    if (this.streams.size >= this.limits.streamsPerConnectionMax) {
       this.rejectStream(streamId, ErrorCode.refusedStream);
       return;
     }

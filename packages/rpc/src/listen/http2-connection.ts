@@ -3,9 +3,8 @@
  */
 
 import type { Socket } from "node:net";
-import type { CancelTimer } from "@quorate/foundation";
+import type { CallAccount, CancelTimer } from "@quorate/foundation";
 import { acceptCall } from "../calls/accept-call.ts";
-import type { ByteBudget } from "../calls/byte-budget.ts";
 import type { CallEnvironment } from "../calls/call-environment.ts";
 import type { CallConnection } from "../calls/call-wire.ts";
 import { Http2Wire } from "../calls/http2-wire.ts";
@@ -24,7 +23,6 @@ export type Http2Target = {
   /** Null: gRPC is not served here. */
   readonly router: Router | null;
   readonly limits: RpcLimits;
-  readonly budget: ByteBudget;
   readonly share: SessionShare;
   readonly emit: RpcEventSink;
   /** Serves plain HTTP streams. */
@@ -52,6 +50,8 @@ export class Http2Connection implements SessionOwner {
   private readonly session: Http2Session;
   private readonly resolveClosed: () => void;
   private cancelKeepalive: CancelTimer | null = null;
+  /** Holds what the socket buffers; opened when it first falls behind. */
+  private backlog: CallAccount | null = null;
   private seenBytes = 0;
   private isClosed = false;
 
@@ -93,9 +93,24 @@ export class Http2Connection implements SessionOwner {
       stream.respond(onlyPost, true);
       return;
     }
-    const wire = new Http2Wire(stream, this.target, contentType);
+    const wire = new Http2Wire(stream, this.target.limits.sinkBytesMax, contentType);
     const call = acceptCall(environment, router, head, this.caller, wire);
     if (call !== null) stream.attach(call);
+  }
+
+  onBacklog(bytes: number): void {
+    if (this.isClosed) return;
+    this.backlog ??= this.target.environment.budget.open(this.caller.peer);
+    this.backlog.holdUnsent(bytes, this);
+  }
+
+  /** The bytes that the socket buffers. */
+  get bufferedBytes(): number {
+    return this.socket.writableLength;
+  }
+
+  abort(): void {
+    this.destroy();
   }
 
   onReady(): void {
@@ -119,6 +134,7 @@ export class Http2Connection implements SessionOwner {
 
   onClose(): void {
     this.isClosed = true;
+    this.backlog?.close();
     this.cancelKeepalive?.();
     this.resolveClosed();
   }

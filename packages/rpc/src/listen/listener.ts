@@ -16,6 +16,7 @@ import { systemClock } from "@quorate/foundation/system-clock";
 import { type CertificateRejection, rejectedByAlert, type Sockets } from "@quorate/transport";
 import type { CallConnection } from "../calls/call-wire.ts";
 import type { HttpHandler, UpgradeHandler } from "../http/http-exchange.ts";
+import { peerOf } from "../http/http-exchange.ts";
 import { clientPreface } from "../http2/frame.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
@@ -408,12 +409,6 @@ function acceptorForBun(isTls: boolean): Server | null {
 }
 
 /** Returns the peer's `address:port`, or `@` for a Unix socket, as Go does. */
-function peerOf(socket: Socket): string {
-  const { remoteAddress, remotePort, remoteFamily } = socket;
-  if (remoteAddress === undefined) return "@";
-  return remoteFamily === "IPv6" ? `[${remoteAddress}]:${remotePort}` : `${remoteAddress}:${remotePort}`;
-}
-
 function statusOfClientError(error: NodeJS.ErrnoException): string {
   if (error.code === "HPE_HEADER_OVERFLOW") return "431 Request Header Fields Too Large";
   return error.code === "ERR_HTTP_REQUEST_TIMEOUT" ? "408 Request Timeout" : "400 Bad Request";

@@ -3,9 +3,9 @@
  */
 
 import type { Socket } from "node:net";
+import type { MemoryBudget } from "@quorate/foundation";
 import { systemClock } from "@quorate/foundation/system-clock";
 import { acceptCall } from "../calls/accept-call.ts";
-import { ByteBudget } from "../calls/byte-budget.ts";
 import { type CallEnvironment, type CallObserver, makeCallEnvironment } from "../calls/call-environment.ts";
 import type { CallTracer } from "../calls/call-tracer.ts";
 import type { CallConnection, CallReceiver, CallWire } from "../calls/call-wire.ts";
@@ -66,6 +66,8 @@ export type RpcServerOptions = {
    */
   readonly refusal?: RpcError | null;
   readonly limits?: Partial<RpcLimits>;
+  /** The member's memory budget. Default: one for this server alone. @internal */
+  readonly budget?: MemoryBudget;
   readonly onEvent?: RpcEventSink;
 };
 
@@ -83,7 +85,8 @@ const onlyGrpc: HttpHandler = (_request, response) => {
   response.end("only gRPC is served here; send HTTP requests to --listen-client-http-urls\n");
 };
 
-const localConnection: CallConnection = { peer: "in-process:0", certificateName: null };
+/** A response is copied twice more on its way to another thread. */
+const localConnection: CallConnection = { peer: "in-process:0", certificateName: null, responseCopies: 4 };
 
 const noUpgrades: UpgradeHandler = () => false;
 
@@ -99,7 +102,6 @@ export class RpcServer {
   private readonly options: RpcServerOptions;
   private readonly seams: RpcSeams | null;
   private readonly emit: RpcEventSink;
-  private readonly budget: ByteBudget;
   private readonly environment: CallEnvironment;
   private readonly target: Http2Target;
   private readonly http: HttpHandlers;
@@ -119,9 +121,8 @@ export class RpcServer {
     this.options = options;
     this.limits = { ...rpcLimitsDefault, ...options.limits };
     this.emit = options.onEvent ?? (() => undefined);
-    this.budget = new ByteBudget(this.limits.bufferedRequestBytesMax);
     const report = (path: string, error: unknown): void => this.emit({ kind: "handler-failed", path, error });
-    this.environment = makeCallEnvironment({ ...options, clock, report }, this.limits, this.budget);
+    this.environment = makeCallEnvironment({ ...options, clock, report }, this.limits);
     const { router } = options;
     const { environment, limits } = this;
     this.http = options.http?.({ environment, router, limits }) ?? { client: notFound, metrics: notFound };
@@ -129,10 +130,9 @@ export class RpcServer {
       environment: this.environment,
       router,
       limits: this.limits,
-      budget: this.budget,
       share: { clock, limits, pool: new BufferPool(), usual: commonResponse },
       emit: this.emit,
-      onPlainStream: servePlainWith(this.http.client, limits, this.budget, clock),
+      onPlainStream: servePlainWith(this.http.client, limits, environment),
     };
   }
 
@@ -180,9 +180,14 @@ export class RpcServer {
     return this.credentials?.ends ?? [];
   }
 
-  /** The request bytes that are currently buffered. */
+  /** The budget that its calls are charged to. */
+  get budget(): MemoryBudget {
+    return this.environment.budget;
+  }
+
+  /** The memory of unfinished requests, in bytes. */
   get bufferedRequestBytes(): number {
-    return this.budget.usedBytes;
+    return this.environment.budget.statistics().requestBytes;
   }
 
   /** Starts or resumes serving calls. `gatekeeper` is used only if the server has none yet. */
@@ -301,7 +306,7 @@ export class RpcServer {
     withRpc: boolean,
     isForProbes = false,
   ): Promise<void> {
-    const onPlainStream = servePlainWith(http, this.limits, this.budget, this.environment.clock);
+    const onPlainStream = servePlainWith(http, this.limits, this.environment);
     const target = { ...this.target, onPlainStream, router: withRpc ? this.target.router : null };
     const host = this.places.get(placeOf(address, !address.isTls)) ?? null;
     const handlers: ListenerTarget = {

@@ -61,7 +61,8 @@ export class AccessControl {
    */
   admit(path: string, request: object, context: CallContext): void | Promise<void> {
     const { connectionLimit } = this.deps;
-    if (connectionLimit !== null && !connectionLimit.take(context.peer)) throw etcdError("tooManyRequests");
+    if (connectionLimit !== null && !connectionLimit.take(bucketOf(context.peer, context)))
+      throw etcdError("tooManyRequests");
     if (this.view.enabled) return this.admitUser(accessRule(path), request, context);
     if (!changesCluster(path) || this.deps.role() !== "follower") return;
     // Authentication may have just been enabled.
@@ -242,7 +243,8 @@ export class AccessControl {
     bound: Identity | null,
   ): void | Promise<void> {
     const { userLimit } = this.deps;
-    if (identity !== null && userLimit !== null && !userLimit.take(identity.user))
+    if (context.account !== undefined) context.account.client.user = identity?.user ?? null;
+    if (identity !== null && userLimit !== null && !userLimit.take(bucketOf(identity.user, context)))
       throw etcdError("tooManyRequests");
     const code = this.judge(rule, request, context, identity);
     if (code === null && !rule.isLocal) return;
@@ -276,4 +278,9 @@ export class AccessControl {
     const code = this.judge(rule, request, context, await this.identify(rule, context));
     if (code !== null) throw rejectionError(code);
   }
+}
+
+/** Essential calls have a rate limit of their own, which a client's other calls cannot use up. */
+function bucketOf(name: string, { account }: CallContext): string {
+  return account?.isEssential === true ? `\0${name}` : name;
 }

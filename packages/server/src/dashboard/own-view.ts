@@ -2,10 +2,11 @@
  * The dashboard's data about this member, which needs no other member.
  */
 
-import { totalmem } from "node:os";
 import type { ConfigurationView, LimitView, LinkView, MemberView } from "@quorate/dashboard";
 import type { Member } from "@quorate/member";
 import { descriptorLimit } from "@quorate/rpc";
+import { memoryLimitBytes } from "../memory-limit.ts";
+import { heavyClients } from "../metrics/budget-metrics.ts";
 import { usedDescriptors } from "../metrics/process-metrics.ts";
 import type { ServerCore } from "../services/core.ts";
 import { serverVersion } from "../services/version.ts";
@@ -47,6 +48,7 @@ export function ownView(core: ServerCore, history: MemberHistory): MemberView {
     ...history.latest(),
     links: linksOf(member),
     limits: ownLimits(core, history),
+    clients: core.budget === null ? [] : heavyClients(core.budget),
   };
 }
 
@@ -98,8 +100,7 @@ export function ownLimits(
   const quotaBytes = effectiveQuotaBytes(settings);
   const quota = quotaBytes > 0 ? [{ kind: "quota", used: dbBytes, max: quotaBytes } as const] : [];
   if (!measuresProcess) return quota;
-  const constrained = process.constrainedMemory();
-  const memory = constrained > 0 && constrained < totalmem() ? constrained : totalmem();
+  const memory = memoryLimitBytes();
   const files = { used: usedDescriptors(), max: descriptorLimit() };
   return [
     ...quota,

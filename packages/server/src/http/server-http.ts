@@ -9,6 +9,7 @@ import { BackupMetrics } from "../backups/backup-metrics.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { HealthChecks } from "../health/health-checks.ts";
 import type { MemberHealth } from "../health/member-health.ts";
+import { exportBudget } from "../metrics/budget-metrics.ts";
 import { CallMetrics } from "../metrics/call-metrics.ts";
 import type { Instruments } from "../metrics/instruments.ts";
 import { MemberMetrics } from "../metrics/member-metrics.ts";
@@ -91,6 +92,7 @@ export class ServerHttp {
   /** Attaches the RPC server whose statistics are exported. */
   attach(rpc: RpcServer): void {
     this.rpc = rpc;
+    exportBudget(this.metricSet, rpc.budget);
   }
 
   /** Attaches the authorization of root-only routes, and the operator service. */

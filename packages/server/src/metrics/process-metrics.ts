@@ -4,9 +4,9 @@
  */
 
 import { readdirSync } from "node:fs";
-import { totalmem } from "node:os";
 import { descriptorLimit } from "@quorate/rpc";
 import { checkNames, type HealthObserver } from "../health/health-checks.ts";
+import { memoryLimitBytes } from "../memory-limit.ts";
 import { EventLoopDelay } from "./event-loop-delay.ts";
 import {
   type Buckets,
@@ -146,10 +146,7 @@ export class ProcessMetrics {
     metricSet.gauge(
       "quorate_memory_limit_bytes",
       "Memory limit of the process: its cgroup's, or the machine's total.",
-      () => {
-        const constrained = process.constrainedMemory();
-        return constrained > 0 && constrained < totalmem() ? constrained : totalmem();
-      },
+      memoryLimitBytes,
     );
     metricSet.gauge("os_fd_used", "Open file descriptors.", usedDescriptors);
     metricSet.gauge("os_fd_limit", "Limit on open file descriptors.", descriptorLimit);

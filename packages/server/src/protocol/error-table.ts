@@ -9,7 +9,7 @@
  * The `request timed out…` family and `server stopped` are used when the outcome is unknown.
  */
 
-import { errorMessage } from "@quorate/foundation";
+import { errorMessage, OverloadError } from "@quorate/foundation";
 import { MemberError, type MemberErrorCode } from "@quorate/member";
 import { RpcCode, RpcError } from "@quorate/rpc";
 import { type RejectionCode, StoreError } from "@quorate/store";
@@ -93,10 +93,10 @@ const rows = {
 
   /** Not in etcd, which treats such a comparison as true and crashes on such an alarm. */
   badCommand: [invalidArgument, "a field of the request has a value that is not defined"],
-  /** Not in etcd. */
+  /** Not in etcd. The code must not invite a retry, nor claim that the request had no effect. */
   txnResponseTooLarge: [
-    resourceExhausted,
-    "txn response is too large; its writes, if any, were applied. Limit its ranges, or read them separately",
+    RpcCode.internal,
+    "txn response is too large; its writes were applied, so do not repeat it. The keys grew beyond what --memory-budget allows after it was admitted; read them separately",
   ],
   unknownMethod: [unknown, "unknown method"],
 } as const satisfies Record<string, readonly [RpcCode, string]>;
@@ -232,10 +232,21 @@ function ofMember(error: MemberError): RpcError {
   return new RpcError(told, `${etcdPrefix}${kind}${error.message}`, { cause: error });
 }
 
+/** The budget reuses its most frequent error, and so does this. */
+const overloadStatuses = new WeakMap<OverloadError, RpcError>();
+
+function ofOverload(error: OverloadError): RpcError {
+  const status =
+    overloadStatuses.get(error) ?? makeShared(resourceExhausted, `${etcdPrefix}${error.message}`);
+  overloadStatuses.set(error, status);
+  return status;
+}
+
 /** Converts any error that a handler threw to the client's status. */
 export function toRpcError(error: unknown): RpcError {
   if (error instanceof RpcError) return error;
   if (error instanceof MemberError) return ofMember(error);
+  if (error instanceof OverloadError) return ofOverload(error);
   if (error instanceof StoreError && error.code === "corrupt") return errors.corruptCluster;
   if (error instanceof StoreError && error.code === "closed") return errors.serverStopped;
   // Another member may have the key.

@@ -5,6 +5,7 @@
  * Such an API may receive a password with every request, whereas etcd's clients log in once; see `password-logins.ts`.
  */
 
+import type { CallAccount } from "@quorate/foundation";
 import type { RegistryCaller } from "@quorate/registry-server";
 import type { CallContext } from "@quorate/rpc";
 import type { Result } from "@quorate/store";
@@ -30,6 +31,8 @@ export type OutsideRequest = {
   readonly isForRegistry?: boolean;
   /** The change can end an outage, so a member without a leader authorizes it by its own copy of the users. Default false. */
   readonly endsOutage?: boolean;
+  /** The request's part of the memory budget. @internal */
+  readonly account?: CallAccount | undefined;
 };
 
 /** An admitted caller. */
@@ -190,7 +193,7 @@ export class Callers {
   }
 }
 
-function contextOf({ peer, credentials, isForRegistry = false }: OutsideRequest): CallContext {
+function contextOf({ peer, credentials, account, isForRegistry = false }: OutsideRequest): CallContext {
   const isPassword = credentials?.includes(":") === true;
   const metadata = (name: string): string | null => {
     if (name === "token") return isPassword ? null : credentials;
@@ -206,6 +209,7 @@ function contextOf({ peer, credentials, isForRegistry = false }: OutsideRequest)
     via: "http",
     timeoutMs: null,
     signal,
+    account,
     identity: null,
     refusal: null,
   };

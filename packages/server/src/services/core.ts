@@ -3,6 +3,7 @@
  */
 
 import type { ResponseHeader } from "@quorate/etcd-api";
+import type { MemoryBudget } from "@quorate/foundation";
 import type { MemberClock, MemberSeams } from "@quorate/member";
 import type { CallContext } from "@quorate/rpc";
 import type { RejectionCode, Response, Result } from "@quorate/store";
@@ -20,8 +21,6 @@ import { type BaseSettings, requestTimeoutMs, type ServerSettings } from "../set
 /** How long this member's role is cached: longer than a call takes, shorter than a role change. */
 const viewAgeMsMax = 20;
 
-const noOptions: StoreCallOptions = {};
-
 /** The dependencies of {@link ServerCore}. */
 export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
   readonly storeMember: StoreMember;
@@ -37,6 +36,8 @@ export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
   readonly passwords: PasswordThread;
   /** Receives audit records; null disables auditing. */
   readonly auditSink: AuditSink | null;
+  /** Default: none. */
+  readonly budget?: MemoryBudget;
 };
 
 /** A core for the services that need only the base settings. */
@@ -52,6 +53,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly wallNow: () => number;
   readonly clusterId: bigint;
   readonly memberId: bigint;
+  readonly budget: MemoryBudget | null;
   readonly access: AccessControl;
   readonly audit: AuditTrail;
   readonly login: LoginService;
@@ -69,6 +71,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     this.random = deps.random;
     this.fillRandom = deps.fillRandom;
     this.wallNow = deps.wallNow;
+    this.budget = deps.budget ?? null;
     this.clusterId = deps.clusterId;
     this.memberId = BigInt(deps.storeMember.member.id);
     this.requestTimeoutMs = requestTimeoutMs(deps.settings);
@@ -94,14 +97,16 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   }
 
   /**
-   * Returns the timeout (the client's, capped at the server's) and the principal for a call to the member.
+   * Returns the timeout (the client's, capped at the server's), the principal and the account for a call to the member.
    * @throws RpcError if the caller's identity is no longer valid
    */
   callOptions(context: CallContext): StoreCallOptions {
     const { timeoutMs } = context;
-    const options = timeoutMs === null || timeoutMs >= this.requestTimeoutMs ? noOptions : { timeoutMs };
-    const identity = this.access.current(context);
-    return identity === null ? options : { ...options, principal: identity.principal };
+    // What a handler does after its call has ended is clean-up, which must not be dropped.
+    const account = context.account?.isClosed === false ? context.account : undefined;
+    const principal = this.access.current(context)?.principal ?? null;
+    const isSooner = timeoutMs !== null && timeoutMs < this.requestTimeoutMs;
+    return isSooner ? { principal, account, timeoutMs } : { principal, account };
   }
 
   /**
@@ -118,6 +123,8 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     for (;;) {
       const options = this.callOptions(context);
       const used = context.identity;
+      // A handler does not keep the rows of its previous operation.
+      options.account?.releaseBuilt();
       const result = await ask(options);
       if (result.ok) return result.response;
       if (!isOutdated(result.code) || !(await this.access.hasChanged(context, used)))

@@ -26,26 +26,19 @@ import { foldTxn, unfolded } from "./wide-txn.ts";
 /** Registers the service. */
 export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard): void {
   const { methods } = kvService;
-  const droppable = { isDroppable: true };
   const { storeMember } = core;
 
-  router.unary(
-    methods.range,
-    async (request, context) => {
-      const consistency = request.serializable ? "serializable" : "linearizable";
-      const storeRequest = toStoreRange(request);
-      const response = await core.asCaller(context, (options) =>
-        storeMember.range(storeRequest, consistency, options),
-      );
-      return rangeResponse(core.header(response.revision), response);
-    },
-    droppable,
-  );
+  router.unary(methods.range, async (request, context) => {
+    const consistency = request.serializable ? "serializable" : "linearizable";
+    const storeRequest = toStoreRange(request);
+    const response = await core.asCaller(context, (options) =>
+      storeMember.range(storeRequest, consistency, options),
+    );
+    return rangeResponse(core.header(response.revision), response);
+  });
 
-  router.serverStream(
-    methods.rangeStream,
-    (request, context, sink) => guard.run(context, (guarded) => rangeStream(core, request, guarded, sink)),
-    droppable,
+  router.serverStream(methods.rangeStream, (request, context, sink) =>
+    guard.run(context, (guarded) => rangeStream(core, request, guarded, sink)),
   );
   router.unary(methods.put, (request, context) => {
     const command = toStorePut(request);

@@ -80,6 +80,7 @@ function withSignal(context: CallContext, signal: AbortSignal): CallContext {
     via: context.via,
     timeoutMs: context.timeoutMs,
     signal,
+    account: context.account,
     // The admission check updates the original context.
     get identity() {
       return context.identity;

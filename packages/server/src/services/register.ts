@@ -8,6 +8,7 @@ import { registerCluster } from "./cluster.ts";
 import type { ServerCore } from "./core.ts";
 import { registerElection } from "./election.ts";
 import { registerEncryption } from "./encryption.ts";
+import { essentialPaths } from "./essential-methods.ts";
 import { registerHealth } from "./health.ts";
 import { registerKv } from "./kv.ts";
 import { LeaderGuard } from "./leader-guard.ts";
@@ -25,7 +26,8 @@ export function registerServices(target: Router, core: ServerCore): void {
 export function registerAudited(target: Router, core: ServerCore, register: (router: Router) => void): void {
   const router = new Router();
   register(router);
-  for (const route of router.all()) target.add(core.audit.audited(route));
+  for (const route of router.all())
+    target.add({ ...core.audit.audited(route), isEssential: essentialPaths.has(route.method.path) });
 }
 
 function registerStoreServices(router: Router, core: ServerCore): void {

@@ -3,11 +3,10 @@
  *
  * A single loop writes to the stream, in this order of priority:
  *
- * 1. the rest of a batch that was already polled, because its fragments must be consecutive;
- * 2. responses to the client's requests, in request order, so that `created` precedes every event;
- * 3. events, polled from each watch in turn and only while the client keeps up, so a slow client's backlog stays in
- *    the store;
- * 4. requested progress notifications, once every watch has delivered all its events.
+ * 1. responses to the client's requests, in request order, so that `created` precedes every event;
+ * 2. events, polled from each watch in turn, and only while the client keeps up and the member has memory for its responses, so a
+ *    slow client's backlog stays in the store;
+ * 3. requested progress notifications, once every watch has delivered all its events.
  *
  * After users or roles change, every watch is authorized again before anything more is sent. A watch that lost its
  * permission is cancelled and never sees an event that followed the revocation.
@@ -88,8 +87,6 @@ class WatchStream {
   private readonly watches = new Map<bigint, StreamWatch>();
   private nextId = 0n;
   private keyBytes = 0;
-  /** The rest of a batch. */
-  private rest: WatchResponse[] = [];
   private control: WatchResponse[] = [];
   /** Watches with pending events, longest waiting first. */
   private readonly ready = new Set<StreamWatch>();
@@ -136,7 +133,6 @@ class WatchStream {
     this.watches.clear();
     this.ready.clear();
     this.control = [];
-    this.rest = [];
     this.wakeUp();
     this.proceed?.();
   }
@@ -273,6 +269,9 @@ class WatchStream {
         fromMs = clock.now();
         continue;
       }
+      const { account } = this.context;
+      if (this.control.length === 0 && this.ready.size > 0 && account?.hasRoom === false)
+        await account.nextStep();
       this.dropDenied();
       if (!this.writeOne()) {
         await this.news();
@@ -298,8 +297,6 @@ class WatchStream {
 
   /** Does the next thing; false when there is nothing to do. */
   private writeOne(): boolean {
-    const next = this.rest.shift();
-    if (next !== undefined) return this.send(next);
     const answer = this.control.shift();
     if (answer !== undefined) {
       if (this.control.length === 0) {
@@ -336,10 +333,10 @@ class WatchStream {
     const makeHeader = (revision: number) => this.core.header(revision);
     const responses = eventResponses(makeHeader, watch.id, batch);
     const bytesMax = this.core.settings.requestBytesMax + messageOverheadBytes;
-    this.rest = watch.takesFragments
-      ? responses.flatMap((response) => fragmentsOf(response, bytesMax))
-      : [...responses];
-    return this.send(this.rest.shift() as WatchResponse);
+    // All at once: fragments must be consecutive, and only written bytes count against the budget.
+    for (const response of responses)
+      for (const part of watch.takesFragments ? fragmentsOf(response, bytesMax) : [response]) this.send(part);
+    return true;
   }
 
   /**
@@ -399,7 +396,7 @@ class WatchStream {
 
   /** Sends the periodic progress notifications, unless the client has unread messages. */
   private reportEach(): void {
-    if (this.isFull || this.control.length > 0 || this.rest.length > 0) return;
+    if (this.isFull || this.control.length > 0) return;
     for (const watch of this.watches.values()) {
       if (!watch.wantsProgress) continue;
       const revision = watch.isFresh ? null : this.progressOf(watch);

@@ -9,7 +9,6 @@ import type { Prober, RegistrySettings } from "@quorate/registry";
 import { openRegistryHost, type RegistryApi, type RegistryCaller } from "@quorate/registry-server";
 import {
   acceptCall,
-  ByteBudget,
   type CallEnvironment,
   type CallHead,
   type CallReceiver,
@@ -124,7 +123,6 @@ export class HostedRegistry {
         report: (_path, error) => failRunIfBug(error),
       },
       rpcLimitsDefault,
-      new ByteBudget(rpcLimitsDefault.bufferedRequestBytesMax),
     );
   }
 

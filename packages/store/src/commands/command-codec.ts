@@ -318,6 +318,27 @@ export function decodeCommand(bytes: Uint8Array): Command {
 /** Decodes a command and its principal. The byte strings may be views of the input. */
 export function decodeAttributed(bytes: Uint8Array): AttributedCommand {
   const reader = new ByteReader(bytes);
+  const principal = readHead(reader);
+  const command = readCommand(reader);
+  reader.finish();
+  return { command, principal };
+}
+
+/** The lease that an encoded command grants or revokes; null for any other command, and for bytes that cannot be read. @internal */
+export function leaseChangedBy(bytes: Uint8Array): bigint | null {
+  try {
+    const reader = new ByteReader(bytes);
+    readHead(reader);
+    const kind = reader.u8();
+    return kind === Kind.leaseGrant || kind === Kind.leaseRevoke ? reader.i64be() : null;
+  } catch (error) {
+    if (error instanceof StoreError) return null;
+    throw error;
+  }
+}
+
+/** Reads the format and the principal. */
+function readHead(reader: ByteReader): Principal | null {
   const format = reader.u8();
   if (format < formatWithoutPrincipal || format > commandFormat + encryptionFormats)
     throw new StoreError(
@@ -325,10 +346,7 @@ export function decodeAttributed(bytes: Uint8Array): AttributedCommand {
       `a command has format ${format}, but this version supports ${commandFormat + encryptionFormats}`,
     );
   const hasPrincipal = format === commandFormat || format === commandFormat + encryptionFormats;
-  const principal = hasPrincipal ? readPrincipal(reader) : null;
-  const command = readCommand(reader);
-  reader.finish();
-  return { command, principal };
+  return hasPrincipal ? readPrincipal(reader) : null;
 }
 
 /** Throws `format` for a kind that a newer program may know. */

@@ -11,7 +11,7 @@ import type { KeySpace, ReadableKeys } from "../keys/key-space.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { Lessor } from "../keys/lessor.ts";
 import { newest, type SlotRun, withoutValue } from "../keys/version-reader.ts";
-import { costOfBytes, finish, type Pace, type Steps, unbroken } from "../steps.ts";
+import { costOfBytes, finish, type Pace, rowBytes, type Steps, unbroken } from "../steps.ts";
 import { invariant } from "../store-error.ts";
 import {
   type DeleteRangeResponse,
@@ -24,7 +24,7 @@ import {
   refused,
   type TxnResponse,
 } from "./outcome.ts";
-import { executeRange, isBounded, type RangeOptions, type RangeRows, rangeInSteps } from "./range.ts";
+import { executeRange, isBounded, noRows, type RangeOptions, type RangeRows, rangeInSteps } from "./range.ts";
 import {
   type Compare,
   CompareResult,
@@ -41,12 +41,10 @@ import {
 const longValueBytes = 1024 * 1024;
 
 /**
- * What the ranges of one transaction may return besides the largest of them. A short transaction can repeat a range thousands of
+ * What the ranges of one transaction may return besides the largest of them, unless a `ResponseMeter` decides. A short transaction can repeat a range thousands of
  * times; if that exhausted the heap during apply, it would do so on every member, and again at every start.
  */
 export const txnResponseBytesMax = 256 * 1024 * 1024;
-/** The memory of a row besides its key and value. */
-const rowBytes = 256;
 
 /** Bytes that the ranges of a transaction have returned. `isCut`: some were skipped because of {@link txnResponseBytesMax}. */
 type Returned = { bytes: number; largest: number; isCut: boolean };
@@ -112,7 +110,7 @@ export class OperationExecutor {
   /** Reads, in portions. */
   *rangeInSteps(request: RangeRequest, pace: Pace, options?: RangeOptions): Steps<Result<RangeResponse>> {
     const code = this.revisionRefusal(request.revision);
-    return code === null ? done(yield* this.read(request, pace, options)) : refused(code);
+    return code === null ? whole(yield* this.read(request, pace, options), pace) : refused(code);
   }
 
   /** An upper bound of an operation's cost, in keys; values count by the page. Historical reads are unbounded. */
@@ -149,9 +147,9 @@ export class OperationExecutor {
   }
 
   /** Writes a key. */
-  put(request: PutRequest): Result<PutResponse> {
+  put(request: PutRequest, pace: Pace): Result<PutResponse> {
     const code = this.putRefusal(request);
-    return code === null ? done(this.write(request)) : refused(code);
+    return code === null ? whole(this.write(request, pace), pace) : refused(code);
   }
 
   /** Writes a key; if its value is long, in portions. */
@@ -159,14 +157,14 @@ export class OperationExecutor {
     const code = this.putRefusal(request);
     if (code !== null) return refused(code);
     if (pace.isLong(this.costOf(request))) yield;
-    return done(yield* this.putLong(request, pace));
+    return whole(yield* this.putLong(request, pace), pace);
   }
 
   /** Deletes; if there is much to delete, in portions. */
   *deleteRangeInSteps(request: DeleteRangeRequest, pace: Pace): Steps<Result<DeleteRangeResponse>> {
     const first = this.keys.reader.slots(keyRange(request.key, request.rangeEnd));
     if (pace.isLong(first.next === null ? first.cost : Number.POSITIVE_INFINITY)) yield;
-    return done(yield* this.deleteKeys(request, pace, first));
+    return whole(yield* this.deleteKeys(request, pace, first), pace);
   }
 
   /** Executes a transaction in one go. */
@@ -186,13 +184,14 @@ export class OperationExecutor {
     if (path.hasReadEncrypted) return refused("encryption-outdated");
     const code = this.branchRefusal(request, path);
     if (code !== null) return refused(code);
-    if (pace !== unbroken && pace.isLong(this.costOf(request))) yield;
+    if (pace !== unbroken && pace.isLong(this.costOf(request) + costOfBytes(pace.meter?.expectedBytes ?? 0)))
+      yield;
     path.at = 0;
     const returned: Returned = { bytes: 0, largest: 0, isCut: false };
     const response = yield* this.run(request, path, returned, pace);
     if (operationsIn(response) > 1) this.counts.txns++;
     // The writes are complete all the same: the state must not depend on this limit.
-    return returned.isCut ? refused("response-too-large") : done(response);
+    return returned.isCut ? refused("response-too-large") : whole(response, pace);
   }
 
   /** Whether a revision cannot be read: compacted, or not there yet. */
@@ -228,6 +227,7 @@ export class OperationExecutor {
   }
 
   private *read(request: RangeRequest, pace: Pace, options?: RangeOptions): Steps<RangeResponse> {
+    if (!pace.wantsRows) return this.answer(noRows);
     const at = this.readRevision(request.revision);
     return this.answer(yield* rangeInSteps(this.keys.reader, request, at, this.open, pace, options));
   }
@@ -237,9 +237,9 @@ export class OperationExecutor {
     return { kind: "range", revision: this.keys.visibleRevision, kvs, more, count };
   }
 
-  private write(request: PutRequest): PutResponse {
+  private write(request: PutRequest, pace: Pace): PutResponse {
     const entry = this.keys.reader.index.get(request.key);
-    const before = this.neededVersion(request, entry);
+    const before = this.neededVersion(request, entry, pace);
     const { value, sealed } = request.ignoreValue && before !== null ? before : request;
     this.written.keys.put(request.key, entry, {
       value,
@@ -252,7 +252,7 @@ export class OperationExecutor {
   private *putLong(request: PutRequest, pace: Pace): Steps<PutResponse> {
     const { key, value, sealed } = request;
     const entry = this.keys.reader.index.get(key);
-    const before = this.neededVersion(request, entry);
+    const before = this.neededVersion(request, entry, pace);
     if (before !== null && pace.spend(costOfBytes(before.value.length))) yield;
     const contents = { value, lease: leaseFor(request, entry), isEncrypted: sealed === true };
     yield* this.written.keys.putInSteps(key, entry, contents, pace);
@@ -260,9 +260,12 @@ export class OperationExecutor {
   }
 
   /** The version that a put replaces, if the put needs its value. */
-  private neededVersion({ key, prevKv, ignoreValue }: PutRequest, entry: IndexEntry | null): KeyValue | null {
-    if (!isLive(entry) || !(prevKv || ignoreValue)) return null;
-    return this.keys.reader.version(entry.sequence, new Uint8Array(key));
+  private neededVersion(request: PutRequest, entry: IndexEntry | null, pace: Pace): KeyValue | null {
+    const isReturned = request.prevKv && pace.wantsRows;
+    if (!isLive(entry) || !(isReturned || request.ignoreValue)) return null;
+    const kv = this.keys.reader.version(entry.sequence, new Uint8Array(request.key));
+    if (isReturned) pace.keep(rowBytes(kv));
+    return kv;
   }
 
   private putAnswer(request: PutRequest, before: KeyValue | null): PutResponse {
@@ -333,10 +336,12 @@ export class OperationExecutor {
         returned.isCut = returned.bytes - returned.largest > txnResponseBytesMax;
         if (returned.isCut) continue;
         const response = yield* this.read(operation, pace);
-        noteReturned(returned, response);
+        if (pace.meter === undefined) noteReturned(returned, response);
         responses.push(response);
       } else if (operation.kind === "put") {
-        responses.push(isLongPut(operation) ? yield* this.putLong(operation, pace) : this.write(operation));
+        responses.push(
+          isLongPut(operation) ? yield* this.putLong(operation, pace) : this.write(operation, pace),
+        );
         if (pace.spend(1 + costOfBytes(operation.value.length))) yield;
       } else if (operation.kind === "delete-range") {
         responses.push(yield* this.deleteKeys(operation, pace));
@@ -414,9 +419,14 @@ export class OperationExecutor {
   }
 }
 
+/** The response, unless the meter has rejected a part of it. Writes are complete in both cases. */
+function whole<Response>(response: Response, pace: Pace): Result<Response> {
+  return pace.isOverflowed ? refused("response-too-large") : done(response);
+}
+
 function noteReturned(returned: Returned, { kvs }: RangeResponse): void {
   let bytes = 0;
-  for (const { key, value } of kvs) bytes += rowBytes + key.length + value.length;
+  for (const kv of kvs) bytes += rowBytes(kv);
   returned.bytes += bytes;
   returned.largest = Math.max(returned.largest, bytes);
 }

@@ -7,7 +7,7 @@ import { type Decryptor, decryptRows } from "../encryption/encrypted-value.ts";
 import { type KeyRange, keyRange } from "../keys/key-range.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
-import { finish, type Pace, portionKeys, type Steps, unbroken } from "../steps.ts";
+import { costOfBytes, finish, type Pace, portionKeys, rowBytes, type Steps, unbroken } from "../steps.ts";
 import type { RangeResponse } from "./outcome.ts";
 import { type RangeRequest, SortOrder, SortTarget } from "./request.ts";
 
@@ -32,6 +32,9 @@ export type RangeOptions = {
 
 const noOptions: RangeOptions = {};
 
+/** The rows of a range that is not read. */
+export const noRows: RangeRows = { kvs: [], more: false, count: 0 };
+
 /**
  * Executes a checked request at `revision` ({@link newest} or a kept one). `open` decrypts values; with null they stay
  * encrypted.
@@ -46,7 +49,6 @@ export function executeRange(
   if (request.rangeEnd.length > 0)
     return finish(rangeInSteps(reader, request, revision, open, unbroken, options));
   const row = singleRow(reader, request, revision);
-  if (request.keysOnly) return { ...row, kvs: row.kvs.map(withoutValue) };
   return open !== null && row.kvs[0]?.sealed === true ? { ...row, kvs: row.kvs.map(open) } : row;
 }
 
@@ -59,10 +61,14 @@ export function* rangeInSteps(
   pace: Pace,
   options: RangeOptions = noOptions,
 ): Steps<RangeRows> {
-  const rows =
-    request.rangeEnd.length === 0
-      ? singleRow(reader, request, revision)
-      : yield* manyRows(reader, request, revision, open, pace, options);
+  const isSingle = request.rangeEnd.length === 0;
+  const rows = isSingle
+    ? singleRow(reader, request, revision)
+    : yield* manyRows(reader, request, revision, open, pace, options);
+  const single = isSingle ? rows.kvs[0] : undefined;
+  if (single !== undefined && pace.keep(rowBytes(single)) && pace.spend(costOfBytes(single.value.length)))
+    yield;
+  if (pace.isOverflowed) return noRows;
   // Values that are not returned are not decrypted.
   if (request.keysOnly) return { ...rows, kvs: rows.kvs.map(withoutValue) };
   const kvs = open === null ? rows.kvs : yield* decryptRows(open, rows.kvs, pace);
@@ -98,8 +104,8 @@ export function isBounded(request: RangeRequest): boolean {
 }
 
 function singleRow(reader: VersionReader, request: RangeRequest, revision: number): RangeRows {
-  const kv = reader.at(request.key, revision);
-  if (kv === null) return { kvs: [], more: false, count: 0 };
+  const kv = reader.at(request.key, revision, !request.keysOnly && !request.countOnly);
+  if (kv === null) return noRows;
   return { kvs: request.countOnly || !passes(request, kv) ? [] : [kv], more: false, count: 1 };
 }
 
@@ -138,6 +144,7 @@ function* manyRows(
     pace,
     needsValues(request),
   );
+  if (pace.isOverflowed) return noRows;
   const found = opened === null ? first : first.map(opened);
   // etcd's quirk: a target without an order sorts after the limit was pushed down, one row beyond the limit included.
   if (sortTarget !== SortTarget.key) yield* sortInSteps(found, comparator(sortTarget, false), pace);
@@ -162,7 +169,7 @@ function* pageRows(
     bytes += kv.key.length + (keysOnly ? 0 : kv.value.length);
     more = kvs.length > 0 && (kvs.length === limit || bytes > bytesMax);
     if (!more) kvs.push(kv);
-    return !more;
+    return !more && pace.keep(rowBytes(kv));
   };
   yield* reader.visit(range, revision, false, pace, take, !keysOnly);
   return { kvs, more, count: kvs.length };
@@ -179,7 +186,8 @@ function* firstRows(
   withValues: boolean,
 ): Steps<KeyValue[]> {
   const found: KeyValue[] = [];
-  yield* reader.visit(range, revision, reverse, pace, (kv) => found.push(kv) !== rowsMax, withValues);
+  const take = (kv: KeyValue): boolean => pace.keep(rowBytes(kv)) && found.push(kv) !== rowsMax;
+  yield* reader.visit(range, revision, reverse, pace, take, withValues);
   return found;
 }
 
@@ -195,15 +203,21 @@ function* filteredRows(
   const kept: KeyValue[] = [];
   const keptMax = request.limit > 0 ? request.limit + 1 : Number.POSITIVE_INFINITY;
   let count = 0;
-  yield* reader.visit(range, revision, request.sortOrder === SortOrder.descend, pace, (kv) => {
+  const take = (kv: KeyValue): boolean => {
     count++;
-    if (kept.length < keptMax && passes(request, kv)) kept.push(kv);
-    return options.count !== false || kept.length < keptMax;
-  });
-  return cut(kept, request.limit, count);
+    if (kept.length < keptMax && passes(request, kv) && pace.keep(rowBytes(kv))) kept.push(kv);
+    return !pace.isOverflowed && (options.count !== false || kept.length < keptMax);
+  };
+  yield* reader.visit(range, revision, request.sortOrder === SortOrder.descend, pace, take, false);
+  const rows = cut(kept, request.limit, count);
+  if (!request.keysOnly) yield* loadValues(reader, kept, revision, pace);
+  return rows;
 }
 
-/** Rows sorted by something else than the key: the best so far are kept, never more than a few times the limit. */
+/**
+ * Rows sorted by something else than the key: the best so far are kept, never more than twice the limit. Unless they decide the
+ * order, values are read last, and only for the rows that are returned.
+ */
 function* sortedRows(
   reader: VersionReader,
   request: RangeRequest,
@@ -213,26 +227,45 @@ function* sortedRows(
   pace: Pace,
 ): Steps<RangeRows> {
   const order = comparator(request.sortTarget, request.sortOrder === SortOrder.descend);
+  const isByValue = request.sortTarget === SortTarget.value;
   const wanted = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY;
-  const keptMax = Math.max(1024, wanted * 2);
   const kept: KeyValue[] = [];
+  /** The worst of the best rows, once there are enough. */
+  let worst: KeyValue | undefined;
   let passed = 0;
   let count = 0;
-  yield* reader.visit(range, revision, false, pace, (kv) => {
+  const trim = (): void => {
+    for (const kv of kept.splice(wanted)) pace.keep(-rowBytes(kv));
+  };
+  const take = (stored: KeyValue): boolean => {
     count++;
-    if (!passes(request, kv)) return true;
+    if (!passes(request, stored)) return true;
     passed++;
-    kept.push(open === null ? kv : open(kv));
-    if (kept.length > keptMax) {
+    const kv = open === null ? stored : open(stored);
+    if (worst !== undefined && order(kv, worst) > 0) return true;
+    if (!pace.keep(rowBytes(kv))) return false;
+    if (kept.push(kv) > 2 * wanted) {
       kept.sort(order);
-      kept.length = wanted;
+      trim();
+      worst = kept.at(-1);
     }
     return true;
-  });
+  };
+  yield* reader.visit(range, revision, false, pace, take, isByValue);
+  if (pace.isOverflowed) return noRows;
   yield* sortInSteps(kept, order, pace);
-  const more = passed > wanted;
-  if (more) kept.length = wanted;
-  return { kvs: kept, more, count };
+  trim();
+  if (!isByValue && !request.keysOnly) yield* loadValues(reader, kept, revision, pace);
+  return { kvs: kept, more: passed > wanted, count };
+}
+
+/** Replaces rows that were read without their values. */
+function* loadValues(reader: VersionReader, rows: KeyValue[], revision: number, pace: Pace): Steps<void> {
+  for (let at = 0; at < rows.length && !pace.isOverflowed; at++) {
+    const kv = reader.at((rows[at] as KeyValue).key, revision) as KeyValue;
+    rows[at] = kv;
+    if (pace.keep(kv.value.length) && pace.spend(1 + costOfBytes(kv.value.length))) yield;
+  }
 }
 
 type Order = (left: KeyValue, right: KeyValue) => number;

@@ -5,7 +5,7 @@
 import { crc32c, successorOf } from "@quorate/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
-import { costOfBytes, type Pace, type Steps, writtenKeys } from "../steps.ts";
+import { costOfBytes, type Pace, rowBytes, type Steps, writtenKeys } from "../steps.ts";
 import { invariant } from "../store-error.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
 import type { KeyRange } from "./key-range.ts";
@@ -145,7 +145,10 @@ export class KeySpace implements ReadableKeys {
     let deleted = 0;
     for (let run = first; ; run = find(run.next)) {
       for (const { key, entry } of run.slots) {
-        lastVersions?.push(this.reader.version(entry.sequence, key));
+        if (lastVersions !== undefined && pace.wantsRows) {
+          const kv = this.reader.version(entry.sequence, key);
+          if (pace.keep(rowBytes(kv))) lastVersions.push(kv);
+        }
         this.versions.index.set(key, this.bury(key, entry), true);
       }
       deleted += run.slots.length;

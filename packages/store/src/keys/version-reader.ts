@@ -47,10 +47,13 @@ export class VersionReader {
     return this.at(key, newest);
   }
 
-  /** The version of a key at a revision. */
-  at(key: Uint8Array, revision: number): KeyValue | null {
+  /** The version of a key at a revision. Without `withValue`, its value is left empty. */
+  at(key: Uint8Array, revision: number, withValue = true): KeyValue | null {
     const entry = this.index.get(key);
-    const record = entry === null ? null : this.liveRecord(entry, revision);
+    if (entry === null) return null;
+    if (!withValue && entry.modRevision <= revision) return withoutValue(new Uint8Array(key), entry);
+    const record = this.liveRecord(entry, revision);
+    if (!withValue) return withoutValue(new Uint8Array(key), record);
     return record === null ? null : this.log.keyValue(record, record.key());
   }
 
@@ -122,10 +125,11 @@ export class VersionReader {
     take: (kv: KeyValue) => boolean,
     withValues = true,
   ): Steps<void> {
+    const costMax = Math.min(portionKeys, pace.portion);
     for (let rest = range, isOver = false; !isOver; ) {
       let cost = 0;
       const walk = this.walk(rest, revision, reverse, withValues);
-      while (cost < portionKeys && !isOver) {
+      while (cost < costMax && !isOver) {
         const spent = walk.step();
         cost += spent;
         isOver = spent === 0 || (walk.kv !== null && !take(walk.kv));

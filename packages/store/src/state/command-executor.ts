@@ -93,7 +93,9 @@ export class CommandExecutor {
     if (code !== null) return refused(code);
     switch (command.kind) {
       case "put":
-        return isLongPut(command) ? this.operations.putInSteps(command, pace) : this.operations.put(command);
+        return isLongPut(command)
+          ? this.operations.putInSteps(command, pace)
+          : this.operations.put(command, pace);
       case "delete-range":
         return this.operations.deleteRangeInSteps(command, pace);
       case "txn":

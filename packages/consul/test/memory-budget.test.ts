@@ -1,0 +1,70 @@
+/** Consul's port shares the member's memory budget. */
+
+import assert from "node:assert/strict";
+import { connect } from "node:net";
+import { test } from "node:test";
+import { ConsulServer } from "@quorate/consul";
+import { until } from "@quorate/testkit";
+import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
+import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
+
+/** A member that allows 1.3 MB for one list, with `count` values of 100 kB. */
+async function start(count: number) {
+  const server = await startTestServer(
+    await singleSettings({ memoryBudgetBytes: 16 << 20, requestBytesMax: 128 << 10 }),
+  );
+  const consul = await ConsulServer.listen({ urls: ["http://127.0.0.1:0"] });
+  closeLater(() => consul.stop());
+  await consul.open(server);
+  const url = consul.urls[0] as string;
+  for (let at = 0; at < count; at++)
+    await fetch(`${url}/v1/kv/doc/${at}`, { method: "PUT", body: "v".repeat(100_000) });
+  const isEmpty = () =>
+    server.budget.statistics().requestBytes + server.budget.statistics().responseBytes === 0;
+  return { budget: server.budget, url, isEmpty };
+}
+
+test("a list or transaction beyond the budget gets 413 with the remedy, and its keys can still be listed", async () => {
+  const { url, isEmpty } = await start(15);
+  const body = JSON.stringify([
+    { KV: { Verb: "set", Key: "seen" } },
+    { KV: { Verb: "get-tree", Key: "doc/" } },
+  ]);
+  for (const response of [
+    await fetch(`${url}/v1/kv/doc?recurse`),
+    await fetch(`${url}/v1/txn`, { method: "PUT", body }),
+  ]) {
+    assert.equal(response.status, 413);
+    assert.match(await response.text(), /--memory-budget allows/);
+  }
+  assert.equal(((await (await fetch(`${url}/v1/kv/?keys`)).json()) as string[]).length, 15);
+  await until(isEmpty);
+});
+
+test("lists that together exceed the budget all complete, as the JSON that one step would give", async () => {
+  const { url, isEmpty } = await start(12);
+  const list = async (query: string) => (await fetch(`${url}/v1/kv/doc?recurse&${query}`)).text();
+  const [pretty, ...texts] = await Promise.all([
+    list("pretty"),
+    ...Array.from({ length: 5 }, (_, at) => list(`separator=${at}`)),
+  ]);
+  const entries = JSON.parse(pretty) as unknown[];
+  assert.equal(entries.length, 12);
+  assert.equal(pretty, `${JSON.stringify(entries, null, 4)}\n`);
+  for (const text of texts) assert.equal(text, JSON.stringify(entries));
+  await until(isEmpty);
+});
+
+test("unfinished bodies that fill the budget leave room for the leader's address, and return their bytes", async () => {
+  const { budget, url, isEmpty } = await start(0);
+  const sockets = Array.from({ length: 40 }, () =>
+    connect(Number(new URL(url).port), "127.0.0.1").on("error", () => undefined),
+  );
+  for (const socket of sockets)
+    socket.write(`PUT /v1/kv/k HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n${"v".repeat(90_000)}`);
+  await until(() => budget.statistics().rejections.normal > 0);
+  assert.ok(budget.statistics().requestBytes <= budget.shares.requestBytes);
+  assert.equal((await fetch(`${url}/v1/status/leader`)).status, 200);
+  for (const socket of sockets) socket.destroy();
+  await until(isEmpty);
+});

@@ -1,0 +1,296 @@
+/**
+ * A member's memory budget, and the account through which each call uses it. The package's README describes the design.
+ */
+
+import { bytesText } from "../measurements.ts";
+import { ClientTable, type ClientUsage, type HeavyClient } from "./clients.ts";
+import type { MemoryShares } from "./memory-shares.ts";
+import { OverloadError } from "./overload-error.ts";
+import {
+  type ResponseHolder,
+  ResponseMemory,
+  type ResponseWire,
+  smallResponseBytes,
+} from "./response-memory.ts";
+import { type LoopClock, TimeSlices } from "./time-slices.ts";
+
+/** Essential work keeps leases, registrations and the member alive. Bulk work is a large read. The rest is normal. */
+export type WorkClass = "essential" | "normal" | "bulk";
+
+/** What calls have used, and what has happened to those that found no room. */
+export type BudgetStatistics = {
+  readonly requestBytes: number;
+  readonly responseBytes: number;
+  /** Calls that wait for their turn. */
+  readonly waiting: Readonly<Record<WorkClass, number>>;
+  /** Totals since the start. */
+  readonly rejections: Readonly<Record<WorkClass, number>>;
+  readonly droppedResponses: number;
+  /** The most work of one class that one event-loop iteration has done, in units. */
+  readonly peakSliceUnits: number;
+};
+
+/** About the work of one step of a large read. */
+const stepUnits = 500;
+
+/** What the accounts of one member share. */
+type Shared = {
+  readonly shares: MemoryShares;
+  readonly clients: ClientTable;
+  readonly responses: ResponseMemory;
+  readonly essential: TimeSlices;
+  readonly normal: TimeSlices;
+  readonly rejections: Record<WorkClass, number>;
+  /** One error for all rejected requests: a stack trace would cost more than serving one. */
+  readonly requestsFull: OverloadError;
+  requestBytes: number;
+};
+
+/** The budget of one member. All its listeners share it. */
+export class MemoryBudget {
+  readonly shares: MemoryShares;
+  private readonly clock: LoopClock;
+  private readonly shared: Shared;
+  private droppedResponses = 0;
+
+  /** `onDropped` is called when a response is dropped because its client did not read it. It must not throw. */
+  constructor(
+    shares: MemoryShares,
+    clock: LoopClock,
+    onDropped: (client: ClientUsage, bytes: number) => void = () => undefined,
+  ) {
+    this.shares = shares;
+    this.clock = clock;
+    const normal = new TimeSlices(clock);
+    this.shared = {
+      shares,
+      clients: new ClientTable(clock.now()),
+      responses: new ResponseMemory({
+        clock,
+        shares,
+        isBusy: () => normal.waiting > 0,
+        onDropped: ({ client, unsentBytes }) => {
+          this.droppedResponses++;
+          client.rejections++;
+          onDropped(client, unsentBytes);
+        },
+      }),
+      essential: new TimeSlices(clock),
+      normal,
+      rejections: { essential: 0, normal: 0, bulk: 0 },
+      requestsFull: new OverloadError(
+        "busy",
+        `this connection has used its part of the ${bytesText(shares.requestBytes)} that --memory-budget allows for unfinished requests; send fewer at once, and try again`,
+      ),
+      requestBytes: 0,
+    };
+  }
+
+  /**
+   * Opens the account of a call from `peer` (`address:port`). The caller must close it. `responseCopies` is how many times the size
+   * of its keys and values a response takes while it is encoded: by default the rows, and their message.
+   */
+  open(peer: string, isEssential = false, responseCopies = 2): CallAccount {
+    const client = this.shared.clients.enter(peer, this.clock.now());
+    return new CallAccount(this.shared, client, isEssential, responseCopies);
+  }
+
+  statistics(): BudgetStatistics {
+    const { requestBytes, responses, essential, normal, rejections } = this.shared;
+    return {
+      requestBytes,
+      responseBytes: responses.usedBytes,
+      waiting: { essential: essential.waiting, normal: normal.waiting, bulk: responses.waitingCalls },
+      rejections: { ...rejections },
+      droppedResponses: this.droppedResponses,
+      peakSliceUnits: Math.max(essential.peakUnits, normal.peakUnits),
+    };
+  }
+
+  /** Up to `count` clients, by their recent work and the memory that they hold. */
+  heaviestClients(count: number): readonly HeavyClient[] {
+    return this.shared.clients.heaviest(count, this.clock.now());
+  }
+}
+
+/** The memory and the work of one call. Closing it returns every byte, and ends whatever the call waits for. */
+export class CallAccount implements ResponseHolder {
+  readonly client: ClientUsage;
+  readonly isEssential: boolean;
+  isClosed = false;
+  /** What {@link take} has charged. */
+  requestBytes = 0;
+  /** Maintained by `ResponseMemory`. */
+  builtBytes = 0;
+  unsentBytes = 0;
+  /** Called when the account is closed. A call waits in one queue at a time, which sets this. */
+  onClose: (() => void) | null = null;
+  private readonly shared: Shared;
+  private readonly slices: TimeSlices;
+  private readonly responseCopies: number;
+  private isTooLarge = false;
+
+  /** Use {@link MemoryBudget.open}. */
+  constructor(shared: Shared, client: ClientUsage, isEssential: boolean, responseCopies: number) {
+    this.shared = shared;
+    this.client = client;
+    this.isEssential = isEssential;
+    this.responseCopies = responseCopies;
+    this.slices = this.isEssential ? shared.essential : shared.normal;
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.give(this.requestBytes);
+    this.isClosed = true;
+    const { responses, clients } = this.shared;
+    responses.releaseBuilt(this);
+    responses.releaseUnsent(this);
+    responses.withdraw(this, callEnded);
+    clients.leave(this.client);
+    this.onClose?.();
+  }
+
+  /** Counts a rejection of this call, and returns its error. */
+  reject(
+    error: OverloadError,
+    workClass: WorkClass = this.isEssential ? "essential" : "normal",
+  ): OverloadError {
+    this.shared.rejections[workClass]++;
+    this.client.rejections++;
+    return error;
+  }
+
+  get shares(): MemoryShares {
+    return this.shared.shares;
+  }
+
+  // --- requests
+
+  /**
+   * Charges bytes of the request. Returns false, and charges nothing, if they do not fit; see {@link requestError}. A client may hold
+   * twice what is free, so there is always room for another.
+   */
+  take(bytes: number): boolean {
+    const { shared, client, isEssential } = this;
+    const { requestBytes, essentialBytes } = shared.shares;
+    const freeBytes = requestBytes + (isEssential ? essentialBytes : 0) - shared.requestBytes;
+    const heldBytes = isEssential ? client.essentialBytes : client.requestBytes;
+    if (bytes > freeBytes || heldBytes > 2 * freeBytes || this.isClosed) return false;
+    this.changeRequest(bytes);
+    return true;
+  }
+
+  /** Releases bytes of the request early. */
+  give(bytes: number): void {
+    if (this.isClosed) return;
+    if (bytes > this.requestBytes)
+      throw new Error(`released ${bytes} bytes, but only ${this.requestBytes} were charged`);
+    this.changeRequest(-bytes);
+  }
+
+  /** The error for a failed {@link take}. */
+  requestError(): OverloadError {
+    return this.reject(this.shared.requestsFull);
+  }
+
+  private changeRequest(bytes: number): void {
+    this.requestBytes += bytes;
+    this.shared.requestBytes += bytes;
+    if (this.isEssential) this.client.essentialBytes += bytes;
+    else this.client.requestBytes += bytes;
+  }
+
+  // --- work
+
+  /** Runs work of about `units` now, or in its client's turn. Work that waited for a call that has ended is rejected instead. */
+  run<Value>(units: number, work: () => Value | Promise<Value>): Value | Promise<Value> {
+    if (this.slices.isOpen) {
+      this.spend(units);
+      return work();
+    }
+    return new Promise((resolve, reject) => {
+      this.slices.enqueue(this.client, units, () => {
+        try {
+          if (this.isClosed) throw callEnded();
+          this.spend(units);
+          resolve(work());
+        } catch (error) {
+          // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- whatever `work` throws
+          reject(error);
+        }
+      });
+    });
+  }
+
+  /** Counts work that was done inside {@link run}. */
+  spend(units: number): void {
+    this.client.work += units;
+    this.slices.spend(units);
+  }
+
+  // --- responses
+
+  /** Whether this call's client may take a step towards a large response now. */
+  get hasRoom(): boolean {
+    return this.isEssential || this.shared.responses.hasRoom(this.client);
+  }
+
+  /** The keys and values that one step may load. */
+  get stepBytes(): number {
+    return this.shared.shares.stepBytes;
+  }
+
+  /** The keys and values that may be loaded without waiting for {@link nextStep}. */
+  get allowedBytes(): number {
+    return this.hasRoom ? this.stepBytes : Math.min(this.stepBytes, smallResponseBytes);
+  }
+
+  /**
+   * Resolves when the call may take one step of bulk work.
+   * @throws `restartResponse`, if it has charged rows; an AbortError if the call has ended
+   */
+  nextStep(): Promise<void> {
+    if (this.isClosed) return Promise.reject(callEnded());
+    this.client.work += stepUnits;
+    return this.shared.responses.nextStep(this);
+  }
+
+  /** Whether a response with this many bytes of keys and values can ever fit. If not, see {@link responseError}. */
+  fits(bytes: number): boolean {
+    this.isTooLarge = bytes * this.responseCopies > this.shared.responses.largestBytes;
+    return !this.isTooLarge;
+  }
+
+  /** Charges keys and values that the response keeps; negative if it drops some. If that fails, see {@link responseError}. */
+  add(bytes: number): boolean {
+    if (this.isClosed || !this.fits(this.builtBytes / this.responseCopies + bytes)) return false;
+    return this.shared.responses.grow(this, bytes * this.responseCopies);
+  }
+
+  /** The error for a failed {@link add} or {@link fits}. */
+  responseError(): Error {
+    const { responses } = this.shared;
+    if (this.isClosed) return callEnded();
+    if (!this.isTooLarge) return this.reject(responses.fullError(), "bulk");
+    const reason = `--memory-budget allows ${bytesText(responses.largestBytes / this.responseCopies)} for one response; read the keys in pages with a limit, use RangeStream, or raise the budget`;
+    return this.reject(new OverloadError("too-large", reason), "bulk");
+  }
+
+  /** Releases what {@link add} has charged. */
+  releaseBuilt(): void {
+    this.shared.responses.releaseBuilt(this);
+  }
+
+  /** Sets the charge for bytes that the client has not read. If they are in the way for too long, the wire is aborted. */
+  holdUnsent(bytes: number, wire: ResponseWire): void {
+    if (!this.isClosed) this.shared.responses.holdUnsent(this, bytes, wire);
+  }
+}
+
+const ended = Object.assign(new Error("the call has ended"), { name: "AbortError" });
+
+/** Nobody receives this error, so all calls share one. */
+export function callEnded(): Error {
+  return ended;
+}

@@ -1,0 +1,110 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { TestClock } from "@quorate/testkit/clock";
+import { testBudget } from "@quorate/testkit/fixtures/budget";
+import { FairQueue, memoryBudgetBytesMin, memoryShares } from "../src/index.ts";
+
+test("the shares of any budget add up to no more than the budget, and hold the largest request", () => {
+  for (const requestBytesMax of [256, 32_768, 1_572_864, 536_870_912])
+    for (const factor of [1, 1.5, 10, 1000]) {
+      const bytes = factor * memoryBudgetBytesMin(requestBytesMax);
+      const { totalBytes, responseReserveBytes, ...shares } = memoryShares(bytes, requestBytesMax);
+      assert.ok(Object.values(shares).reduce((sum, share) => sum + share) <= totalBytes);
+      assert.ok(shares.requestBytes >= 4 * requestBytesMax && shares.proposalBytes >= 1.5 * requestBytesMax);
+      assert.ok(shares.responseBytes - responseReserveBytes >= 8 * requestBytesMax);
+    }
+});
+
+test("a fair queue serves clients in proportion to cost, each in order, and skips withdrawn items", () => {
+  const queue = new FairQueue<string>();
+  const [heavy, light] = [{}, {}];
+  for (const name of ["H1", "H2", "H3"]) queue.push(heavy, 3, name);
+  const entries = ["l1", "l2", "l3", "l4", "l5"].map((name) => queue.push(light, 1, name));
+  (entries[1] as { item: string | null }).item = null;
+  const served = Array.from({ length: 8 }, () => queue.shift());
+  assert.deepEqual(served, ["l1", "H1", "l3", "l4", "l5", "H2", "H3", null]);
+});
+
+test("a fair queue serves a newcomer before the backlog of a thousand heavy clients", () => {
+  const queue = new FairQueue<number>();
+  for (let client = 0; client < 1000; client++) queue.push({}, 100, client);
+  queue.push({}, 1, -1);
+  assert.deepEqual([queue.shift(), queue.shift(), queue.shift()], [-1, 0, 1]);
+});
+
+test("request memory that a hundred greedy clients have filled has room for a small request, and for an essential one", () => {
+  const budget = testBudget({}, new TestClock());
+  const greedy = Array.from({ length: 100 }, (_, at) => budget.open(`greedy:${at}`));
+  while (greedy.filter((account) => account.take(1000)).length > 0);
+  assert.ok(budget.open("light:1").take(3000));
+  assert.ok(budget.open("greedy:1", true).take(100_000));
+  for (const account of greedy) account.close();
+  assert.equal(budget.statistics().requestBytes, 103_000);
+});
+
+test("essential work runs at once while normal work waits", async () => {
+  const clock = new TestClock();
+  const budget = testBudget({}, clock);
+  const order: string[] = [];
+  const normal = budget.open("client:1");
+  const waits = Array.from({ length: 3 }, () => normal.run(1024, () => order.push("normal")));
+  void budget.open("client:1", true).run(1, () => order.push("essential"));
+  await clock.run(Promise.all(waits.map((wait) => Promise.resolve(wait))));
+  assert.deepEqual(order, ["normal", "essential", "normal", "normal"]);
+});
+
+test("bulk work takes one step in four iterations while normal work waits", async () => {
+  const clock = new TestClock();
+  const budget = testBudget({}, clock);
+  let slices = 0;
+  const normal = budget.open("normal:1");
+  for (let at = 0; at < 100; at++) void normal.run(1024, () => slices++);
+  const bulk = budget.open("bulk:1");
+  for (let step = 0; step < 5; step++) await clock.run(bulk.nextStep());
+  assert.ok(slices >= 15 && slices < 40, `${slices} slices`);
+});
+
+test("incomplete responses that fill the memory together must start again, the newest first", async () => {
+  const clock = new TestClock();
+  const budget = testBudget({}, clock);
+  const build = async (peer: string): Promise<string> => {
+    const account = budget.open(peer);
+    try {
+      for (let step = 0; step < 50; step++) {
+        await account.nextStep();
+        assert.ok(account.add(64 * 1024));
+      }
+      return "complete";
+    } catch (error) {
+      return String(error);
+    } finally {
+      account.close();
+    }
+  };
+  const [first, second] = await clock.run(Promise.all([build("first:1"), build("second:1")]));
+  assert.equal(first, "complete");
+  assert.match(second, /an older response needed the memory/);
+  assert.equal(budget.statistics().responseBytes, 0);
+});
+
+test("the heaviest clients are grouped by address and user, and forgotten when they are idle", () => {
+  const clock = new TestClock();
+  const budget = testBudget({}, clock);
+  for (const [peer, work] of [
+    ["a:1", 100],
+    ["a:2", 300],
+    ["b:1", 350],
+  ] as const) {
+    const account = budget.open(peer);
+    account.spend(work);
+    account.close();
+  }
+  clock.advanceSync(10_000);
+  const heaviest = budget.heaviestClients(5).map((one) => [one.peer, one.connections, one.workPerSecond]);
+  assert.deepEqual(heaviest, [
+    ["a:2", 2, 40],
+    ["b:1", 1, 35],
+  ]);
+  clock.advanceSync(10_000);
+  assert.deepEqual(budget.heaviestClients(5), []);
+});

@@ -1,0 +1,337 @@
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import {
+  type KeyValue,
+  kvService,
+  leaseService,
+  PutRequest,
+  RangeRequest,
+  type RequestOp,
+  SortOrder,
+  SortTarget,
+  WatchCreateRequest,
+  watchService,
+} from "@quorate/etcd-api";
+import { sliceUnits } from "@quorate/foundation";
+import type { ServerSettings } from "@quorate/server";
+import { MeteredConnection } from "@quorate/testkit/fixtures/server/metered-connection";
+import { failureOf, ServerKit, type TestServer } from "@quorate/testkit/fixtures/server/server-kit";
+import { testSettings } from "@quorate/testkit/fixtures/server/server-settings";
+import { bytesOf } from "@quorate/testkit/text";
+
+const { range, rangeStream, put, txn, deleteRange } = kvService.methods;
+const { leaseGrant, leaseKeepAlive, leaseRevoke } = leaseService.methods;
+
+/** 1.75 MiB for responses, of which one may have 860 kB, and 512 KiB for requests. */
+const small = { memoryBudgetBytes: 4 * 1024 * 1024, requestBytesMax: 32 * 1024 };
+const docs = { key: bytesOf("doc/"), rangeEnd: bytesOf("doc0") };
+
+const putOp = (key: string, value = new Uint8Array(1)): RequestOp => ({
+  request: { case: "requestPut", value: PutRequest.create({ key: bytesOf(key), value }) },
+});
+const rangeOp = (fields: Partial<RangeRequest>): RequestOp => ({
+  request: { case: "requestRange", value: RangeRequest.create(fields) },
+});
+const times = <Value>(count: number, make: (at: number) => Value): Value[] =>
+  Array.from({ length: count }, (_, at) => make(at));
+const statistics = (server: TestServer) => server.environment.budget.statistics();
+
+/** A cluster with `count` documents of 20 kB. */
+async function start(count: number, names = ["a"], settings: Partial<ServerSettings> = {}) {
+  const kit = await ServerKit.started({ names, settings: { ...small, ...settings } });
+  const server = kit.leader;
+  for (let at = 0; at < count; at++)
+    await server.call(put, { key: bytesOf(`doc/${at}`), value: new Uint8Array(20_000).fill(at) });
+  return { kit, server, light: new MeteredConnection(server, "light:1") };
+}
+
+/** Advances the time until `holds`, and asserts at every step that the budget holds. */
+async function within(kit: ServerKit, holds: () => boolean, limitMs?: number): Promise<void> {
+  await kit.until(() => {
+    for (const server of kit.servers.values()) {
+      const { shares } = server.environment.budget;
+      assert.ok(statistics(server).responseBytes <= shares.responseBytes);
+      assert.ok(statistics(server).requestBytes <= shares.requestBytes + shares.essentialBytes);
+    }
+    return holds();
+  }, limitMs);
+}
+
+async function assertAllReturned(kit: ServerKit, ...connections: MeteredConnection[]): Promise<void> {
+  for (const connection of connections) connection.close();
+  await kit.time.advance(100);
+  for (const server of kit.servers.values()) {
+    const { requestBytes, responseBytes, waiting } = statistics(server);
+    assert.deepEqual([requestBytes, responseBytes, waiting.bulk], [0, 0, 0]);
+    assert.equal(server.storeMember.store.figures().openReads, 0);
+  }
+}
+
+describe("large reads", () => {
+  const orders = {
+    "in key order": {},
+    "in descending order": { sortOrder: SortOrder.DESCEND, serializable: true },
+    "sorted by revision": { sortOrder: SortOrder.ASCEND, sortTarget: SortTarget.MOD },
+    "with a limit": { limit: 20 },
+    "at a past revision": { revision: 21 },
+  };
+  for (const [name, fields] of Object.entries(orders))
+    test(`${name}, ten times the budget, all complete for clients that read`, async () => {
+      const { kit, server } = await start(20);
+      await server.put("later");
+      const expected = (await server.call(range, { ...docs, ...fields })).kvs;
+      const clients = times(5, (at) => new MeteredConnection(server, `greedy:${at}`));
+      const calls = clients.flatMap((client) => times(10, () => client.begin(range, { ...docs, ...fields })));
+      await within(kit, () => calls.every(({ status }) => status !== null));
+      const plain = ({ key, value }: KeyValue) => [Buffer.from(key).toString(), value.length, value[0]];
+      for (const call of calls) assert.deepEqual((await call.response()).kvs.map(plain), expected.map(plain));
+      await assertAllReturned(kit);
+    });
+
+  test("that each need nearly all the memory complete one after the other, without a pause", async () => {
+    const { kit, server } = await start(40);
+    const clients = times(6, (at) => new MeteredConnection(server, `greedy:${at}`));
+    const calls = clients.flatMap((client) => [
+      client.begin(range, docs),
+      client.begin(txn, { success: [putOp("seen"), rangeOp(docs)] }),
+    ]);
+    await within(kit, () => calls.every(({ status }) => status !== null), 500);
+    assert.deepEqual(new Set(calls.map(({ status }) => status)), new Set(["0 "]));
+    await assertAllReturned(kit);
+  });
+
+  test("wait while their client does not read, lose nothing, and leave room for another client", async () => {
+    const { kit, server, light } = await start(20);
+    const greedy = new MeteredConnection(server, "greedy:1", false);
+    const calls = times(50, () => greedy.begin(range, docs));
+    await kit.time.advance(3000);
+    assert.ok(calls.filter(({ bufferedBytes }) => bufferedBytes > 0).length <= 2);
+    assert.equal((await kit.time.run(light.begin(range, docs).response(), 50)).kvs.length, 20);
+    assert.equal(server.environment.budget.heaviestClients(1)[0]?.peer, "greedy:1");
+    greedy.resume();
+    await within(kit, () => calls.every(({ status }) => status === "0 "));
+    await assertAllReturned(kit);
+  });
+
+  test("of many clients that do not read are dropped when another client needs the memory", async () => {
+    const { kit, server, light } = await start(20);
+    const clients = times(6, (at) => new MeteredConnection(server, `greedy:${at}`, false));
+    for (const client of clients) client.begin(range, docs);
+    await kit.time.advance(100);
+    const one = light.begin(range, { key: bytesOf("none") });
+    const all = light.begin(range, docs);
+    await within(kit, () => one.status !== null, 10);
+    await within(kit, () => all.status !== null, 15_000);
+    assert.equal((await all.response()).kvs.length, 20);
+    assert.ok(clients.some(({ calls }) => calls[0]?.status === "reset"));
+    await assertAllReturned(kit, ...clients);
+  });
+
+  test("that can never fit are rejected with the limit and the remedy, and RangeStream serves them", async () => {
+    const { kit, light } = await start(60);
+    const calls = [
+      light.begin(range, docs),
+      light.begin(range, { ...docs, sortOrder: SortOrder.DESCEND }),
+      light.begin(txn, { success: [rangeOp(docs)] }),
+    ];
+    await within(kit, () => calls.every(({ status }) => status !== null));
+    for (const { status } of calls)
+      assert.match(
+        status ?? "",
+        /^8 .*would be too large: --memory-budget allows 860 kB .* limit, use RangeStream/,
+      );
+    const stream = light.begin(rangeStream, docs);
+    await within(kit, () => stream.status === "0 ");
+    assert.equal(stream.received.flatMap(({ rangeResponse }) => rangeResponse?.kvs ?? []).length, 60);
+    await assertAllReturned(kit);
+  });
+
+  test("load no values that they do not return", async () => {
+    const { kit, light } = await start(60);
+    const newest = { ...docs, sortOrder: SortOrder.DESCEND, sortTarget: SortTarget.MOD };
+    // Each would exceed the budget if it kept the values that it passes.
+    const reads = [
+      { ...newest, keysOnly: true },
+      { ...newest, limit: 1 },
+      { ...docs, minModRevision: 1, keysOnly: true },
+    ];
+    const sizes = [];
+    for (const fields of reads) {
+      const { kvs } = await kit.time.run(light.begin(range, fields).response());
+      sizes.push([kvs.length, kvs[0]?.value.length]);
+    }
+    assert.deepEqual(sizes, [
+      [60, 0],
+      [1, 20_000],
+      [60, 0],
+    ]);
+  });
+
+  test("return their memory when their calls are cancelled at any moment", async () => {
+    const { kit, server } = await start(20);
+    for (let steps = 0; steps < 40; steps += 3) {
+      const greedy = new MeteredConnection(server, "greedy:1", false);
+      for (const fields of Object.values(orders)) greedy.begin(range, { ...docs, ...fields });
+      greedy.begin(txn, { success: [putOp("seen"), rangeOp(docs)] });
+      let left = steps;
+      await within(kit, () => left-- === 0);
+      await assertAllReturned(kit, greedy);
+    }
+  });
+});
+
+describe("writes that return rows", () => {
+  test("wait for memory before they are proposed, and only their own member reads the rows", async () => {
+    const { kit, server } = await start(20, ["a", "b", "c"]);
+    const asked = kit.followers[0] as TestServer;
+    const greedy = new MeteredConnection(asked, "greedy:1", false);
+    const before = server.core.revision;
+    const outcomes: number[] = [];
+    const { store } = server.storeMember;
+    const applyPart = store.applyPart.bind(store);
+    store.applyPart = (entry) => {
+      const outcome = applyPart(entry);
+      const listed = outcome?.ok === true && outcome.response.kind === "txn" && outcome.response.responses[1];
+      if (listed && listed.kind === "range") outcomes.push(listed.kvs.length);
+      return outcome;
+    };
+    const calls = times(30, (at) => greedy.begin(txn, { success: [putOp(`seen/${at}`), rangeOp(docs)] }));
+    await kit.time.advance(3000);
+    assert.ok(server.core.revision - before <= 2);
+    greedy.resume();
+    await within(kit, () => calls.every(({ status }) => status !== null));
+    for (const call of calls) {
+      const listed = (await call.response()).responses[1]?.response;
+      assert.equal(listed?.case === "responseRange" && listed.value.kvs.length, 20);
+    }
+    await kit.time.advance(100);
+    assert.deepEqual(
+      outcomes,
+      times(30, () => 0),
+    );
+    assert.equal(new Set([...kit.servers.values()].map((one) => one.storeMember.store.applyDigest)).size, 1);
+    await assertAllReturned(kit);
+  });
+
+  test("are rejected without effect if the rows can never fit", async () => {
+    const { kit, server, light } = await start(60);
+    const before = server.core.revision;
+    const calls = [
+      light.begin(txn, { success: [putOp("seen"), rangeOp(docs)] }),
+      light.begin(deleteRange, { ...docs, prevKv: true }),
+    ];
+    await within(kit, () => calls.every(({ status }) => status !== null));
+    for (const { status } of calls) assert.match(status ?? "", /^8 .*would be too large/);
+    assert.equal(server.core.revision, before);
+  });
+
+  test("get a status that invites no retry if the rows outgrow the budget during apply", async () => {
+    const { kit, server, light } = await start(0);
+    const success = [
+      putOp("grows", new Uint8Array(30_000)),
+      ...times(100, () => rangeOp({ key: bytesOf("grows") })),
+    ];
+    assert.match(
+      await failureOf(kit.time.run(light.begin(txn, { success }).response())),
+      /^13 .*writes were applied/,
+    );
+    assert.deepEqual(await server.keys("grows"), ["grows"]);
+    await assertAllReturned(kit);
+  });
+});
+
+describe("a flood of writes", () => {
+  const hundredPuts = (at: number) => ({ success: times(100, (put) => putOp(`${at}/${put}`)) });
+
+  test("is passed by another client's put, and by its own client's revocation", async () => {
+    const { kit, server, light } = await start(0, ["a", "b", "c"]);
+    await server.call(leaseGrant, { id: 7n, ttl: 60 });
+    const greedy = new MeteredConnection(server, "greedy:1");
+    const calls = times(80, (at) => greedy.begin(txn, hundredPuts(at)));
+    const passing = [light.begin(put, { key: bytesOf("light") }), greedy.begin(leaseRevoke, { id: 7n })];
+    await within(kit, () => passing.every(({ status }) => status === "0 "));
+    assert.ok(calls.filter(({ status }) => status === "0 ").length <= 25);
+    await within(kit, () => calls.every(({ status }) => status === "0 "));
+    await assertAllReturned(kit);
+  });
+
+  test("beyond the budget is rejected without effect, and leaves room for others and for essential calls", async () => {
+    const { kit, server, light } = await start(0);
+    await server.call(leaseGrant, { id: 7n, ttl: 60 });
+    const greedy = new MeteredConnection(server, "greedy:1");
+    const calls = times(1000, (at) =>
+      greedy.begin(put, { key: bytesOf(`k/${at}`), value: new Uint8Array(1000) }),
+    );
+    const passing = [light.begin(put, { key: bytesOf("light") }), greedy.begin(leaseRevoke, { id: 7n })];
+    await within(kit, () => [...calls, ...passing].every(({ status }) => status !== null));
+    assert.deepEqual(
+      passing.map(({ status }) => status),
+      ["0 ", "0 "],
+    );
+    assert.match(
+      calls.at(-1)?.status ?? "",
+      /^8 etcdserver: too many requests: .* --memory-budget .* send fewer/,
+    );
+    const written = calls.flatMap(({ status }, at) => (status === "0 " ? [`k/${at}`] : []));
+    assert.deepEqual(await server.keys("k/"), written.sort());
+    assert.equal(statistics(server).rejections.normal, calls.length - written.length);
+  });
+
+  test("is not applied where its calls were cancelled while they waited", async () => {
+    const { kit, server } = await start(0, ["a", "b", "c"]);
+    const greedy = new MeteredConnection(server, "greedy:1");
+    const before = server.core.revision;
+    const calls = times(80, (at) => greedy.begin(txn, hundredPuts(at)));
+    await within(kit, () => calls[0]?.status === "0 ");
+    await assertAllReturned(kit, greedy);
+    assert.ok(server.core.revision - before <= 35, `${server.core.revision - before} were applied`);
+  });
+});
+
+test("a flood of small reads runs in bounded slices, and another client's read passes it", async () => {
+  const { kit, server, light } = await start(20, ["a"], { memoryBudgetBytes: 256 * 1024 * 1024 });
+  const greedy = new MeteredConnection(server, "greedy:1");
+  const calls = times(3000, () => greedy.begin(range, { key: bytesOf("doc/1"), serializable: true }));
+  const passing = light.begin(range, { key: bytesOf("doc/1"), serializable: true });
+  await within(kit, () => passing.status === "0 ");
+  assert.ok(calls.filter(({ status }) => status === "0 ").length < 500);
+  await within(kit, () => calls.every(({ status }) => status === "0 "));
+  assert.ok(statistics(server).peakSliceUnits <= sliceUnits + 20);
+});
+
+test("watches of a client that does not read pause within the budget, and miss no event afterwards", async () => {
+  const { kit, server } = await start(5);
+  const greedy = new MeteredConnection(server, "greedy:1", false);
+  const value = WatchCreateRequest.create({ ...docs, startRevision: 1 });
+  const streams = times(40, () =>
+    greedy.begin(watchService.methods.watch, { requestUnion: { case: "createRequest", value } }),
+  );
+  const endMs = kit.time.now() + 3000;
+  await within(kit, () => kit.time.now() > endMs);
+  greedy.resume();
+  await within(kit, () =>
+    streams.every(({ received }) => received.flatMap(({ events }) => events).length === 5),
+  );
+  await assertAllReturned(kit, greedy);
+});
+
+test("a rate limit that a client has used up still admits its lease renewals", async () => {
+  const auth = { ...testSettings.auth, connectionRequestsPerSecond: 5 };
+  const { kit, server, light } = await start(0, ["a"], { auth });
+  await server.call(leaseGrant, { id: 7n, ttl: 60 });
+  const reads = times(10, () => light.begin(range, { key: bytesOf("k") }));
+  const renewals = light.begin(leaseKeepAlive, { id: 7n });
+  await kit.until(() => renewals.received.length === 1);
+  assert.equal(reads.at(-1)?.status, "8 etcdserver: too many requests");
+  assert.equal(renewals.received[0]?.ttl, 60);
+});
+
+test("grants beyond the leases that the budget holds are rejected until one is revoked", async () => {
+  const { kit, light } = await start(0, ["a"], { memoryBudgetBytes: 512 * 1024, requestBytesMax: 1024 });
+  const grant = (id: number) =>
+    kit.time.run(light.begin(leaseGrant, { id: BigInt(id), ttl: 600 }).response());
+  for (let id = 1; id <= 128; id++) await grant(id);
+  assert.match(await failureOf(grant(200)), /^8 .*128 leases, the most that --memory-budget allows/);
+  await kit.time.run(light.begin(leaseRevoke, { id: 1n }).response());
+  assert.equal((await grant(200)).id, 200n);
+});

@@ -1,0 +1,151 @@
+/**
+ * Admits clients' writes to the log.
+ *
+ * The log is first in, first out, so a write waits for everything that was proposed before it. A member therefore keeps only a small
+ * window of work in flight, and the rest waits here, where clients are served fairly and a rejection still means "no effect". When
+ * the disk, apply or compaction falls behind, the window empties more slowly, and so the writers slow down.
+ */
+
+import { type CallAccount, callEnded, FairQueue, OverloadError, workUnitBytes } from "@quorate/foundation";
+import type { MemberClock } from "@quorate/member";
+import { type Command, type Outcome, type ResponseMeter, returnsRows, type Store } from "@quorate/store";
+import type { StoreCallOptions } from "./auth-calls.ts";
+import { type LongReads, slotWaitMs } from "./long-reads.ts";
+
+/** Proposes the command. `meter` counts the rows of its response. */
+export type Propose = (meter: ResponseMeter | undefined) => Promise<Outcome>;
+
+/** The work in flight, in keys or 2 KiB: enough for efficient batches, and applied within tens of milliseconds. */
+const windowUnitsMax = 1024;
+
+/** Whether a command frees leases, space or the cluster, so that other writes must not delay it. */
+export function isEssentialCommand({ kind }: Command): boolean {
+  return kind === "lease-revoke" || kind === "compaction" || kind === "alarm";
+}
+
+/** The queues of one member. */
+export class WriteQueue {
+  private readonly store: Store;
+  private readonly longReads: LongReads;
+  private readonly normal: WriteWindow;
+  private readonly essential: WriteWindow;
+
+  constructor(store: Store, clock: MemberClock, longReads: LongReads, proposalBytesMax: number) {
+    this.store = store;
+    this.longReads = longReads;
+    // The last write may exceed the window, and must still find room among the proposals.
+    const units = Math.min(windowUnitsMax, proposalBytesMax / 4 / workUnitBytes);
+    this.normal = new WriteWindow(clock, units, true);
+    this.essential = new WriteWindow(clock, windowUnitsMax, false);
+  }
+
+  /** The number of writes that wait for a window. */
+  get waiting(): number {
+    return this.normal.waiting + this.essential.waiting;
+  }
+
+  /** Proposes a client's command in its turn. @throws OverloadError; whatever `propose` throws */
+  run(command: Command, account: CallAccount, options: StoreCallOptions, propose: Propose): Promise<Outcome> {
+    const window = account.isEssential || isEssentialCommand(command) ? this.essential : this.normal;
+    // The keys of deletions and comparisons cost nothing to apply, but take room in the log.
+    const units = Math.max(this.store.costOf(command), Math.floor(account.requestBytes / workUnitBytes) - 1);
+    if (!returnsRows(command)) return window.run(account, units, () => propose(undefined));
+    const size = this.store.responseBytesInSteps(command).next();
+    const asBulk = () => this.runBulk(command, units, account, options, propose);
+    if (size.done !== true || size.value > account.allowedBytes) return asBulk();
+    // The client may have stopped reading while the write waited.
+    return window
+      .run(account, units + size.value / workUnitBytes, () =>
+        size.value > account.allowedBytes ? Promise.resolve(null) : propose(account),
+      )
+      .then((outcome) => outcome ?? asBulk());
+  }
+
+  /** A write with a large response reserves its memory first, so that it is not applied and then fails. */
+  private runBulk(
+    command: Command,
+    units: number,
+    account: CallAccount,
+    options: StoreCallOptions,
+    propose: Propose,
+  ): Promise<Outcome> {
+    const { longReads, store } = this;
+    const reserveAndPropose = async (): Promise<Outcome> => {
+      const code = store.auth.authorize(options.principal ?? null, command);
+      if (code !== null) return { ok: false, code };
+      const steps = store.responseBytesInSteps(command);
+      let size = steps.next();
+      for (; size.done !== true; size = steps.next()) await longReads.nextStep(options);
+      const expectedBytes = size.value;
+      if (!account.fits(expectedBytes)) throw account.responseError();
+      for (let left = expectedBytes; left > 0; left -= account.stepBytes) {
+        await longReads.nextStep(options);
+        if (!account.add(Math.min(left, account.stepBytes))) throw account.responseError();
+      }
+      let spareBytes = expectedBytes;
+      const add = (bytes: number): boolean => {
+        const missingBytes = Math.max(0, bytes - spareBytes);
+        spareBytes += missingBytes - bytes;
+        return account.add(missingBytes);
+      };
+      return this.normal.run(account, units + expectedBytes / workUnitBytes, () =>
+        propose({ add, expectedBytes }),
+      );
+    };
+    return longReads.hold("paged-range", reserveAndPropose, options);
+  }
+}
+
+/** A window of work in flight, and the fair queue before it. */
+class WriteWindow {
+  private readonly clock: MemberClock;
+  private readonly unitsMax: number;
+  private readonly dropsEnded: boolean;
+  private readonly queue = new FairQueue<() => void>();
+  private units = 0;
+
+  /** `dropsEnded`: whether a waiting write is dropped when its call ends. */
+  constructor(clock: MemberClock, unitsMax: number, dropsEnded: boolean) {
+    this.clock = clock;
+    this.unitsMax = unitsMax;
+    this.dropsEnded = dropsEnded;
+  }
+
+  get waiting(): number {
+    return this.queue.size;
+  }
+
+  run<Value>(account: CallAccount, cost: number, propose: () => Promise<Value>): Promise<Value> {
+    // Whole numbers, so that the sum returns to zero. Reads of the past have no known cost.
+    const units = Math.ceil(Math.min(cost, 16 * this.unitsMax));
+    if (this.units < this.unitsMax && this.queue.size === 0) return this.start(account, units, propose);
+    const deadlineMs = this.clock.now() + slotWaitMs;
+    return new Promise((resolve, reject) => {
+      // It needs no timer: every proposal ends by its timeout, so the queue always moves.
+      const entry = this.queue.push(account.client, units, () => {
+        account.onClose = null;
+        if (this.clock.now() < deadlineMs) resolve(this.start(account, units, propose));
+        else reject(account.reject(new OverloadError("busy", waitedTooLong)));
+      });
+      if (!this.dropsEnded) return;
+      account.onClose = () => {
+        entry.item = null;
+        reject(callEnded());
+      };
+    });
+  }
+
+  private start<Value>(account: CallAccount, units: number, propose: () => Promise<Value>): Promise<Value> {
+    const proposed = propose();
+    this.units += units;
+    account.client.work += units;
+    const release = (): void => {
+      this.units -= units;
+      while (this.units < this.unitsMax && this.queue.size > 0) this.queue.shift()?.();
+    };
+    proposed.then(release, release);
+    return proposed;
+  }
+}
+
+const waitedTooLong = `this write waited ${slotWaitMs / 1000} s for its turn and was not proposed; send fewer writes at once, and try again`;
