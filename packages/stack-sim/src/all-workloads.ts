@@ -22,6 +22,7 @@ import { restartReadsWorkload } from "./workloads/keys/restart-reads.ts";
 import { leasesWorkload } from "./workloads/leases/leases.ts";
 import { locksWorkload } from "./workloads/locks/locks.ts";
 import { observerWorkload } from "./workloads/observer/observer.ts";
+import { overloadWorkload } from "./workloads/overload/overload.ts";
 import { discoveryWorkload } from "./workloads/registry/discovery.ts";
 import { registryWorkload } from "./workloads/registry/registry.ts";
 import { rolesWorkload } from "./workloads/registry/roles.ts";
@@ -49,6 +50,7 @@ export const allWorkloads: readonly Workload[] = [
   neighboursOperator,
   damageOperator,
   writesWorkload,
+  overloadWorkload,
 ];
 
 /** Titles by invariant ID. */

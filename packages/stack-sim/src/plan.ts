@@ -39,6 +39,7 @@ const flagValues: Readonly<Record<string, readonly (string | number | boolean)[]
   "prompt-lease-expiry": [true],
   "max-txn-ops": [300],
   "max-request-bytes": [256 * 1024],
+  "memory-budget": ["48MiB"],
   "corrupt-check-time": ["500ms", "2s"],
   "scrub-interval": ["1s"],
   "initial-corrupt-check": [true],

@@ -3,7 +3,7 @@
  */
 
 import type { ClientOptions } from "@quorate/client";
-import type { Clock } from "@quorate/foundation";
+import type { Clock, MemoryBudget } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
 import type { StoreHost } from "@quorate/store-member/node";
 
@@ -94,6 +94,8 @@ export type Infrastructure = {
   hasData(machine: ServerMachine): boolean;
   /** The member of a server that has started; null if there is none. */
   memberOf(machine: ServerMachine): Member<unknown> | null;
+  /** The memory budget of a server that has started; null if there is none. */
+  budgetOf(machine: ServerMachine): MemoryBudget | null;
   /** Makes writes to a machine's disk fail or hang, until the returned function is called or the faults end. */
   breakDisk(machine: ServerMachine, fault: "full" | "stalled"): () => void;
   /** Damages a file, whether or not the server runs. */

@@ -7,7 +7,7 @@ import { ChannelConnection } from "@quorate/client/channel";
 import { readSettings } from "@quorate/daemon";
 import { RemovalWatch, type Server, startSimulatedServer } from "@quorate/daemon/assembly";
 import { readArguments } from "@quorate/daemon/config";
-import type { Clock } from "@quorate/foundation";
+import type { Clock, MemoryBudget } from "@quorate/foundation";
 import type { Member, MemberEvent } from "@quorate/member";
 import { type AuditRecord, auditLine } from "@quorate/server";
 import {
@@ -207,6 +207,10 @@ export class SimulatedTestbed implements Testbed, Infrastructure {
     return outsiderFlags !== null ? null : machine.member;
   }
 
+  budgetOf(machine: SimulatedMachine): MemoryBudget | null {
+    return this.memberOf(machine) === null ? null : (machine.server?.budget ?? null);
+  }
+
   breakDisk({ machine: { disk } }: SimulatedMachine, fault: "full" | "stalled"): () => void {
     const full = { kind: "error", code: "full", methods: ["write"] } as const;
     const trouble = { what: fault === "full" ? full : ({ kind: "stall" } as const), perMillion: 1_000_000 };
@@ -296,13 +300,13 @@ class SimulatedMachine implements ServerMachine {
   outsiderFlags: ReadonlyMap<string, string> | null = null;
   isEnabled = false;
   lastExit: string | null = null;
+  server: Server | null = null;
   private readonly testbed: SimulatedTestbed;
   /** Configuration files are on a disk of their own, which faults spare. Each version has its own name there. */
   private readonly provisioned = new MemoryDisk();
   private readonly files = new Map<string, string>();
   private readonly thresholds: ReturnType<typeof drawThresholds>;
   private filesWritten = 0;
-  private server: Server | null = null;
   private listener: ProcessListener | null = null;
   private readonly auditReaders = new Set<(line: string) => void>();
 
