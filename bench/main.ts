@@ -24,6 +24,10 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     "event-loop": ["the longest event-loop iterations", "[--short] [--keys N] [--only LIST] [--profile DIR]"],
     member: ["proposals, reads and failover of three embedded members", null],
     million: ["memory and restart time with a million keys", "[--keys N]"],
+    overload: [
+      "a light client beside greedy ones, on Quorate and etcd",
+      "[--kind quorate|etcd] [--only REGEXP] [--seconds N] [--budget SIZE]",
+    ],
     raft: ["the Raft core without I/O", null],
     registry: ["the service registry", "[--instances LIST] [--watchers N] [--per-service N] [--seconds N]"],
     rpc: ["the throughput of unary gRPC calls", "[CALLS]"],
