@@ -50,6 +50,8 @@ export type InnerOptions = CallOptions & {
   readonly withToken?: boolean;
 };
 
+/** An attempt with less time would probably time out, which hides the known error and makes the outcome of a write unknown. */
+const attemptMsMin = 50;
 /** How often one call gets another token. */
 const renewalsMax = 3;
 
@@ -373,6 +375,7 @@ export class Caller {
     await pause(this.settings.clock, waitMs, AbortSignal.any(signals));
     if (this.lifetime.aborted) throw error.outcome === "unknown" ? error : closedError();
     if (plan.signal?.aborted) throw canceledError(plan.signal, error.endpoint, error.outcome);
+    if (this.leftMs(plan) < attemptMsMin) throw error;
   }
 
   private async authenticate(): Promise<string> {
