@@ -1,5 +1,6 @@
 /**
- * The watch pump: notifies the owners of watches that have pending events, a limited number per event-loop iteration.
+ * The watch pump. In each event-loop iteration it takes one catch-up step for all lagging watches of the member, and
+ * notifies a limited number of the owners of watches that have pending events.
  *
  * The store's hub only records which watches are ready. An owner polls during the notification or later. If it does not
  * drain the watch, it must schedule another poll itself.
@@ -20,10 +21,8 @@ export type OpenWatch = {
 /** Whose watch it is. The server's own, such as the registry's, do not count in status and metrics. */
 export type WatchOwner = "client" | "server";
 
-/** The work per iteration. Synced watchers cost little, but lagging ones read from history. */
-const turnCostMax = 256;
-const laggingCost = 64;
-const none: readonly Watcher[] = [];
+/** The synced watchers, and the lagging ones, whose owners are notified in one iteration. */
+const notifiedMax = 256;
 
 /** Notifies the owners of one member's watches. */
 export class WatchPump {
@@ -33,7 +32,6 @@ export class WatchPump {
   private readonly clock: MemberClock;
   private readonly owners = new Map<Watcher, () => void>();
   private readonly ofClients = new Set<Watcher>();
-  private queue: readonly Watcher[] = none;
   private isScheduled = false;
   private isStopped = false;
 
@@ -48,7 +46,7 @@ export class WatchPump {
     return this.ofClients.size;
   }
 
-  /** Records that the hub has events to deliver. */
+  /** Records that the hub has events to deliver or history to read. */
   noteReady(): void {
     if (this.isScheduled || this.isStopped) return;
     this.isScheduled = true;
@@ -71,7 +69,7 @@ export class WatchPump {
     return {
       poll: () => {
         try {
-          const batch = watches.poll(watcher);
+          const batch = watches.pollShared(watcher);
           if (batch?.kind === "canceled") cancel();
           else if (batch !== null && owner === "client")
             for (const { events } of batch.groups) this.sentEvents += events.length;
@@ -90,7 +88,6 @@ export class WatchPump {
 
   stop(): void {
     this.isStopped = true;
-    this.queue = none;
     for (const watcher of this.owners.keys()) this.store.watches.cancel(watcher);
     this.owners.clear();
     this.ofClients.clear();
@@ -99,18 +96,9 @@ export class WatchPump {
   private readonly turn = (): void => {
     this.isScheduled = false;
     if (this.isStopped) return;
-    const news = this.store.watches.takeReady();
-    const ready = this.queue.length === 0 ? news : [...this.queue, ...news];
-    this.queue = none;
-    let cost = 0;
-    let at = 0;
-    for (; at < ready.length && cost < turnCostMax; at++) {
-      const watcher = ready[at] as Watcher;
-      cost += watcher.synced ? 1 : laggingCost;
-      this.owners.get(watcher)?.();
-    }
-    if (at === ready.length) return;
-    this.queue = ready.slice(at);
-    this.noteReady();
+    const { watches } = this.store;
+    watches.catchUp();
+    for (const watcher of watches.takeReady(notifiedMax)) this.owners.get(watcher)?.();
+    if (watches.isBusy) this.noteReady();
   };
 }

@@ -155,3 +155,21 @@ test("a watch at a follower that gets a snapshot of a compacted state reports th
   await all.cluster.advance(3000);
   assert.equal(follower.compactRevision, 50);
 });
+
+test("lagging watches do not read the history in their polls, and are notified only of their own events", async () => {
+  const all = await StoreCluster.started({
+    names: ["a"],
+    store: { watchLimits: { catchUpRevisionsMax: 2 } },
+  });
+  const leader = await all.leader();
+  for (let count = 0; count < 40; count++) await all.put(leader, `key ${count}`, "value");
+  const followers = Array.from({ length: 40 }, (_, at) =>
+    follow(leader, { key: bytesOf(`key ${at}`), rangeEnd: bytesOf(""), startRevision: 2 }),
+  );
+  for (const { watch } of followers) for (let count = 0; count < 4; count++) assert.equal(watch.poll(), null);
+  await all.cluster.advance(100);
+  for (const [at, { seen, calls, watch }] of followers.entries()) {
+    assert.deepEqual([seen, watch.progress()], [[`${at + 2} key ${at}`], 41]);
+    assert.ok(calls <= 4, `${calls} notifications`);
+  }
+});

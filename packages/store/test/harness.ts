@@ -31,6 +31,7 @@ export type Step =
       prevKv: boolean;
       noPut: boolean;
       noDelete: boolean;
+      isShared: boolean;
     }
   | { kind: "poll"; pick: number; until: "once" | "dry" }
   | { kind: "cancel"; pick: number };
@@ -70,6 +71,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
       prevKv: fc.boolean(),
       noPut: fc.nat(5).map((roll) => roll === 0),
       noDelete: fc.nat(5).map((roll) => roll === 0),
+      isShared: fc.nat(3).map((roll) => roll > 0),
     }),
   },
   {
@@ -81,7 +83,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
 
 const options: Omit<StoreOptions, "backend"> = {
   flushEntriesMax: 25,
-  watchLimits: { bufferEventsMax: 3, catchUpRevisionsMax: 3 },
+  watchLimits: { bufferEventsMax: 3, catchUpRevisionsMax: 3, totalBytesMax: 1500 },
 };
 
 export class Harness {
@@ -115,7 +117,7 @@ export class Harness {
       case "replicate":
         return this.replicate(action.chunkBytes, action.adopt, action.isNative);
       case "watch":
-        return this.watches.watch(this.store, action);
+        return this.watches.watch(this.store, action, action.isShared);
       case "poll":
         return this.watches.poll(this.store, action.pick, action.until === "dry");
       case "cancel":

@@ -11,6 +11,8 @@ type Checked = {
   readonly watcher: Watcher;
   readonly request: WatchRequest;
   readonly start: number;
+  /** Whether it catches up in shared passes, or in its own polls. */
+  readonly isShared: boolean;
   /** Everything that matches was seen up to here. */
   through: number;
 };
@@ -23,7 +25,7 @@ export class WatchChecker {
     this.model = model;
   }
 
-  watch(store: Store, request: WatchRequest): void {
+  watch(store: Store, request: WatchRequest, isShared: boolean): void {
     const result = store.watches.watch(request);
     const end = textOf(request.rangeEnd);
     if (end !== "" && end !== "\0" && textOf(request.key) >= end) {
@@ -32,7 +34,7 @@ export class WatchChecker {
     }
     assert.ok(result.ok);
     const start = request.startRevision === 0 ? this.model.revision + 1 : request.startRevision;
-    this.open.push({ watcher: result.watcher, request, start, through: start - 1 });
+    this.open.push({ watcher: result.watcher, request, start, isShared, through: start - 1 });
   }
 
   poll(store: Store, pick: number, untilDry: boolean): void {
@@ -65,15 +67,18 @@ export class WatchChecker {
       assert.equal(progress, checked.start > this.model.revision ? null : this.model.revision);
     }
     assert.equal(store.watches.size, this.open.length);
+    assert.equal(store.watches.figures().bufferedBytes, 0);
   }
 
   /** False when there is nothing more now. */
   private pollOnce(store: Store, checked: Checked): boolean {
     const progress = store.watches.progress(checked.watcher);
     if (progress !== null) assert.deepEqual(this.expected(checked, progress, -1), []);
-    const batch = store.watches.poll(checked.watcher);
+    const { watches } = store;
+    const batch = checked.isShared ? watches.pollShared(checked.watcher) : watches.poll(checked.watcher);
     if (batch === null) {
-      const more = store.watches.takeReady().includes(checked.watcher);
+      watches.catchUp();
+      const more = watches.takeReady().includes(checked.watcher) || (checked.isShared && watches.isBusy);
       if (!more) assert.deepEqual(this.expected(checked, this.model.revision, -1), []);
       return more;
     }

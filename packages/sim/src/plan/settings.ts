@@ -29,6 +29,7 @@ const settings: Values = {
     { bufferEventsMax: 1, catchUpRevisionsMax: 1 },
     { bufferBytesMax: 100, catchUpBytesMax: 1 },
     { catchUpRevisionsMax: 10 },
+    { totalBytesMax: 1000 },
   ],
   autoCompaction: [
     { mode: "periodic", retentionMs: 100 },

@@ -3,7 +3,7 @@
  */
 
 import type { RevisionChanges, WatchEvent } from "../keys/change.ts";
-import { type KeyRange, rangeHolds } from "../keys/key-range.ts";
+import type { KeyRange } from "../keys/key-range.ts";
 
 /** The parameters of a watch (WatchCreateRequest). The server's stream handles IDs, fragments and `created`. */
 export type WatchRequest = {
@@ -41,7 +41,13 @@ export type WatchLimits = {
   /** Events, and about their bytes, that wait for a watcher's consumer; beyond it the watcher lags. */
   readonly bufferEventsMax: number;
   readonly bufferBytesMax: number;
-  /** Revisions that one poll of a lagging watcher examines (etcd's batch), and bytes after which it stops. */
+  /**
+   * About the bytes that wait for all consumers together; an event that several watchers share counts once. Beyond it,
+   * watchers whose consumers do not poll lose their buffers and catch up later. One revision at a time may exceed it.
+   * Default: 256 MiB.
+   */
+  readonly totalBytesMax?: number;
+  /** Revisions that one catch-up step examines (etcd's batch), and bytes after which it stops. */
   readonly catchUpRevisionsMax: number;
   readonly catchUpBytesMax: number;
   /** @deprecated Has no effect: lagging watches read the version log. */
@@ -50,23 +56,20 @@ export type WatchLimits = {
   readonly recentBytesMax: number;
 };
 
-export const defaultWatchLimits: WatchLimits = {
+export const defaultWatchLimits: Required<WatchLimits> = {
   bufferEventsMax: 1024,
   bufferBytesMax: 1024 * 1024,
-  catchUpRevisionsMax: 1000,
-  catchUpBytesMax: 4 * 1024 * 1024,
+  totalBytesMax: 256 * 1024 * 1024,
+  catchUpRevisionsMax: 1024,
+  catchUpBytesMax: 1024 * 1024,
   /* oxlint-disable typescript/no-deprecated -- released fields stay readable */
   recentRevisionsMax: 4096,
   recentBytesMax: 8 * 1024 * 1024,
   /* oxlint-enable typescript/no-deprecated */
 };
 
-/** Events of a revision up to the version with the sequence number `next`. */
-export type PartialRevision = {
-  readonly revision: number;
-  readonly events: WatchEvent[];
-  readonly next: number;
-};
+/** The memory of one revision's events, which the buffers of `holders` watchers share. */
+export type Charge = { bytes: number; holders: number };
 
 /** A watch on a hub. Made by `WatchHub.watch`, driven by it; the consumer calls `poll`. */
 export class Watcher {
@@ -74,17 +77,21 @@ export class Watcher {
   readonly range: KeyRange;
   /** First revision that counts: earlier ones are not this watch's. */
   readonly startRevision: number;
-  /** Next revision that was neither handed out, nor buffered, nor found without a match. */
+  /** Next revision that was neither handed out, nor buffered, nor found without a match. Its group may be further. */
   nextRevision: number;
-  /** What was read of the next revision, when it is too large to be read in one call. */
-  partial: PartialRevision | null = null;
   /** Whether new revisions go straight to the buffer. */
   synced = false;
   closed = false;
   /** Whether the hub's list of watchers with something to do holds it. */
   listed = false;
-  /** Number in the hub's interval index; 0 for a single key. */
+  /** Whether it lost its buffer to the member's bound since its last poll. */
+  evicted = false;
+  /** The error that a shared pass met in its place. A poll throws it once the buffer is empty. */
+  failure: Error | null = null;
+  /** Number in its group's interval index; 0 for a single key. */
   indexId = 0;
+  /** One for each revision in the buffer. */
+  charges: Charge[] = [];
   private readonly limits: WatchLimits;
   private groups: RevisionChanges[] = [];
   private events = 0;
@@ -103,6 +110,11 @@ export class Watcher {
     return this.events;
   }
 
+  /** About the bytes of those events. */
+  get waitingBytes(): number {
+    return this.bytes;
+  }
+
   /** Revisions in the buffer. */
   get buffered(): number {
     return this.groups.length;
@@ -113,26 +125,29 @@ export class Watcher {
     return isDeletion ? !this.request.noDelete : !this.request.noPut;
   }
 
-  holds(key: Uint8Array): boolean {
-    return rangeHolds(this.range, key);
+  /** Whether the buffer has room for a revision's events. An empty buffer takes a revision of any size. */
+  hasRoom(events: readonly WatchEvent[]): boolean {
+    return (
+      this.groups.length === 0 ||
+      (this.events + events.length <= this.limits.bufferEventsMax &&
+        this.bytes + eventsBytes(events) <= this.limits.bufferBytesMax)
+    );
   }
 
-  /** Puts a revision into the buffer; false when it is full. An empty buffer takes a revision of any size. */
-  offer(group: RevisionChanges, bytes: number): boolean {
-    const full =
-      this.events + group.events.length > this.limits.bufferEventsMax ||
-      this.bytes + bytes > this.limits.bufferBytesMax;
-    if (full && this.groups.length > 0) return false;
+  /** Puts a revision into the buffer. */
+  append(group: RevisionChanges, bytes: number, charge: Charge): void {
     this.groups.push(group);
+    this.charges.push(charge);
     this.events += group.events.length;
     this.bytes += bytes;
-    return true;
+    this.nextRevision = group.revision + 1;
   }
 
   /** Takes everything out of the buffer. */
   take(): readonly RevisionChanges[] {
     const groups = this.groups;
     this.groups = [];
+    this.charges = [];
     this.events = 0;
     this.bytes = 0;
     return groups;
@@ -146,8 +161,13 @@ export function eventsBytes(events: readonly WatchEvent[]): number {
   return bytes;
 }
 
+/** About the bytes of watchers' own lists of a revision's events, which have so many entries together. */
+export function listBytes(lists: number, entries: number): number {
+  return 120 * lists + 8 * entries;
+}
+
 /** Bytes that an event keeps alive, about. */
-function eventBytes({ kv, prevKv }: WatchEvent): number {
+export function eventBytes({ kv, prevKv }: WatchEvent): number {
   const previous = prevKv === null ? 0 : prevKv.key.length + prevKv.value.length;
   return 200 + kv.key.length + kv.value.length + previous;
 }
