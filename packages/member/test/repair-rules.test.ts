@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Entry, EntryType, type Message, MessageType, makeEntry, makeMessage } from "@quorate/raft";
-import { DamagedLog, type LogFragment, LogStore, MemoryDisk } from "@quorate/storage";
+import { DamagedLog, type EntryRun, LogStore, MemoryDisk, type StoredFragment } from "@quorate/storage";
 import { until } from "@quorate/testkit";
 import { text } from "@quorate/testkit/fixtures/member/tally";
 import { type RandomStream, randomStream } from "@quorate/testkit/random";
 import { MemoryNetwork } from "@quorate/transport";
-import { LogChain, sourceOf } from "../src/repair/log-chain.ts";
+import { LogChain } from "../src/repair/log-chain.ts";
 import { Witness } from "../src/repair/witness.ts";
 
 /** The logs of successive leaders, each of which starts from a prefix of an earlier one. */
@@ -24,23 +24,40 @@ function branchingLogs(random: RandomStream): readonly (readonly Entry[])[] {
   return logs;
 }
 
+/** One run for each term. Nothing reads their extent. */
+function runsOf(entries: readonly Entry[]): readonly EntryRun[] {
+  return [...Map.groupBy(entries, ({ term }) => term)].map(([term, run]) => ({
+    term,
+    first: run[0]?.index ?? 0,
+    last: run.at(-1)?.index ?? 0,
+    extent: { path: "", seed: 0, from: 0, to: 0 },
+  }));
+}
+
 test("fragments of conflicting logs are only merged into the log that has the last entry", () => {
   let complete = 0;
   for (let seed = 1; seed <= 2000; seed++) {
     const random = randomStream(seed, "logs");
     const logs = branchingLogs(random);
-    const pieces = Array.from({ length: 30 }, (): LogFragment => {
+    const pieces = Array.from({ length: 30 }, (): StoredFragment => {
       const log = logs[random.below(logs.length)] ?? [];
       const from = random.below(log.length);
       const term = random.below(2) === 0 ? 0 : (log[from - 1]?.term ?? 0);
-      return { before: { index: from, term }, entries: log.slice(from, from + 1 + random.below(4)) };
+      return { before: { index: from, term }, runs: runsOf(log.slice(from, from + 1 + random.below(4))) };
     });
     const own = logs.at(-1) ?? [];
     const chain = new LogChain({ index: own.length, term: 6 });
-    chain.extendFrom(pieces.map(sourceOf));
+    chain.extendFrom(pieces);
     const { start } = chain;
     const log = chain.logAfter({ index: start, term: own[start - 1]?.term ?? 0 }, 0);
-    assert.deepEqual(log?.entries, own.slice(start), `seed ${seed}`);
+    const joined = log?.runs.flatMap(({ term, first, last }) =>
+      Array.from({ length: last - first + 1 }, (_, at) => [first + at, term]),
+    );
+    assert.deepEqual(
+      joined,
+      own.slice(start).map(({ index, term }) => [index, term]),
+      `seed ${seed}`,
+    );
     if (start === 1) complete++;
   }
   assert.ok(complete > 500, `${complete} complete logs`);
@@ -48,13 +65,13 @@ test("fragments of conflicting logs are only merged into the log that has the la
 
 test("repair does not attach entries after a gap to a state that may conflict with them", () => {
   const chain = new LogChain({ index: 6, term: 3 });
-  const entries = [makeEntry(EntryType.normal, 3, 6, text("six"))];
-  chain.extendFrom([sourceOf({ before: { index: 5, term: 0 }, entries })]);
+  const runs = runsOf([makeEntry(EntryType.normal, 3, 6, text("six"))]);
+  chain.extendFrom([{ before: { index: 5, term: 0 }, runs }]);
   assert.equal(chain.logAfter({ index: 4, term: 2 }, 6), null);
   assert.equal(chain.logAfter({ index: 5, term: 2 }, 4), null);
-  assert.deepEqual(chain.logAfter({ index: 5, term: 2 }, 5)?.entries, entries);
-  assert.deepEqual(chain.logAfter({ index: 5, term: 3 }, 0)?.entries, entries);
-  assert.deepEqual(chain.logAfter({ index: 6, term: 4 }, 0), { before: { index: 6, term: 4 }, entries: [] });
+  assert.deepEqual(chain.logAfter({ index: 5, term: 2 }, 5)?.runs, runs);
+  assert.deepEqual(chain.logAfter({ index: 5, term: 3 }, 0)?.runs, runs);
+  assert.deepEqual(chain.logAfter({ index: 6, term: 4 }, 0), { before: { index: 6, term: 4 }, runs: [] });
 });
 
 test("a member under repair votes once per term, durably, and only for a log that has all its entries", async () => {

@@ -32,8 +32,8 @@ export { readIdentity } from "./recovery/initialization.ts";
 export { type InspectedState, type Inspection, inspect } from "./recovery/inspect.ts";
 export type { SegmentSurvey } from "./recovery/recovery.ts";
 export { DamagedLog } from "./repair/damaged-log.ts";
+export { type EntryRun, endOfFragment, type StoredFragment } from "./repair/entry-runs.ts";
 export { keepDamaged } from "./repair/kept-files.ts";
-export type { LogFragment } from "./repair/salvage.ts";
 export { isSetAside, type OtherData, setAside } from "./set-aside.ts";
 export {
   type SnapshotDraft,

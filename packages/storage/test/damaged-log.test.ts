@@ -2,13 +2,16 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DamagedLog, type Disk, DiskError, MemoryDisk } from "../src/index.ts";
+import type { Entry } from "@quorate/raft";
+import { DamagedLog, type Disk, DiskError, LogStore, MemoryDisk } from "../src/index.ts";
 import {
   createStore,
   describeEntry,
   directory,
   entries,
+  entry,
   identity,
+  isError,
   logOf,
   openStore,
   stopAt,
@@ -40,19 +43,25 @@ async function sample(isMarked: boolean): Promise<{ disk: MemoryDisk; segments: 
   return { disk: disk.fork(), segments: names.map((name) => `${directory}/${name}`) };
 }
 
-async function salvaged(disk: Disk): Promise<DamagedLog> {
+type Salvaged = { readonly last: DamagedLog["last"]; readonly kept: readonly Entry[] };
+
+async function salvaged(disk: Disk): Promise<Salvaged> {
   const log = await DamagedLog.open(disk, directory, identity);
-  await log.close();
   assert.deepEqual([log.hardState.term, log.hardState.vote], [3, 7]);
-  for (const { before, entries: kept } of log.fragments)
-    for (const [at, entry] of kept.entries())
-      assert.ok(written.has(describeEntry(entry)) && entry.index === before.index + 1 + at);
-  return log;
+  const kept: Entry[] = [];
+  for (const { before, runs } of log.fragments) {
+    const found = (await Promise.all(runs.map((run) => log.read(run)))).flat();
+    for (const [at, one] of found.entries())
+      assert.ok(written.has(describeEntry(one)) && one.index === before.index + 1 + at);
+    kept.push(...found);
+  }
+  await log.close();
+  return { last: log.last, kept };
 }
 
-function missingFrom({ fragments }: DamagedLog): number {
-  const kept = new Set(fragments.flatMap((fragment) => fragment.entries.map(describeEntry)));
-  return whole.filter((entry) => !kept.has(describeEntry(entry))).length;
+function missingFrom(log: Salvaged): number {
+  const kept = new Set(log.kept.map(describeEntry));
+  return whole.filter((one) => !kept.has(describeEntry(one))).length;
 }
 
 for (const isMarked of [true, false]) {
@@ -159,7 +168,8 @@ test("a crash at any step of replacing a damaged log loses no entry and no vote"
   original.flip(segments[1] ?? "", 700, 1);
   const repair = async (disk: MemoryDisk): Promise<void> => {
     const log = await DamagedLog.open(disk.attach(), directory, identity);
-    await log.replace({ before: { index: 1, term: 1 }, entries: whole.slice(1) }, { index: 2, term: 1 }, 1);
+    const runs = await log.keep(whole.slice(1));
+    await log.replace({ before: { index: 1, term: 1 }, runs }, { index: 2, term: 1 }, 1);
     await log.close();
   };
   const missing = missingFrom(await salvaged(original.fork().attach()));
@@ -179,6 +189,65 @@ test("oversized state files are valid again after a vote is recorded", async () 
   for (const name of ["state-a", "state-b"]) disk.tamper(`${directory}/${name}`, { size: 600 });
   const log = await DamagedLog.open(disk.attach(), directory, identity);
   await log.promise(3, 7);
+  await log.close();
+  assert.deepEqual((await salvaged(disk.attach())).last, last);
+});
+
+test("salvage, replacement and recovery read and write a large log in small parts, and keep no entries", async () => {
+  const mebibyte = 1024 * 1024;
+  const disk = new MemoryDisk();
+  const store = await createStore(disk, { segmentBytes: 16 * mebibyte });
+  await store.append({ hardState: { term: 3, vote: 7, commit: 0 }, entries: [] });
+  const large = Array.from({ length: 3000 }, (_, at) => entry(at + 1, 1, `${at}`.padEnd(4096, "v")));
+  for (let at = 0; at < large.length; at += 50)
+    await store.append({ hardState: null, entries: large.slice(at, at + 50) });
+  await takeSnapshot(store, 2, 1);
+  await store.close();
+  const [, name] = (await disk.list(directory)).filter((one) => /^log-\d/.test(one));
+  disk.flip(`${directory}/${name}`, 2000, 1);
+  let partBytesMax = 0;
+  const measured = disk.attach();
+  const open: Disk["open"] = async (path, mode) => {
+    const file = await measured.open(path, mode);
+    const [read, write] = [file.read.bind(file), file.write.bind(file)];
+    const noted = (bytes: Uint8Array): Uint8Array => {
+      partBytesMax = Math.max(partBytesMax, bytes.length);
+      return bytes;
+    };
+    file.read = (bytes, at) => read(noted(bytes), at);
+    file.write = (bytes, at) => write(noted(bytes), at);
+    return file;
+  };
+  const measuring = Object.assign(Object.create(measured) as Disk, { open });
+  const options = { identity, segmentBytes: mebibyte };
+  await assert.rejects(LogStore.open(measuring, directory, options), isError("corrupt"));
+  const log = await DamagedLog.open(measuring, directory, identity);
+  assert.ok(JSON.stringify(log.fragments).length < 4000);
+  const [head, tail] = log.fragments;
+  assert.ok(head !== undefined && tail !== undefined);
+  const lost = await log.keep(large.slice(tail.before.index - 1, tail.before.index));
+  await log.replace(
+    { before: head.before, runs: [...head.runs, ...lost, ...tail.runs] },
+    { index: 2, term: 1 },
+    1,
+  );
+  await log.close();
+  assert.ok(!(await disk.list(directory)).some((one) => one.startsWith("draft-")));
+  const repaired = await LogStore.open(measuring, directory, options);
+  assert.deepEqual(logOf(repaired), large.map(describeEntry));
+  await repaired.close();
+  assert.ok(partBytesMax < 1.5 * mebibyte, `${partBytesMax} bytes at once`);
+});
+
+test("entries that are damaged after the salvage are never copied into the repaired log", async () => {
+  const { disk, segments } = await sample(true);
+  const log = await DamagedLog.open(disk.attach(), directory, identity);
+  disk.flip(segments[1] ?? "", 700, 1);
+  const runs = log.fragments[0]?.runs.slice(0, -1) ?? [];
+  await assert.rejects(
+    log.replace({ before: { index: 0, term: 0 }, runs }, { index: 2, term: 1 }, 1),
+    isError("corrupt"),
+  );
   await log.close();
   assert.deepEqual((await salvaged(disk.attach())).last, last);
 });

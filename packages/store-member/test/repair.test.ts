@@ -193,3 +193,16 @@ test("a member whose log is older than its state votes for no candidate that lac
   await starting;
   await cluster.verify();
 });
+
+test("a repair starts again if salvaged entries are damaged while it waits for its peers", async (context) => {
+  const cluster = await DamagedCluster.started(context);
+  await cluster.stop("abc");
+  await cluster.damage("a", "log", 43);
+  const starting = cluster.start("a");
+  await until(() => cluster.eventsOf("a", "repair-started")[0]);
+  await cluster.damage("a", "log", 47);
+  await Promise.all([cluster.start("bc"), starting]);
+  await cluster.verify();
+  assert.equal(cluster.eventsOf("a", "repair-started").length, 2);
+  assert.equal(cluster.member("a").member.repairCount, 1);
+});

@@ -6,7 +6,7 @@ import { emptyConfState, type NodeId, type SnapshotMetadata } from "@quorate/raf
 import type { DamagedLog } from "@quorate/storage";
 import { HeadSplitter } from "../replica/replica-head.ts";
 import { Roster } from "../replica/roster.ts";
-import { sourceOf } from "./log-chain.ts";
+import { termIn } from "./log-chain.ts";
 import type { PendingRepair } from "./repair-history.ts";
 import type { RepairableState, StatePlace } from "./repairable-state.ts";
 
@@ -65,7 +65,7 @@ export async function readLocalData(
 /** Whether the log lacks the last entry that was applied, and so may lack any number of later ones. */
 function isLogOlder({ last, fragments }: DamagedLog, { index, term }: StatePlace): boolean {
   const newest = fragments.at(-1);
-  const logged = newest === undefined ? 0 : sourceOf(newest).term(index);
+  const logged = newest === undefined ? 0 : termIn(newest, index);
   return last === null || index > last.index || (logged !== 0 && logged !== term);
 }
 

@@ -4,9 +4,9 @@
 
 import { ByteWriter } from "@quorate/bytes";
 import { type Entry, type EntryType, makeEntry } from "@quorate/raft";
-import type { LogFragment, LogStart } from "@quorate/storage";
+import type { LogStart } from "@quorate/storage";
 import { ByteReader, FormatError } from "../format.ts";
-import type { Link } from "./log-chain.ts";
+import type { Link, LogFragment } from "./log-chain.ts";
 
 /** The most that one response holds, apart from a last entry that exceeds it. */
 export const responseBytesMax = 1024 * 1024;

@@ -37,6 +37,8 @@ export type RepairContext = {
 
 /** A start can find damage in the log first, and then in the state. */
 const repairsPerStartMax = 2;
+/** How often a repair begins if it meets new damage. */
+const attemptsMax = 3;
 
 /**
  * Calls `start` until it succeeds or fails for another reason than damage.
@@ -81,15 +83,19 @@ async function repair(
       remedy: `Replace the disk and the member, or remove ${joinPath(dataDir, "repairs")} to allow further repairs`,
     });
   }
-  try {
-    const log = await DamagedLog.open(disk, dataDir, identity);
+  for (let attempt = 1; ; attempt++) {
     try {
-      return await repairOpenLog(context, history, damage, log, identity.memberId);
-    } finally {
-      await log.close();
+      const log = await DamagedLog.open(disk, dataDir, identity);
+      try {
+        return await repairOpenLog(context, history, damage, log, identity.memberId);
+      } finally {
+        await log.close();
+      }
+    } catch (error) {
+      // Entries are read again when the new log is written. If some were damaged meanwhile, a new salvage leaves them out.
+      const isDamage = error instanceof StorageError && error.code === "corrupt";
+      if (!isDamage || attempt === attemptsMax) throw asStorageError(error);
     }
-  } catch (error) {
-    throw asStorageError(error);
   }
 }
 

@@ -11,7 +11,7 @@ import { decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { requestKind } from "../peer-requests.ts";
 import type { Roster } from "../replica/roster.ts";
 import { encodeTail, noTail, TailSurvey } from "../tail-survey.ts";
-import { piece, sourceOf } from "./log-chain.ts";
+import { piece, sourceOf, storedPiece, termIn } from "./log-chain.ts";
 import {
   decodeRepairRequest,
   decodeRepairStatus,
@@ -187,12 +187,16 @@ export class RepairPeers {
     // An incarnation that was learned from a leader says nothing about the entries here.
     if (request.kind !== "entries" || this.deps.incarnation === null) throw underRepair();
     const count = Math.min(request.count, responseEntriesMax);
-    const pieces = log.fragments.flatMap(
-      (one) => piece(sourceOf(one), request.link, count, responseBytesMax) ?? [],
-    );
-    return encodeFragment(
-      pieces.toSorted((one, other) => other.entries.length - one.entries.length)[0] ?? null,
-    );
+    const [longest] = log.fragments
+      .flatMap((fragment) => storedPiece(fragment, request.link) ?? [])
+      .toSorted((one, other) => one.before.index - other.before.index);
+    const run = longest?.runs.at(-1);
+    if (longest === undefined || run === undefined)
+      return encodeFragment(longest === undefined ? null : { before: longest.before, entries: [] });
+    // One run at a time; the peer requests the rest next.
+    const before = { index: run.first - 1, term: termIn(longest, run.first - 1) };
+    const source = sourceOf({ before, entries: await log.read(run) });
+    return encodeFragment(piece(source, { ...request.link, term: run.term }, count, responseBytesMax));
   }
 }
 

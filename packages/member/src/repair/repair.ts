@@ -3,7 +3,13 @@
  */
 
 import { type NodeId, none } from "@quorate/raft";
-import type { DamagedLog, LogFragment, LogStart, SnapshotDraft } from "@quorate/storage";
+import {
+  type DamagedLog,
+  endOfFragment,
+  type LogStart,
+  type SnapshotDraft,
+  type StoredFragment,
+} from "@quorate/storage";
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import { definiteError } from "../member-error.ts";
@@ -11,7 +17,7 @@ import { encodeHead, HeadSplitter } from "../replica/replica-head.ts";
 import { describeMember } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
 import { configOf, type LocalData } from "./local-data.ts";
-import { type EntrySource, LogChain, sourceOf } from "./log-chain.ts";
+import { LogChain } from "./log-chain.ts";
 import { decodeFragment, decodeOffer, type RepairStatus } from "./messages.ts";
 import type { RepairPeers } from "./repair-peers.ts";
 import type { RepairableState, StatePlace, StateReconstructor } from "./repairable-state.ts";
@@ -40,7 +46,7 @@ export type RepairReport = Omit<Extract<MemberEvent, { kind: "repaired" }>, "kin
 type Statuses = ReadonlyMap<NodeId, RepairStatus>;
 
 /** A state, and the log that continues from it. */
-type Result = { readonly from: RepairReport["from"]; readonly base: LogStart; readonly log: LogFragment };
+type Result = { readonly from: RepairReport["from"]; readonly base: LogStart; readonly log: StoredFragment };
 
 const snapshotPending = "a peer is taking a snapshot";
 const roundMs = 100;
@@ -53,7 +59,7 @@ const reconstructAgainMsMax = 60_000;
 export class Repair {
   private readonly deps: RepairDeps;
   private readonly startedAtMs: number;
-  private readonly sources: readonly EntrySource[];
+  private readonly sources: readonly StoredFragment[];
   /** Ends at this member's own last entry; null if that is unknown. */
   private readonly own: LogChain | null;
   /** Ends at the last entry of a leader. */
@@ -71,7 +77,7 @@ export class Repair {
     this.state = local.state;
     // Entries of another cluster incarnation may have the same indexes and terms.
     const isTrusted = local.incarnation !== null;
-    this.sources = isTrusted ? log.fragments.toReversed().map(sourceOf) : [];
+    this.sources = isTrusted ? log.fragments.toReversed() : [];
     this.own = isTrusted && log.last !== null ? new LogChain(log.last) : null;
     this.own?.extendFrom(this.sources);
   }
@@ -137,7 +143,7 @@ export class Repair {
     for (let isGrowing = true; isGrowing && chain.start > floor && !signal.aborted; ) {
       isGrowing = false;
       const { link } = chain;
-      const ends = log.fragments.map(({ before, entries }) => before.index + entries.length);
+      const ends = log.fragments.map((fragment) => endOfFragment(fragment).index);
       const count = Math.max(1, link.index - Math.max(floor, ...ends.filter((end) => end < link.index)));
       for (const peer of statuses.keys()) {
         const found = await peers.ask(peer, { kind: "entries", link, count }, (bytes) =>
@@ -145,7 +151,7 @@ export class Repair {
         );
         if (found === null) continue;
         this.fetchedEntries += found.entries.length;
-        chain.extend(found);
+        chain.extend({ before: found.before, runs: await log.keep(found.entries) });
         chain.extendFrom(this.sources);
         isGrowing = true;
         break;
@@ -176,7 +182,7 @@ export class Repair {
     this.adopted.extendFrom(this.sources);
   }
 
-  private logAfter(base: LogStart): LogFragment | null {
+  private logAfter(base: LogStart): StoredFragment | null {
     const { commit } = this.deps.log.hardState;
     return this.chains.map((chain) => chain.logAfter(base, commit)).find((log) => log !== null) ?? null;
   }

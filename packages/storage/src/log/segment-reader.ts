@@ -1,67 +1,95 @@
 /**
- * Reads a segment for recovery. Most of the last segment is preallocated zeros. They are all read, because nothing else
- * proves that they contain no data, but only the bytes before them are kept.
+ * Reads a segment for recovery or salvage, through a window, so that memory does not depend on the segment's size. Most
+ * of the last segment is preallocated zeros. They are all read, because nothing else proves that they contain no data.
  */
 
-import { type Disk, type DiskFile, joinPath } from "../disk/disk.ts";
-import { alignToSector, segmentName } from "../layout.ts";
+import { noBytes } from "@quorate/bytes";
+import type { DiskFile } from "../disk/disk.ts";
+import { alignToSector, viewOf } from "../layout.ts";
 import { corrupt } from "../storage-error.ts";
-import type { SegmentHeader } from "./segment-header.ts";
+import { type BatchHeader, batchBytes, batchHeaderBytes, decodeBatchHeader } from "./batch-format.ts";
 
-/** Bytes per read while searching for the end; a smaller segment is read in one call. */
+/** Bytes per read, unless a batch is longer; a smaller segment is read in one call. */
 const readBytes = 1024 * 1024;
 
-/**
- * The segment up to its last sector that is not all zeros.
- * @throws StorageError `corrupt` if the file size differs from the size in its header; DiskError
- */
-export async function readSegment(
-  disk: Disk,
-  directory: string,
-  { id, sizeBytes }: SegmentHeader,
-): Promise<Uint8Array> {
-  const path = joinPath(directory, segmentName(id));
-  const file = await disk.open(path, "read");
-  try {
-    const size = await file.size();
-    if (size !== sizeBytes) {
-      const what = `the segment has ${size} bytes instead of ${sizeBytes}`;
-      throw corrupt(path, Math.min(size, sizeBytes), what);
+/** Fills `bytes` from a position in a file. */
+export type Fill = (file: DiskFile, bytes: Uint8Array, position: number) => Promise<void>;
+
+/** A batch's header, and its bytes as far as the file has them. */
+export type FoundBatch = {
+  readonly header: BatchHeader;
+  readonly bytes: Uint8Array;
+  readonly view: DataView;
+};
+
+/** Every method may throw what the `Fill` throws. Positions are sector boundaries. */
+export class SegmentReader {
+  readonly size: number;
+  /** The position after the last byte that is not zero. */
+  written = 0;
+  private readonly file: DiskFile;
+  private readonly fill: Fill;
+  private window: Uint8Array = noBytes;
+  private start = 0;
+
+  private constructor(file: DiskFile, size: number, fill: Fill) {
+    this.file = file;
+    this.size = size;
+    this.fill = fill;
+  }
+
+  /** The caller closes the file. */
+  static async open(file: DiskFile, fill: Fill = fillExactly): Promise<SegmentReader> {
+    const reader = new SegmentReader(file, await file.size(), fill);
+    const buffer = new Uint8Array(Math.min(reader.size, readBytes));
+    for (let end = reader.size; end > 0 && reader.written === 0; end = reader.start) {
+      reader.start = Math.max(0, alignToSector(end) - readBytes);
+      reader.window = buffer.subarray(0, end - reader.start);
+      await fill(file, reader.window, reader.start);
+      const length = lengthWithoutZeros(reader.window);
+      if (length > 0) reader.written = reader.start + length;
     }
-    const buffer = new Uint8Array(Math.min(size, readBytes));
-    for (let end = size; end > 0; ) {
-      const from = Math.max(0, end - buffer.length);
-      const part = buffer.subarray(0, end - from);
-      await fill(file, part, from);
-      const written = Math.min(size, alignToSector(from + lengthWithoutZeros(part)));
-      if (from === 0) return part.subarray(0, written);
-      if (written > from) return await fill(file, new Uint8Array(written), 0);
-      end = from;
+    return reader;
+  }
+
+  /** So many bytes, or fewer at the end of the file. They stay valid. */
+  async read(position: number, length: number): Promise<Uint8Array> {
+    const end = Math.min(this.size, position + length);
+    if (position >= end) return noBytes;
+    if (position < this.start || end > this.start + this.window.length) {
+      const window = new Uint8Array(Math.min(this.size - position, Math.max(length, readBytes)));
+      await this.fill(this.file, window, position);
+      this.window = window;
+      this.start = position;
     }
-    return buffer;
-  } finally {
-    await file.close();
+    return this.window.subarray(position - this.start, end - this.start);
+  }
+
+  /** A valid header of this segment, whatever offset it claims; otherwise null. */
+  async header(position: number, seed: number): Promise<BatchHeader | null> {
+    const bytes = await this.read(position, batchHeaderBytes);
+    return decodeBatchHeader(viewOf(bytes), bytes, 0, seed);
+  }
+
+  /** Like {@link header}, with the batch. Its records are not verified. */
+  async batch(position: number, seed: number): Promise<FoundBatch | null> {
+    const header = await this.header(position, seed);
+    if (header === null) return null;
+    const bytes = await this.read(position, batchBytes(header.bodyBytes));
+    return { header, bytes, view: viewOf(bytes) };
   }
 }
 
-async function fill(file: DiskFile, bytes: Uint8Array, position: number): Promise<Uint8Array> {
+async function fillExactly(file: DiskFile, bytes: Uint8Array, position: number): Promise<void> {
   const read = await file.read(bytes, position);
   if (read < bytes.length) throw corrupt(file.path, position + read, "the segment is truncated");
-  return bytes;
-}
-
-/** What {@link readSegment} gave, with so many of the zeros behind it that it has `length` bytes. */
-export function withZeros(bytes: Uint8Array, length: number): Uint8Array {
-  if (length <= bytes.length) return bytes;
-  const longer = new Uint8Array(length);
-  longer.set(bytes);
-  return longer;
 }
 
 /** Up to the last byte that is not zero. Many words at once: this goes over all that was written ahead. */
 function lengthWithoutZeros(bytes: Uint8Array): number {
   let length = bytes.length;
-  // Segments are whole sectors, and so are the parts that are read.
+  // Only a truncated segment ends inside of a sector.
+  for (; length % 32 !== 0; length--) if (bytes[length - 1] !== 0) return length;
   const words = new Int32Array(bytes.buffer, bytes.byteOffset, length / 4);
   while (length > 0 && isZero(words, length / 4 - 8)) length -= 32;
   while (length > 0 && bytes[length - 1] === 0) length--;

@@ -6,8 +6,8 @@
 import type { HardState, SnapshotMetadata } from "@quorate/raft";
 import { type Disk, joinPath } from "../disk/disk.ts";
 import type { RecoveryWarning } from "../event.ts";
-import { parseSegmentName, segmentName, viewOf } from "../layout.ts";
-import { batchBytes, decodeBatchHeader, findBadRecord, type LogStart } from "../log/batch-format.ts";
+import { parseSegmentName, segmentName } from "../layout.ts";
+import { batchBytes, findBadRecord, type LogStart } from "../log/batch-format.ts";
 import type { LogIndex } from "../log/log-index.ts";
 import {
   decodeSegmentHeader,
@@ -15,7 +15,7 @@ import {
   segmentHeaderBytes,
   segmentSeed,
 } from "../log/segment-header.ts";
-import { readSegment, withZeros } from "../log/segment-reader.ts";
+import { SegmentReader } from "../log/segment-reader.ts";
 import { type FoundState, mergeHardStates, readStates } from "../log/state-files.ts";
 import type { SnapshotSurvey } from "../snapshots/snapshot-survey.ts";
 import { corrupt, type StorageError } from "../storage-error.ts";
@@ -84,11 +84,16 @@ export async function recover(input: RecoveryInput): Promise<Recovered> {
   for (const [position, header] of run.headers.entries()) {
     const next = run.headers[position + 1] ?? null;
     const path = joinPath(directory, segmentName(header.id));
-    const bytes = await readSegment(disk, directory, header);
-    const survey = scanSegment({ path, bytes, header, next, logSeed, replay });
-    verdict = survey.verdict;
-    segments.push(survey.segment);
-    input.onSegment?.(survey.segment);
+    const file = await disk.open(path, "read");
+    try {
+      const reader = await SegmentReader.open(file);
+      const survey = await scanSegment({ path, reader, header, next, logSeed, replay });
+      verdict = survey.verdict;
+      segments.push(survey.segment);
+      input.onSegment?.(survey.segment);
+    } finally {
+      await file.close();
+    }
   }
   const path = joinPath(directory, segmentName((run.headers.at(-1) as SegmentHeader).id));
   const { sequence } = replay;
@@ -188,8 +193,7 @@ async function readHeader(disk: Disk, path: string, id: number, logSeed: number)
 
 type Scan = {
   readonly path: string;
-  /** Without the zeros to the segment's end. */
-  readonly bytes: Uint8Array;
+  readonly reader: SegmentReader;
   readonly header: SegmentHeader;
   /** The next segment's header, which determines how many batches this one must have. */
   readonly next: SegmentHeader | null;
@@ -197,29 +201,26 @@ type Scan = {
   readonly replay: Replay;
 };
 
-function scanSegment({ path, bytes: written, header, next, logSeed, replay }: Scan): {
+async function scanSegment({ path, reader, header, next, logSeed, replay }: Scan): Promise<{
   readonly segment: SegmentSurvey;
   readonly verdict: Verdict;
-} {
-  let bytes = written;
-  let view = viewOf(bytes);
+}> {
+  if (reader.size !== header.sizeBytes) {
+    const what = `the segment has ${reader.size} bytes instead of ${header.sizeBytes}`;
+    throw corrupt(path, Math.min(reader.size, header.sizeBytes), what);
+  }
   const seed = segmentSeed(logSeed, header.id);
   replay.beginSegment(path, header);
   let position = segmentHeaderBytes;
   let batches = 0;
   let records = 0;
   for (; replay.sequence + 1 !== next?.firstSequence; batches++) {
-    const batch = decodeBatchHeader(view, bytes, position, seed);
-    if (batch === null) break;
-    const end = Math.min(header.sizeBytes, position + batchBytes(batch.bodyBytes));
-    if (end > bytes.length) {
-      // The batch ends in zeros, which are either its own or unwritten preallocated space.
-      bytes = withZeros(bytes, end);
-      view = viewOf(bytes);
-    }
+    const found = await reader.batch(position, seed);
+    if (found === null) break;
+    const { view, bytes, header: batch } = found;
     if (batch.sequence !== replay.sequence + 1 || batch.offset !== position) break;
-    if (findBadRecord(view, bytes, position, batch) !== null) break;
-    replay.take(path, view, bytes, position, batch);
+    if (findBadRecord(view, bytes, 0, batch) !== null) break;
+    replay.take(path, found);
     records += batch.records;
     position += batchBytes(batch.bodyBytes);
   }
@@ -232,7 +233,7 @@ function scanSegment({ path, bytes: written, header, next, logSeed, replay }: Sc
     }
     return { segment: survey, verdict: { kind: "end" } };
   }
-  const verdict = judgeTail(bytes, position, expected, seed, header.id);
+  const verdict = await judgeTail(reader, position, expected, seed, header.id);
   if (verdict.kind === "rot") throw corrupt(path, verdict.offset, verdict.what);
   return { segment: survey, verdict };
 }

@@ -3,15 +3,10 @@
  */
 
 import { emptyHardState, type HardState, makeEntry, noData } from "@quorate/raft";
-import {
-  type BatchHeader,
-  batchBytes,
-  type LogStart,
-  type RecordVisitor,
-  visitRecords,
-} from "../log/batch-format.ts";
+import { batchBytes, type LogStart, type RecordVisitor, visitRecords } from "../log/batch-format.ts";
 import type { LogIndex } from "../log/log-index.ts";
 import { type SegmentHeader, segmentHeaderBytes } from "../log/segment-header.ts";
+import type { FoundBatch } from "../log/segment-reader.ts";
 import { mergeHardStates } from "../log/state-files.ts";
 import { corrupt } from "../storage-error.ts";
 
@@ -56,12 +51,13 @@ export class Replay {
     this.lastBatch = null;
   }
 
-  take(path: string, view: DataView, bytes: Uint8Array, position: number, batch: BatchHeader): void {
+  take(path: string, { view, bytes, header: batch }: FoundBatch): void {
+    const position = batch.offset;
     const visitor: RecordVisitor = {
       reset: (start) => this.index.reset(start),
       entry: (type, term, index, data, at) => {
-        const location = { segmentId: segmentIdOf(view, position), offset: at, seed: batch.crc };
-        this.place(path, at, term, index);
+        const location = { segmentId: segmentIdOf(view), offset: position + at, seed: batch.crc };
+        this.place(path, location.offset, term, index);
         // A truncation to before the start leaves no preceding entry: this entry becomes the start.
         if (index <= this.index.last.index && index < this.index.firstIndex) {
           this.index.reset({ index, term });
@@ -71,12 +67,11 @@ export class Replay {
         }
       },
     };
-    visitRecords(view, bytes, position, batch, visitor);
+    visitRecords(view, bytes, 0, batch, visitor);
     this.advance(path, position, batch.hardState);
     this.sequence = batch.sequence;
-    const end = position + batchBytes(batch.bodyBytes);
-    this.endOffset = end;
-    this.lastBatch = { offset: position, bytes: bytes.subarray(position, end) };
+    this.endOffset = position + batchBytes(batch.bodyBytes);
+    this.lastBatch = { offset: position, bytes };
   }
 
   /** Makes room for an entry, and checks that it belongs here. */
@@ -105,6 +100,6 @@ export class Replay {
   }
 }
 
-function segmentIdOf(view: DataView, position: number): number {
-  return view.getUint32(position + 60, true) * 0x1_0000_0000 + view.getUint32(position + 56, true);
+function segmentIdOf(view: DataView): number {
+  return view.getUint32(60, true) * 0x1_0000_0000 + view.getUint32(56, true);
 }

@@ -10,11 +10,11 @@ import { getNumber, Magic, sectorBytes, viewOf } from "../layout.ts";
 import {
   batchBytes,
   batchHeaderBytes,
-  decodeBatchHeader,
   findBadRecord,
   recordEndOf,
   recordHeaderBytes,
 } from "../log/batch-format.ts";
+import type { SegmentReader } from "../log/segment-reader.ts";
 
 /** The verdict, with its reason as text. Offsets are positions in the file. */
 export type Verdict =
@@ -29,35 +29,34 @@ export type Verdict =
 const strayBytesMax = 12;
 
 /** Classifies a segment's bytes from `position` (a sector boundary), where batch `sequence` is missing or incomplete. */
-export function judgeTail(
-  bytes: Uint8Array,
+export async function judgeTail(
+  segment: SegmentReader,
   position: number,
   sequence: number,
   seed: number,
   segmentId: number,
-): Verdict {
-  if (position >= bytes.length) return { kind: "end" };
-  const view = viewOf(bytes);
-  const header = decodeBatchHeader(view, bytes, position, seed);
+): Promise<Verdict> {
+  const remains = segment.written;
+  if (remains <= position) return { kind: "end" };
+  const header = await segment.header(position, seed);
   const extent = header === null ? sectorBytes : batchBytes(header.bodyBytes);
-  const later = findHeader(view, bytes, position + extent, seed);
+  const bytes = await segment.read(position, extent);
+  const view = viewOf(bytes);
+  const later = await findHeader(segment, position + extent, seed);
   if (later !== null) {
     const where = later.offset === later.position ? "stands" : `, meant for byte ${later.offset}, is`;
     const what = `batch ${sequence} is damaged or missing, although batch ${later.sequence} ${where} at byte ${later.position}: it had been acknowledged`;
     return { kind: "rot", offset: position, what };
   }
-  const remains = lastNonZero(bytes, position) + 1;
-  if (remains <= position) return { kind: "end" };
   if (header !== null) {
     if (header.offset !== position || header.sequence !== sequence) {
       const what = `batch ${header.sequence}, meant for byte ${header.offset}, is where batch ${sequence} belongs`;
       return { kind: "rot", offset: position, what };
     }
-    const end = Math.min(bytes.length, position + extent);
-    const bad = findBadRecord(view, bytes, position, header) ?? position;
-    return judgeRecord(view, bytes, { position, end, bad, remains, sequence });
+    const bad = findBadRecord(view, bytes, 0, header) ?? 0;
+    return judgeRecord(view, bytes, { position, bad, remains, sequence });
   }
-  if (isZero(bytes, position, position + sectorBytes)) {
+  if (isZero(bytes, 0, sectorBytes)) {
     return {
       kind: "torn",
       offset: position,
@@ -74,8 +73,7 @@ export function judgeTail(
 
 type DamagedBatch = {
   readonly position: number;
-  readonly end: number;
-  /** Position of the first bad record. */
+  /** Position of the first bad record in the batch. */
   readonly bad: number;
   readonly remains: number;
   readonly sequence: number;
@@ -83,10 +81,11 @@ type DamagedBatch = {
 
 /** The header is good and a record is not: torn only if the record touches a sector that was never written. */
 function judgeRecord(view: DataView, bytes: Uint8Array, batch: DamagedBatch): Verdict {
-  const { position, end, bad, remains, sequence } = batch;
+  const { position, bad, remains, sequence } = batch;
+  const end = bytes.length;
   const rot: Verdict = {
     kind: "rot",
-    offset: bad,
+    offset: position + bad,
     what: `a record of batch ${sequence} is damaged in a way that no interrupted write leaves behind`,
   };
   const torn: Verdict = {
@@ -95,7 +94,7 @@ function judgeRecord(view: DataView, bytes: Uint8Array, batch: DamagedBatch): Ve
     end: remains,
     what: `batch ${sequence} was partially written`,
   };
-  if (bad === position) return rot;
+  if (bad === 0) return rot;
   const headEnd = Math.min(end, bad + recordHeaderBytes);
   if (touchesZeroSector(bytes, bad, headEnd)) return torn;
   const recordEnd = recordEndOf(view, bad, end);
@@ -118,27 +117,26 @@ function isStray(
   expected: { readonly position: number; readonly sequence: number; readonly segmentId: number },
 ): boolean {
   const { position, sequence, segmentId } = expected;
-  if (position + batchHeaderBytes > bytes.length) return true;
+  if (batchHeaderBytes > bytes.length) return true;
   let stray = 0;
-  for (let at = position; at < position + sectorBytes && at < bytes.length; at++)
-    if (bytes[at] !== 0) stray++;
+  for (const byte of bytes) if (byte !== 0) stray++;
   if (stray > strayBytesMax) return false;
-  const magic = view.getUint32(position, true) ^ Magic.batch;
+  const magic = view.getUint32(0, true) ^ Magic.batch;
   const sameMagicBytes = [0, 8, 16, 24].filter((shift) => ((magic >>> shift) & 0xff) === 0).length;
   return (
     sameMagicBytes < 2 &&
-    getNumber(view, position + 8) !== sequence &&
-    view.getUint32(position + 16, true) !== position &&
-    getNumber(view, position + 56) !== segmentId
+    getNumber(view, 8) !== sequence &&
+    view.getUint32(16, true) !== position &&
+    getNumber(view, 56) !== segmentId
   );
 }
 
 type FoundHeader = { readonly position: number; readonly offset: number; readonly sequence: number };
 
 /** The first sector-aligned header of this segment at or after `from`, whatever batch it describes. */
-function findHeader(view: DataView, bytes: Uint8Array, from: number, seed: number): FoundHeader | null {
-  for (let position = from; position < bytes.length; position += sectorBytes) {
-    const header = decodeBatchHeader(view, bytes, position, seed);
+async function findHeader(segment: SegmentReader, from: number, seed: number): Promise<FoundHeader | null> {
+  for (let position = from; position < segment.written; position += sectorBytes) {
+    const header = await segment.header(position, seed);
     if (header !== null) return { position, offset: header.offset, sequence: header.sequence };
   }
   return null;
@@ -147,17 +145,4 @@ function findHeader(view: DataView, bytes: Uint8Array, from: number, seed: numbe
 function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   for (let at = from; at < to && at < bytes.length; at++) if (bytes[at] !== 0) return false;
   return true;
-}
-
-/**
- * The position of the last non-zero byte at or after `from`; `from − 1` if there is none. Scans by words first, because
- * segments are large.
- */
-function lastNonZero(bytes: Uint8Array, from: number): number {
-  let end = bytes.length;
-  const view = viewOf(bytes);
-  while (end - 8 >= from && view.getUint32(end - 8, true) === 0 && view.getUint32(end - 4, true) === 0)
-    end -= 8;
-  while (end > from && bytes[end - 1] === 0) end--;
-  return end - 1;
 }

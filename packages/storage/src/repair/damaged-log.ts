@@ -3,7 +3,7 @@
  */
 
 import { type Entry, emptyConfState, type HardState, type SnapshotMetadata } from "@quorate/raft";
-import { type Disk, type DiskLock, isUnreadable, joinPath } from "../disk/disk.ts";
+import { type Disk, type DiskFile, type DiskLock, isUnreadable, joinPath } from "../disk/disk.ts";
 import { Fuse } from "../fuse.ts";
 import { type Identity, logSeedOf } from "../identity.ts";
 import {
@@ -14,19 +14,21 @@ import {
   spareName,
   viewOf,
 } from "../layout.ts";
-import { batchBytes, encodeBatch, type LogStart, partBytes, recordHeaderBytes } from "../log/batch-format.ts";
+import { type BatchFrame, batchBytes, encodeBatch, type LogStart, partBytes } from "../log/batch-format.ts";
 import { encodeSegmentHeader, segmentHeaderBytes, segmentSeed } from "../log/segment-header.ts";
 import { readStates, StateFiles } from "../log/state-files.ts";
 import { checkIdentity, commitIdentity, readIdentity } from "../recovery/initialization.ts";
 import { removeIfThere, SnapshotFileReader } from "../snapshots/snapshot-file.ts";
 import { type SnapshotDraft, SnapshotStore } from "../snapshots/snapshot-store.ts";
 import { assertUse, StorageError } from "../storage-error.ts";
+import { addToRuns, type EntryRun, endOfFragment, readRun, type StoredFragment } from "./entry-runs.ts";
 import { keepDamaged } from "./kept-files.ts";
-import { type LogFragment, type Salvaged, salvage } from "./salvage.ts";
+import { type Salvaged, salvage } from "./salvage.ts";
 
-const batchBytesMax = 1024 * 1024;
 const readBytes = 256 * 1024;
 const segmentBytesMax = 2 ** 31 - 1;
+/** The file for entries from peers. If a crash leaves it behind, recovery removes it like any draft. */
+const fetchedName = "draft-entries";
 
 type Parts = {
   readonly disk: Disk;
@@ -38,10 +40,10 @@ type Parts = {
   readonly salvaged: Salvaged;
 };
 
-/** Holds the directory's lock, and all intact entries in memory. Every method may throw DiskError. @internal */
+/** Holds the directory's lock, and knows where the intact entries are. Every method may throw DiskError. @internal */
 export class DamagedLog {
   /** See {@link Salvaged}. */
-  readonly fragments: readonly LogFragment[];
+  readonly fragments: readonly StoredFragment[];
   /** A repair sets it to null if other files show that the log was longer. */
   last: LogStart | null;
   private readonly parts: Parts;
@@ -49,6 +51,7 @@ export class DamagedLog {
   private readonly snapshots: SnapshotStore;
   private readonly damagedSnapshots = new Set<string>();
   private current: HardState;
+  private fetched: { readonly file: DiskFile; bytes: number } | null = null;
 
   private constructor(parts: Parts) {
     const { disk, directory, identity, salvaged } = parts;
@@ -99,6 +102,29 @@ export class DamagedLog {
 
   get hardState(): HardState {
     return this.current;
+  }
+
+  /** The entries of a run: about a mebibyte, or one batch. @throws StorageError `corrupt` if they were damaged after the salvage */
+  read(run: EntryRun): Promise<readonly Entry[]> {
+    return readRun(this.parts.disk, run);
+  }
+
+  /** Stores consecutive entries from a peer until {@link close}, without a sync. One call at a time. */
+  async keep(entries: readonly Entry[]): Promise<readonly EntryRun[]> {
+    const { disk, directory } = this.parts;
+    const path = joinPath(directory, fetchedName);
+    if (this.fetched === null) {
+      await removeIfThere(disk, path);
+      this.fetched = { file: await disk.open(path, "create"), bytes: 0 };
+    }
+    const { file, bytes: from } = this.fetched;
+    const seed = segmentSeed(this.logSeed, 0);
+    const frame = { segmentId: 0, segmentSeed: seed, hardState: this.current, sequence: 0, offset: 0 };
+    this.fetched.bytes += await writeBatch(file, from, frame, entries);
+    const extent = { path, seed, from, to: this.fetched.bytes };
+    const runs: EntryRun[] = [];
+    for (const { term, index } of entries) addToRuns(runs, term, index, extent);
+    return runs;
   }
 
   /** Takes a later term or a vote at once, and resolves when both state files have it. */
@@ -156,7 +182,7 @@ export class DamagedLog {
    * Makes `log` the whole log and `snapshot`, which must exist and lie within it, the only snapshot. Returns the paths of the damaged
    * files that it keeps. One rename replaces the log; after a crash at any other step, the repair starts again and loses nothing.
    */
-  async replace(log: LogFragment, snapshot: LogStart, number: number): Promise<readonly string[]> {
+  async replace(log: StoredFragment, snapshot: LogStart, number: number): Promise<readonly string[]> {
     const { disk, directory, salvaged } = this.parts;
     const kept: string[] = [];
     if (!this.has(log)) {
@@ -188,49 +214,58 @@ export class DamagedLog {
   }
 
   async close(): Promise<void> {
-    await this.parts.states.close();
-    await this.parts.lock.release();
+    const { disk, directory, states, lock } = this.parts;
+    try {
+      await this.fetched?.file.close();
+      if (this.fetched !== null) await removeIfThere(disk, joinPath(directory, fetchedName));
+    } finally {
+      await states.close();
+      await lock.release();
+    }
   }
 
   /** Whether the segments are intact and hold all of `log`, so that they can stay. */
-  private has({ before, entries }: LogFragment): boolean {
+  private has(log: StoredFragment): boolean {
+    const { before } = log;
     const { isWhole, fragments, last } = this.parts.salvaged;
-    const end = entries.at(-1) ?? before;
+    const end = endOfFragment(log);
     const start = fragments.at(-1)?.before;
     const isSame = last?.index === end.index && last.term === end.term;
     return isWhole && isSame && start?.index === before.index && start.term === before.term;
   }
 
   /** The segment's number leaves a gap, so that recovery takes all earlier segments for leftovers. */
-  private async writeSegment({ before, entries }: LogFragment): Promise<void> {
+  private async writeSegment({ before, runs }: StoredFragment): Promise<void> {
     const { disk, directory, salvaged } = this.parts;
     const id = Math.max(salvaged.segmentIds.at(-1) ?? 0, salvaged.mark.end?.segmentId ?? 0) + 2;
-    const parts = inBatches(entries).map((batch) => ({ reset: null, entries: batch }));
-    const sizeBytes = parts.reduce((sum, part) => sum + batchBytes(partBytes(part)), 2 * segmentHeaderBytes);
-    assertUse(
-      sizeBytes <= segmentBytesMax,
-      directory,
-      `a repaired log of ${sizeBytes} bytes does not fit into a segment`,
-    );
     const hardState = this.current;
     const firstSequence = salvaged.sequence + 1;
     const path = joinPath(directory, spareName);
     await removeIfThere(disk, path);
     const file = await disk.open(path, "create");
     try {
+      const frame = { segmentId: id, segmentSeed: segmentSeed(this.logSeed, id), hardState };
+      let offset = segmentHeaderBytes;
+      for (const [count, run] of runs.entries()) {
+        const entries = await this.read(run);
+        offset += await writeBatch(
+          file,
+          offset,
+          { ...frame, sequence: firstSequence + count, offset },
+          entries,
+        );
+        assertUse(
+          offset + segmentHeaderBytes <= segmentBytesMax,
+          directory,
+          `a repaired log of more than ${offset} bytes does not fit into a segment`,
+        );
+      }
+      const sizeBytes = offset + segmentHeaderBytes;
       await file.preallocate(sizeBytes);
       await file.write(
         encodeSegmentHeader({ id, sizeBytes, firstSequence, last: before, hardState }, this.logSeed),
         0,
       );
-      const frame = { segmentId: id, segmentSeed: segmentSeed(this.logSeed, id), hardState };
-      let offset = segmentHeaderBytes;
-      for (const [count, part] of parts.entries()) {
-        const bytes = new Uint8Array(batchBytes(partBytes(part)));
-        encodeBatch(bytes, viewOf(bytes), { ...frame, sequence: firstSequence + count, offset }, [part]);
-        await file.write(bytes, offset);
-        offset += bytes.length;
-      }
       await file.datasync();
     } finally {
       await file.close();
@@ -240,16 +275,16 @@ export class DamagedLog {
   }
 }
 
-function inBatches(entries: readonly Entry[]): readonly Entry[][] {
-  const batches: Entry[][] = [];
-  let bytes = batchBytesMax;
-  for (const entry of entries) {
-    if (bytes >= batchBytesMax) {
-      batches.push([]);
-      bytes = 0;
-    }
-    batches.at(-1)?.push(entry);
-    bytes += recordHeaderBytes + entry.data.length;
-  }
-  return batches;
+/** Returns the size of the batch. */
+async function writeBatch(
+  file: DiskFile,
+  position: number,
+  frame: BatchFrame,
+  entries: readonly Entry[],
+): Promise<number> {
+  const part = { reset: null, entries };
+  const bytes = new Uint8Array(batchBytes(partBytes(part)));
+  encodeBatch(bytes, viewOf(bytes), frame, [part]);
+  await file.write(bytes, position);
+  return bytes.length;
 }

@@ -3,12 +3,11 @@
  * never mistakes damaged entries for absent ones: each gap ends a fragment, and a gap at the end leaves the last entry unknown.
  */
 
-import { type Entry, emptyHardState, type HardState, makeEntry } from "@quorate/raft";
-import { type Disk, type DiskFile, isUnreadable, joinPath } from "../disk/disk.ts";
-import { parseSegmentName, sectorBytes, segmentName, viewOf } from "../layout.ts";
+import { type Entry, emptyHardState, type HardState } from "@quorate/raft";
+import { type Disk, joinPath } from "../disk/disk.ts";
+import { parseSegmentName, sectorBytes, segmentName } from "../layout.ts";
 import {
   batchBytes,
-  decodeBatchHeader,
   findBadRecord,
   type LogStart,
   type RecordVisitor,
@@ -20,21 +19,23 @@ import {
   segmentHeaderBytes,
   segmentSeed,
 } from "../log/segment-header.ts";
+import { SegmentReader } from "../log/segment-reader.ts";
 import { type FoundState, mergeHardStates, type StateRecord } from "../log/state-files.ts";
 import { judgeTail } from "../recovery/tail-verdict.ts";
 import { StorageError } from "../storage-error.ts";
-
-/** Consecutive entries that were part of a member's log at some time. @internal */
-export type LogFragment = {
-  /** The entry before the first one. Its term is 0 if it is unknown. */
-  readonly before: LogStart;
-  readonly entries: readonly Entry[];
-};
+import {
+  addToRuns,
+  type EntryRun,
+  type Extent,
+  endOfFragment,
+  readAround,
+  type StoredFragment,
+} from "./entry-runs.ts";
 
 /** The intact parts of a log. */
 export type Salvaged = {
   /** In the order in which they were written. */
-  readonly fragments: readonly LogFragment[];
+  readonly fragments: readonly StoredFragment[];
   /** The last entry that may have been acknowledged; null if damage hides which one that is, or the vote. */
   readonly last: LogStart | null;
   readonly hardState: HardState;
@@ -49,8 +50,8 @@ export type Salvaged = {
   readonly isWhole: boolean;
 };
 
-/** Stands for the bytes of an unreadable sector. Zeros would look like a torn write. */
-const unreadableByte = 0xff;
+/** An extent ends with the first batch that makes it so long. */
+const extentBytesMin = 1024 * 1024;
 
 const noMark: StateRecord = { hardState: emptyHardState, sequence: 0, durable: 0 };
 
@@ -70,15 +71,19 @@ export async function salvage(
   const damaged: string[] = [];
   for (const id of segmentIds) {
     const path = joinPath(directory, segmentName(id));
-    const bytes = await readAll(disk, path);
     const gaps = scan.gaps;
-    scan.segment(
-      bytes,
-      id,
-      headerOf(path, bytes, id, logSeed),
-      segmentSeed(logSeed, id),
-      id === segmentIds.at(-1),
-    );
+    const file = await disk.open(path, "read");
+    try {
+      await scan.segment(
+        path,
+        await SegmentReader.open(file, readAround),
+        id,
+        logSeed,
+        id === segmentIds.at(-1),
+      );
+    } finally {
+      await file.close();
+    }
     if (scan.gaps > gaps) damaged.push(segmentName(id));
   }
   if (scan.sequence < mark.durable || segmentIds.length === 0) scan.gap();
@@ -100,7 +105,7 @@ export async function salvage(
 
 /** Goes through the segments of one log in order. */
 class Scan implements RecordVisitor {
-  readonly fragments: LogFragment[] = [];
+  readonly fragments: StoredFragment[] = [];
   hardState = emptyHardState;
   sequence = 0;
   gaps = 0;
@@ -108,19 +113,27 @@ class Scan implements RecordVisitor {
   isHardStateUncertain = false;
   private readonly mark: StateRecord;
   /** The fragment that ends the log as written so far; null after a gap. */
-  private current: { readonly before: LogStart; readonly entries: Entry[] } | null = null;
+  private current: { readonly before: LogStart; readonly runs: EntryRun[] } | null = null;
+  /** Ends with the batch that is being visited. */
+  private extent: Extent = { path: "", seed: 0, from: 0, to: 0 };
 
   constructor(mark: StateRecord) {
     this.mark = mark;
   }
 
   get last(): LogStart | null {
-    const last = this.current?.entries.at(-1) ?? this.current?.before;
-    return last === undefined ? null : { index: last.index, term: last.term };
+    return this.current && endOfFragment(this.current);
   }
 
-  segment(bytes: Uint8Array, id: number, header: SegmentHeader | null, seed: number, isLast: boolean): void {
-    const view = viewOf(bytes);
+  async segment(
+    path: string,
+    reader: SegmentReader,
+    id: number,
+    logSeed: number,
+    isLast: boolean,
+  ): Promise<void> {
+    const header = headerOf(path, await reader.read(0, segmentHeaderBytes), id, logSeed);
+    const seed = segmentSeed(logSeed, id);
     if (header === null) {
       this.gap();
     } else {
@@ -129,24 +142,25 @@ class Scan implements RecordVisitor {
       this.endsWith(header.last);
     }
     const { durable, end } = this.mark;
-    const written = bytes.findLastIndex(isWritten) + 1;
+    const { written, size } = reader;
     const markedAt = end?.segmentId === id ? end.offset : 0;
     let position = segmentHeaderBytes;
     for (let isInGap = false; position < written || position <= markedAt; ) {
       // Zeros that reach the mark may have wiped out later batches too.
       const isAtMark =
-        position === markedAt && bytes.subarray(position - sectorBytes, position).some(isWritten);
+        position === markedAt && (await reader.read(position - sectorBytes, sectorBytes)).some(isWritten);
       if (isAtMark && end !== undefined && durable >= this.sequence) {
         this.sequence = durable;
         this.endsWith(end.last);
         isInGap = false;
       }
       if (position >= written && position >= markedAt) break;
-      const batch = decodeBatchHeader(view, bytes, position, seed);
-      const isPlaced = batch !== null && batch.offset === position && batch.sequence > this.sequence;
+      const batch = await reader.batch(position, seed);
+      const isPlaced =
+        batch !== null && batch.header.offset === position && batch.header.sequence > this.sequence;
       const mayBeTorn = isLast && !isInGap && this.sequence >= durable;
-      if (mayBeTorn && !(isPlaced && findBadRecord(view, bytes, position, batch) === null)) {
-        if (judgeTail(bytes, position, this.sequence + 1, seed, id).kind !== "rot") break;
+      if (mayBeTorn && !(isPlaced && findBadRecord(batch.view, batch.bytes, 0, batch.header) === null)) {
+        if ((await judgeTail(reader, position, this.sequence + 1, seed, id)).kind !== "rot") break;
       }
       isInGap = !isPlaced;
       if (!isPlaced) {
@@ -154,14 +168,19 @@ class Scan implements RecordVisitor {
         position += sectorBytes;
         continue;
       }
-      this.expect(batch.sequence);
-      visitIntactRecords(view, bytes, position, batch, this, () => this.gap());
-      this.noteBatch(batch.sequence, batch.hardState);
-      position += batchBytes(batch.bodyBytes);
+      const { sequence, hardState, bodyBytes } = batch.header;
+      const { extent } = this;
+      if (extent.path !== path || extent.to !== position || extent.to - extent.from >= extentBytesMin)
+        this.extent = { path, seed, from: position, to: position };
+      this.expect(sequence);
+      visitIntactRecords(batch.view, batch.bytes, 0, batch.header, this, () => this.gap());
+      this.noteBatch(sequence, hardState);
+      position += batchBytes(bodyBytes);
+      this.extent.to = position;
     }
-    if (header?.sizeBytes === bytes.length) return;
+    if (header?.sizeBytes === size) return;
     // Unused space after the last batch shows that a truncation has cost no entries.
-    if (position < written || bytes.length < position + sectorBytes) this.gap();
+    if (position < written || size < position + sectorBytes) this.gap();
     else this.gaps++;
   }
 
@@ -171,21 +190,17 @@ class Scan implements RecordVisitor {
     this.isHardStateUncertain = true;
   }
 
-  reset(before: LogStart): Entry[] {
-    this.current = { before, entries: [] };
+  reset(before: LogStart): void {
+    this.current = { before, runs: [] };
     this.fragments.push(this.current);
-    return this.current.entries;
   }
 
-  entry(type: Entry["type"], term: number, index: number, data: Uint8Array): void {
-    const kept = index - 1 - (this.current?.before.index ?? index);
-    const isContinued = this.current !== null && kept >= 0 && kept <= this.current.entries.length;
+  entry(_type: Entry["type"], term: number, index: number): void {
+    const { current } = this;
+    const isContinued =
+      current !== null && index > current.before.index && index <= endOfFragment(current).index + 1;
     if (!isContinued) this.reset({ index: index - 1, term: 0 });
-    this.current?.entries.splice(
-      Math.max(0, kept),
-      Number.POSITIVE_INFINITY,
-      makeEntry(type, term, index, data.slice()),
-    );
+    addToRuns(this.current?.runs ?? [], term, index, this.extent);
   }
 
   private expect(sequence: number): void {
@@ -209,36 +224,9 @@ function isWritten(byte: number): boolean {
 
 function headerOf(path: string, bytes: Uint8Array, id: number, logSeed: number): SegmentHeader | null {
   try {
-    return decodeSegmentHeader(path, bytes.subarray(0, segmentHeaderBytes), id, logSeed);
+    return decodeSegmentHeader(path, bytes, id, logSeed);
   } catch (error) {
     if (error instanceof StorageError && error.code === "corrupt") return null;
     throw error;
-  }
-}
-
-async function readAll(disk: Disk, path: string): Promise<Uint8Array> {
-  const file = await disk.open(path, "read");
-  try {
-    const bytes = new Uint8Array(await file.size());
-    await readAround(file, bytes, 0);
-    return bytes;
-  } finally {
-    await file.close();
-  }
-}
-
-/** Halves an unreadable range until only its bad sectors are left. */
-async function readAround(file: DiskFile, bytes: Uint8Array, position: number): Promise<void> {
-  try {
-    await file.read(bytes, position);
-  } catch (error) {
-    if (!isUnreadable(error)) throw error;
-    const half = Math.floor(bytes.length / sectorBytes / 2) * sectorBytes;
-    if (half === 0) {
-      bytes.fill(unreadableByte);
-      return;
-    }
-    await readAround(file, bytes.subarray(0, half), position);
-    await readAround(file, bytes.subarray(half), position + half);
   }
 }
