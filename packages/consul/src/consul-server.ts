@@ -78,6 +78,8 @@ type ConsulSeams = {
   readonly random: MemberSeams["random"];
   readonly fillRandom: FillRandom;
   readonly interfaceAddresses: () => readonly string[];
+  /** The member's budget, if it is known before the member starts. */
+  readonly budget?: Server["budget"];
   /** Null selects Node's sockets. */
   readonly rpc: RpcSeams | null;
 };
@@ -158,6 +160,7 @@ export class ConsulServer {
       router: new Router(),
       http: () => ({ client: server.handle, metrics: server.handle }),
       limits: { connectionsMax },
+      ...(seams.budget && { budget: seams.budget }),
       onEvent: (event) => {
         if (event.kind === "listening")
           loggerFor(log)("listening", `listening for Consul clients at ${event.url}`, { url: event.url });

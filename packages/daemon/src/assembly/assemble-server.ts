@@ -7,6 +7,7 @@
  */
 
 import type { ConsulServer, ConsulSettings } from "@quorate/consul";
+import type { MemoryBudget } from "@quorate/foundation";
 import { type MemberClock, throwIfAborted, withStartSignal } from "@quorate/member";
 import type { Sockets } from "@quorate/member/node";
 import type { Random } from "@quorate/raft";
@@ -123,16 +124,17 @@ async function assembleWithConsul(
   seams: ServerSeams,
 ): Promise<Server> {
   checkNetworks((settings.registry ?? registryDefault).checkNetworks);
-  if (consulSettings === null) return assemble(settings, options, seams, null);
+  const budget = makeBudget(settings, seams, loggerFor(options.log));
+  if (consulSettings === null) return assemble(settings, options, seams, budget, null);
   if (seams.simulatedSockets !== null && (consulSettings.dns ?? null) !== null)
     throw new Error("DNS needs real sockets: leave consul.dns out in a simulation");
   const { log } = options;
   const consul = await (await seams.loadConsul()).listenOn(
-    { ...seams, rpc: rpcSeams(seams) },
+    { ...seams, rpc: rpcSeams(seams), budget },
     { ...consulSettings, ...(log === undefined ? {} : { log }) },
   );
   try {
-    return await assemble(settings, options, seams, consul);
+    return await assemble(settings, options, seams, budget, consul);
   } catch (error) {
     await consul.stop();
     throw error;
@@ -143,13 +145,13 @@ async function assemble(
   settings: ServerSettings,
   options: ServerOptions,
   seams: ServerSeams,
+  budget: MemoryBudget,
   consul: ConsulServer | null,
 ): Promise<Server> {
   const { clock, wallNow, random, fillRandom, disk } = seams;
   const router = new Router();
   const log = loggerFor(options.log);
   const emit = options.log === undefined ? () => undefined : logRpcEvents(options.log, () => clock.now());
-  const budget = makeBudget(settings, seams, log);
   const health = new MemberHealth();
   const http = new ServerHttp(settings, seams, health, emit, options.recentLog);
   const rpc = await RpcServer.startOn(rpcSeams(seams), {
