@@ -335,3 +335,22 @@ test("grants beyond the leases that the budget holds are rejected until one is r
   await kit.time.run(light.begin(leaseRevoke, { id: 1n }).response());
   assert.equal((await grant(200)).id, 200n);
 });
+
+test("a client's watches beyond its part of the budget are canceled, and another client can still watch", async () => {
+  const { kit, server, light } = await start(0);
+  const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;
+  const greedy = new MeteredConnection(server, "greedy:1");
+  const stream = greedy.begin(watchService.methods.watch, create);
+  for (let at = 1; at < 200; at++) stream.send(create);
+  await kit.until(() => stream.received.length === 200);
+  assert.match(stream.received.at(-1)?.cancelReason ?? "", /watches that --memory-budget allows/);
+  const other = light.begin(watchService.methods.watch, create);
+  stream
+    .send({ requestUnion: { case: "cancelRequest", value: { watchId: 0n } } })
+    .send({ requestUnion: { case: "cancelRequest", value: { watchId: 1n } } })
+    .send(create);
+  await kit.until(() => other.received.length === 1 && stream.received.length === 203);
+  assert.deepEqual([other.received[0]?.canceled, stream.received.at(-1)?.canceled], [false, false]);
+  await assertAllReturned(kit, greedy, light);
+  assert.ok(server.environment.budget.heaviestClients(5).every(({ memoryBytes }) => memoryBytes === 0));
+});

@@ -108,7 +108,10 @@ export async function assembleStoreMember(
       valueKeys: settings.encryption?.keys ?? noKeys,
       ...(settings.quotaBytes === undefined ? {} : { quotaBytes: settings.quotaBytes }),
       ...(settings.flushEntriesMax === undefined ? {} : { flushEntriesMax: settings.flushEntriesMax }),
-      ...(settings.watchLimits === undefined ? {} : { watchLimits: settings.watchLimits }),
+      watchLimits: {
+        ...(settings.memory && { totalBytesMax: settings.memory.eventBytes }),
+        ...settings.watchLimits,
+      },
       tuning,
       ...(settings.sha256 === undefined ? {} : { sha256: settings.sha256 }),
     });

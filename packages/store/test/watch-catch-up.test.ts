@@ -249,17 +249,16 @@ test("at the bound, consumers that do not poll lose their buffers and catch up l
   assert.equal(loop.bufferedBytes, 0);
 });
 
-test("shared events count once, and cancelling returns the bytes of events and watchers", () => {
+test("shared events count once, and cancelling returns their bytes", () => {
   const loop = new Loop();
   const { watches } = loop.driver.store;
   const consumers = Array.from({ length: 100 }, () => loop.watch("k".repeat(10 * KiB), {}, false));
   loop.driver.put("k".repeat(10 * KiB), "v".repeat(100 * KiB));
-  assert.ok(watches.watcherBytes > 100 * 20 * KiB);
   for (const { watcher } of consumers) {
     assert.ok(loop.bufferedBytes > 110 * KiB && loop.bufferedBytes < 130 * KiB);
     watches.cancel(watcher);
   }
-  assert.deepEqual([loop.bufferedBytes, watches.watcherBytes], [0, 0]);
+  assert.equal(loop.bufferedBytes, 0);
 });
 
 for (const [keys, valueBytes] of [

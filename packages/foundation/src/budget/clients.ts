@@ -12,6 +12,7 @@ export class ClientUsage {
   requestBytes = 0;
   essentialBytes = 0;
   responseBytes = 0;
+  watchBytes = 0;
   /** Units of work and rejected calls, in the current period and in the previous one. */
   work = 0;
   rejections = 0;
@@ -29,7 +30,7 @@ export type HeavyClient = {
   readonly peer: string;
   readonly user: string | null;
   readonly connections: number;
-  /** Requests and responses that the member holds for them now. */
+  /** Requests, responses and watches that the member holds for them now. */
   readonly memoryBytes: number;
   /** In units of one small request, one key that is read or written, or 2 KiB. */
   readonly workPerSecond: number;
@@ -77,7 +78,7 @@ export class ClientTable {
       peer: client.peer,
       user: client.user,
       connections: 1,
-      memoryBytes: client.requestBytes + client.essentialBytes + client.responseBytes,
+      memoryBytes: client.requestBytes + client.essentialBytes + client.responseBytes + client.watchBytes,
       workPerSecond: (client.work + client.earlierWork) / seconds,
       rejectionsPerSecond: (client.rejections + client.earlierRejections) / seconds,
     }));

@@ -44,6 +44,7 @@ type Shared = {
   /** One error for all rejected requests: a stack trace would cost more than serving one. */
   readonly requestsFull: OverloadError;
   requestBytes: number;
+  watchBytes: number;
 };
 
 /** The budget of one member. All its listeners share it. */
@@ -83,6 +84,7 @@ export class MemoryBudget {
         `this connection has used its part of the ${bytesText(shares.requestBytes)} that --memory-budget allows for unfinished requests; send fewer at once, and try again`,
       ),
       requestBytes: 0,
+      watchBytes: 0,
     };
   }
 
@@ -128,6 +130,7 @@ export class CallAccount implements ResponseHolder {
   private readonly shared: Shared;
   private readonly slices: TimeSlices;
   private readonly responseCopies: number;
+  private watchBytes = 0;
   private isTooLarge = false;
 
   /** Use {@link MemoryBudget.open}. */
@@ -142,6 +145,7 @@ export class CallAccount implements ResponseHolder {
   close(): void {
     if (this.isClosed) return;
     this.give(this.requestBytes);
+    this.chargeWatch(-this.watchBytes);
     this.isClosed = true;
     const { responses, clients } = this.shared;
     responses.releaseBuilt(this);
@@ -199,6 +203,18 @@ export class CallAccount implements ResponseHolder {
     this.shared.requestBytes += bytes;
     if (this.isEssential) this.client.essentialBytes += bytes;
     else this.client.requestBytes += bytes;
+  }
+
+  /** Charges an open watch by the rule of {@link take}, or releases one if `bytes` is negative. Returns false if it does not fit. */
+  chargeWatch(bytes: number): boolean {
+    const { shared, client } = this;
+    const freeBytes = shared.shares.watcherBytes - shared.watchBytes;
+    if (this.isClosed || (bytes > 0 && (bytes > freeBytes || client.watchBytes > 2 * freeBytes)))
+      return false;
+    this.watchBytes += bytes;
+    client.watchBytes += bytes;
+    shared.watchBytes += bytes;
+    return true;
   }
 
   // --- work

@@ -24,6 +24,7 @@ import {
   type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
+import { OverloadError } from "@quorate/foundation";
 import { nextIteration } from "@quorate/member";
 import type { CallContext, ResponseSink, Router, RpcError } from "@quorate/rpc";
 import type { WatchBatch } from "@quorate/store";
@@ -42,6 +43,13 @@ import type { LeaderGuard } from "./leader-guard.ts";
 /** The maximum watches on one stream, and the maximum bytes of their keys. Further watches are rejected. */
 export const watchesMax = 100_000;
 export const watchKeyBytesMax = 64 * 1024 * 1024;
+
+/** The memory of an open watch: its objects here and in the store, and two copies of its keys. */
+const watchBytes = (keyBytes: number): number => 2048 + 2 * keyBytes;
+const tooManyWatches = new OverloadError(
+  "busy",
+  "this connection has used its part of the watches that --memory-budget allows; watch a prefix instead of many keys, or raise the budget",
+);
 
 /** The amount by which a message may exceed the request limit, as in etcd. */
 const messageOverheadBytes = 512 * 1024;
@@ -204,6 +212,10 @@ class WatchStream {
       open.cancel();
       return refuse("mvcc: duplicate watch ID provided on the WatchStream");
     }
+    if (context.account?.chargeWatch(watchBytes(keyBytes)) === false) {
+      open.cancel();
+      return refuse(`${etcdPrefix}${context.account.reject(tooManyWatches).message}`);
+    }
     const id = request.watchId === 0n ? this.freeId() : request.watchId;
     const { fragment: takesFragments, progressNotify: wantsProgress } = request;
     const begunAt = request.startRevision === 0 ? core.revision : 0;
@@ -230,7 +242,9 @@ class WatchStream {
     watch.open.cancel();
     this.watches.delete(watch.id);
     this.ready.delete(watch);
-    this.keyBytes -= watch.key.length + watch.rangeEnd.length;
+    const keyBytes = watch.key.length + watch.rangeEnd.length;
+    this.keyBytes -= keyBytes;
+    this.context.account?.chargeWatch(-watchBytes(keyBytes));
   }
 
   /** Cancels the watches whose keys may not be read any more. */

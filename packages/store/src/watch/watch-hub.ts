@@ -40,8 +40,6 @@ export type WatchRejection = { readonly ok: false; readonly code: "range-empty" 
 const stepVersionsMax = 1024;
 /** Bytes that one step puts into buffers, with a shared event counted for each of its watchers. */
 const stepHandedBytesMax = 16 * 1024 * 1024;
-/** About the memory of an open watch without its keys, including the objects of its owner. */
-const watcherOverheadBytes = 2048;
 
 /** etcd reads an empty key of a watch as the lowest key. */
 const lowestKey: Uint8Array = Uint8Array.of(0);
@@ -81,7 +79,6 @@ export class WatchHub {
   /** While a command is applied incrementally: watchers that became synced after some of its events were examined. */
   private late: Set<Watcher> | null = null;
   private sentEvents = 0;
-  private openBytes = 0;
 
   /** `onReady` is called, also inside of apply, when the hub becomes {@link isBusy}. It must only take note. */
   constructor(source: () => WatchSource, onReady: () => void, limits: WatchLimits) {
@@ -95,11 +92,6 @@ export class WatchHub {
   /** Number of open watches. */
   get size(): number {
     return this.watchers.size;
-  }
-
-  /** About the memory of the open watches and their keys, without their events. */
-  get watcherBytes(): number {
-    return this.openBytes;
   }
 
   /** Whether {@link takeReady} or {@link catchUp} has something to do. */
@@ -129,7 +121,6 @@ export class WatchHub {
     const start = request.startRevision === 0 ? next : request.startRevision;
     const watcher = new Watcher(request, range, start, this.limits);
     this.watchers.set(watcher, null);
-    this.openBytes += bytesOfWatcher(watcher);
     if (start >= next) this.move(watcher, this.synced);
     else this.list(watcher);
     return { ok: true, watcher };
@@ -142,7 +133,6 @@ export class WatchHub {
     this.memory.take(watcher);
     this.move(watcher, null);
     this.watchers.delete(watcher);
-    this.openBytes -= bytesOfWatcher(watcher);
   }
 
   /**
@@ -497,10 +487,6 @@ export class WatchHub {
       this.fallBehind(watcher, 0);
     }
   }
-}
-
-function bytesOfWatcher({ range }: Watcher): number {
-  return watcherOverheadBytes + range.low.length + (range.high?.length ?? 0);
 }
 
 /** A copy with memory of its own. A view would keep a whole log entry or slab alive, beyond what is counted. */
