@@ -9,6 +9,7 @@ import { parseArgs } from "node:util";
 import { median } from "@quorate/foundation";
 import { describeMachine } from "../environment.ts";
 import { startTable } from "../table.ts";
+import { measureCpuMinute } from "./cpu-minute.ts";
 import { loadPlan, type Measurement, measurePlans, swarmPlans } from "./measure.ts";
 
 const help = `Measures the simulator on one core: virtual seconds per second of CPU time, all checkers on.
@@ -21,6 +22,7 @@ const help = `Measures the simulator on one core: virtual seconds per second of 
   --warm-up N      unmeasured rounds first, to warm up the JIT compiler (default: 6)
   --seeds N        seeds of the default swarm, with faults (default: 20; 0: none)
   --json           prints the results as JSON instead
+  --cpu-minute     measures instead the seeds and the line coverage of a campaign's first CPU minute
   --help           this text
 `;
 
@@ -48,11 +50,17 @@ async function main(): Promise<void> {
       "warm-up": { type: "string", default: "6" },
       seeds: { type: "string", default: "20" },
       json: { type: "boolean", default: false },
+      "cpu-minute": { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   });
   if (values.help) {
     process.stdout.write(help);
+    return;
+  }
+  if (values["cpu-minute"]) {
+    console.log(`${describeMachine()}; one CPU minute of one worker, from seed 1\n`);
+    await measureCpuMinute();
     return;
   }
   const rounds = Number(values.rounds);

@@ -40,11 +40,13 @@ export function replayArguments({ seed, plan }: CampaignRun): string {
   return `--seed ${seed}${flavour === null ? "" : ` --flavour ${flavour}`}`;
 }
 
-/** Loads what `quorate sim` runs when it is given nothing but seeds. */
-export async function loadDefaultTask(): Promise<SimTask> {
+/** Loads what `quorate sim` runs when it is given nothing but seeds and these flags. */
+export async function loadDefaultTask(flags: readonly string[] = []): Promise<SimTask> {
   const program = new Command();
   registerSim(program);
-  const options = program.commands[0]?.opts() as SimOptions;
+  const [sim] = program.commands;
+  sim?.parseOptions([...flags]);
+  const options = sim?.opts() as SimOptions;
   return { options, experiment: await loadExperiment(options), takeStrays: new UnhandledRejections().take };
 }
 

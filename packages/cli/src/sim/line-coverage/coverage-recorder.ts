@@ -13,7 +13,7 @@ import { type Block, classifyLines, type LineCoverage } from "./source-lines.ts"
 const packages = join(fileURLToPath(import.meta.url), "../../../../..");
 /** Test tools, generated code and code that runs in a browser. */
 const notProduction =
-  /^(?:sim|stack-sim|lab|playground|cli\/src\/sim|etcd-api\/src\/gen|dashboard\/src\/page)\//;
+  /^(?:sim|stack-sim|lab|testkit|playground|cli\/src\/sim|etcd-api\/src\/gen|dashboard\/src\/page)\//;
 
 const session = new Session();
 session.connect();
