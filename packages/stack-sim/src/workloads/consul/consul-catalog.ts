@@ -1,6 +1,6 @@
 /**
- * Changes services through Consul's agent API on a cluster that has recovered from its faults. Blocking queries of the catalog and of
- * health, at any member, must follow a model of those services.
+ * Changes services through Consul's agent API, and an external node through its catalog API, on a cluster that has recovered from its
+ * faults. Blocking queries of the catalog and of health, at any member, must follow a model of both.
  */
 
 import type { Round, Workload } from "../../run/round.ts";
@@ -15,8 +15,16 @@ type Service = {
   inMaintenance: boolean;
 };
 
+/** The external node. It has one check, `alive`, and one instance of the service `cache`. */
+type ExternalNode = { readonly Address: string; readonly rack: string; readonly status: string };
+
+type Model = { readonly services: Map<string, Service>; node: ExternalNode | null };
+
 /** The fields that are read from the rows of any response. */
 type Row = {
+  Node?: { Address: string; Meta: { rack?: string } };
+  Checks?: { Status: string }[];
+  Address?: string;
   Service?: { ID: string };
   ServiceID?: string;
   ServicePort?: number;
@@ -24,14 +32,15 @@ type Row = {
   Status?: string;
 };
 
-/** A query, with the lines that a service adds to it, and the lines of a response. */
+/** A query, with the lines that a service or the external node adds to it, and the lines of a response. */
 type View = {
   readonly path: string;
-  expect(service: Service): readonly (string | false)[];
+  expect?(service: Service): readonly (string | false)[];
+  expectOfNode?(node: ExternalNode): readonly (string | false)[];
   read(text: string): readonly string[];
 };
 
-const changesPerRound = 14;
+const changesPerRound = 20;
 const patienceMs = 15_000;
 
 const rows = (line: (row: Row) => string | undefined) => (text: string) =>
@@ -67,10 +76,27 @@ const views: readonly View[] = [
       status === "critical" && `service:${ID}`,
       inMaintenance && `_service_maintenance:${ID}`,
     ],
+    expectOfNode: ({ status }) => [status === "critical" && "alive"],
     read: rows((row) => row.CheckID),
   },
   {
+    path: "health/service/cache?stale",
+    expectOfNode: ({ Address, rack, status }) => [`${Address} ${rack} ${status}`],
+    read: rows(({ Node, Checks }) => `${Node?.Address} ${Node?.Meta.rack} ${Checks?.[0]?.Status}`),
+  },
+  {
+    path: "catalog/service/cache?node-meta=rack:a",
+    expectOfNode: ({ Address, rack }) => [rack === "a" && Address],
+    read: rows((row) => row.Address),
+  },
+  {
+    path: "catalog/nodes?node-meta=rack:b",
+    expectOfNode: ({ Address, rack }) => [rack === "b" && Address],
+    read: rows((row) => row.Address),
+  },
+  {
     path: "catalog/services?stale",
+    expectOfNode: () => ["cache"],
     expect: ({ Name, Tags }) => [Name, ...Tags.map((tag) => `${Name} ${tag}`)],
     read: (text) =>
       Object.entries(JSON.parse(text) as Record<string, string[]>).flatMap(([name, tags]) =>
@@ -83,12 +109,12 @@ export const consulCatalogWorkload: Workload = {
   name: "consul-catalog",
   percent: 0,
   needsInfrastructure: true,
-  invariants: { XC6: "Consul's catalog and health queries follow the services" },
+  invariants: { XC6: "Consul's catalog and health queries follow the services and nodes" },
   async run(round) {
     await round.healed;
     const application = round.startApplication("agent");
     const agent = new ConsulClient(round, application);
-    const services = new Map<string, Service>();
+    const model: Model = { services: new Map(), node: null };
     const seen = new Map<View, string>();
     const follow = async (view: View): Promise<never> => {
       const client = new ConsulClient(round, application);
@@ -102,7 +128,10 @@ export const consulCatalogWorkload: Workload = {
       }
     };
     const expected = (view: View): string =>
-      listing([...services.values()].flatMap((service) => view.expect(service)));
+      listing([
+        ...[...model.services.values()].flatMap((service) => view.expect?.(service) ?? []),
+        ...((model.node && view.expectOfNode?.(model.node)) ?? []),
+      ]);
     const converge = async (): Promise<void> => {
       for (const endMs = round.nowMs + patienceMs; ; await round.sleep(20)) {
         const wrong = views.find((view) => seen.get(view) !== expected(view));
@@ -116,7 +145,7 @@ export const consulCatalogWorkload: Workload = {
     };
     const work = async (): Promise<void> => {
       for (let count = 0; count < changesPerRound; count++) {
-        await change(round, agent, services);
+        await (round.random.chance(300_000) ? changeNode : changeService)(round, agent, model);
         await converge();
       }
     };
@@ -129,12 +158,40 @@ function listing(lines: readonly (string | false)[]): string {
   return [...new Set(lines.filter((line) => line !== false))].sort().join(", ");
 }
 
-/** Makes one random change, in the cluster and in the model. */
-async function change(round: Round, agent: ConsulClient, services: Map<string, Service>): Promise<void> {
+async function putUntilServed(round: Round, agent: ConsulClient, path: string, body: object): Promise<void> {
+  while ((await agent.send(`PUT /v1/${path}`, { body })).kind !== "ok") await round.sleep(300);
+}
+
+/** Makes one random change to the external node, in the cluster and in the model. */
+async function changeNode(round: Round, agent: ConsulClient, model: Model): Promise<void> {
   const { random } = round;
-  const put = async (path: string, body: object = {}): Promise<void> => {
-    while ((await agent.send(`PUT /v1/agent/${path}`, { body })).kind !== "ok") await round.sleep(300);
+  const known = model.node;
+  if (known !== null && random.chance(150_000)) {
+    model.node = null;
+    return putUntilServed(round, agent, "catalog/deregister", { Node: "external" });
+  }
+  const drawn = {
+    Address: `10.9.1.${random.between(1, 9)}`,
+    rack: random.pick(["a", "b"]),
+    status: random.pick(["passing", "warning", "critical"]),
   };
+  // One field at a time, so that no change wakes a query on behalf of another.
+  const field = random.pick(["Address", "rack", "status"] as const);
+  model.node = known === null ? drawn : { ...known, [field]: drawn[field] };
+  await putUntilServed(round, agent, "catalog/register", {
+    Node: "external",
+    Address: model.node.Address,
+    NodeMeta: { rack: model.node.rack },
+    Check: { CheckID: "alive", Name: "alive", Status: model.node.status },
+    ...(known === null ? { Service: { Service: "cache", Address: "10.9.0.2", Port: 80 } } : {}),
+  });
+}
+
+/** Makes one random change to a service of the agent, in the cluster and in the model. */
+async function changeService(round: Round, agent: ConsulClient, { services }: Model): Promise<void> {
+  const { random } = round;
+  const put = (path: string, body: object = {}): Promise<void> =>
+    putUntilServed(round, agent, `agent/${path}`, body);
   const ID = random.pick(["s1", "s2"]);
   const known = services.get(ID);
   const kind = random.pick(["register", "report", "maintain", "deregister"]);

@@ -29,9 +29,19 @@ export async function checkWakeUps({ round, one, other, folder }: Stage): Promis
   const wakes = async (path: string, change: string, isShown: (reply: Reply) => boolean): Promise<void> => {
     const { index } = await other.served(`GET ${path}`);
     const sinceMs = round.nowMs;
+    const write = async (): Promise<void> => {
+      await round.sleep(round.random.pick([0, 50]));
+      // A query must keep waiting through changes that do not concern it, even those of similar keys.
+      const isOfOneKey = path === `${key}?`;
+      for (const near of isOfOneKey ? [`${key}2`, key.slice(0, -1)] : []) {
+        await one.served(`PUT ${near}`);
+        await one.served(`DELETE ${near}`);
+      }
+      await one.served(change, { body: "" });
+    };
     const [reply] = await Promise.all([
       other.served(`GET ${path}&index=${index}&wait=${waitMs}ms`, { timeoutMs: 2 * waitMs }),
-      round.sleep(round.random.pick([0, 50])).then(() => one.served(change, { body: "" })),
+      write(),
     ]);
     const tookMs = Math.round(round.nowMs - sinceMs);
     if (tookMs > waitMs * certainShare || reply.index <= index || !isShown(reply))
