@@ -266,11 +266,19 @@ export class Grammar {
     return {
       key: bytesOf(key),
       rangeEnd: bytesOf(rangeEnd),
-      startRevision: random.chance(400_000) ? 0 : this.revision(),
+      startRevision: this.watchStart(),
       prevKv: random.chance(500_000),
       noPut: random.chance(100_000),
       noDelete: random.chance(150_000),
     };
+  }
+
+  /** Now, a revision near the known ones, or one so far ahead that the watch still waits after a snapshot or a resumption. */
+  private watchStart(): number {
+    const { random, hearsay } = this;
+    const kind = random.below(10);
+    if (kind < 4) return 0;
+    return kind < 6 ? hearsay.revision + random.between(8, 500) : this.revision();
   }
 }
 

@@ -17,7 +17,9 @@ export const keysWorkload: Workload = {
   invariants: ledgerInvariants,
   run: (round) =>
     withLedger(round, (ledger) => {
-      const watchers = ["w1", "w2"].map((name) => new Watcher(ledger, name));
+      const watchers = ["w1", "w2", "w3"].map(
+        (name) => new Watcher(ledger, name, { breaksStreams: name !== "w1" && round.testbed.isSimulated }),
+      );
       return {
         users: [
           ...["u1", "u2", "u3"].map((name) =>

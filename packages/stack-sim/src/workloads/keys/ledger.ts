@@ -24,6 +24,7 @@ export const ledgerInvariants = {
   XW3: "events have the right previous values",
   XW4: "watches catch up on a healed cluster",
   XW5: "a watch starts and ends as documented",
+  XW6: "a healed cluster reports progress on request",
 };
 
 /** The ledger's leases must outlast any round. */
@@ -133,6 +134,7 @@ export class Ledger {
     await this.insist(client, rangeRequest(this.everything));
     await this.insist(client, putRequest({ key: bytesOf(`${round.prefix}end`) }));
     await this.catchUp(this.known.revision);
+    await this.checkProgress(client, this.known.revision);
     this.closing.abort();
     await this.observing;
     if (!round.isRolledBack) await this.check(client);
@@ -154,6 +156,27 @@ export class Ledger {
       if (late === undefined) return;
       if (round.nowMs > endMs) return this.fail("XW4", `${late} does not reach revision ${revision}`);
     }
+  }
+
+  /** Only a progress notification can show that a watch without events has reached a revision. */
+  private async checkProgress(client: Client, revision: number): Promise<void> {
+    const { round, signal } = this;
+    const startRevision = round.random.pick([0, revision]);
+    const watch = client.watch({ key: `${round.prefix}quiet`, startRevision, withProgress: true, signal });
+    let isOver = false;
+    const follow = async (): Promise<void> => {
+      for await (const batch of watch) if (batch.revision >= revision) break;
+    };
+    const request = async (): Promise<void> => {
+      // A request is lost with its stream, so it is repeated.
+      for (const endMs = round.nowMs + catchUpMsMax; !isOver && !round.isRolledBack; ) {
+        if (round.nowMs > endMs) return this.fail("XW6", `no progress is reported for revision ${revision}`);
+        client.requestWatchProgress();
+        await round.sleep(pollMs);
+      }
+    };
+    await Promise.race([round.attempt(follow()), request()]);
+    isOver = true;
   }
 
   private async check(client: Client): Promise<void> {

@@ -1,10 +1,11 @@
 /**
- * Replaces the responses to some writes with errors that leave the outcome unknown. Faults do that too, but rarely for any one kind of
- * request and error.
+ * Connections that lose responses: those to some writes, or the rest of a stream. Faults do that too, but rarely for any one kind of
+ * request, error or watch.
  */
 
 import { statusError } from "@quorate/client";
 import { type DeleteRangeResponse, kvService, RpcCode, type TxnResponse } from "@quorate/etcd-api";
+import type { Clock } from "@quorate/foundation";
 import type { Round } from "../../run/round.ts";
 import { type Dial, wrapDial } from "../wrap-dial.ts";
 
@@ -22,7 +23,10 @@ const statuses = [
   [RpcCode.internal, "Received RST_STREAM with code 2"],
 ] as const;
 
-/** `mayRepeat`: the client sends writes that are marked as repeatable. */
+/**
+ * Replaces the responses to some writes with errors that leave the outcome unknown. `mayRepeat`: the client sends writes that are
+ * marked as repeatable.
+ */
 export function lossyDial(round: Round, dial: Dial | undefined, { mayRepeat = false } = {}): Dial {
   const { random } = round;
   /** The client encodes a request once for all its attempts. */
@@ -38,6 +42,37 @@ export function lossyDial(round: Round, dial: Dial | undefined, { mayRepeat = fa
       round.mark("response replaced");
       const [code, text] = random.pick(statuses);
       throw statusError(code, text, null);
+    },
+  }));
+}
+
+/** Breaks each stream soon after it opens, during the active phase. The client notices a little later, and has missed responses by then. */
+export function breakingDial(round: Round, dial: Dial | undefined, clock: Clock): Dial {
+  const { random } = round;
+  return wrapDial(dial, (connection) => ({
+    open(method, metadata, listener) {
+      const onEnd: typeof listener.onEnd = (error) => {
+        cancelTimer();
+        listener.onEnd(error);
+      };
+      let cancelTimer = clock.setTimer(() => {
+        if (!round.isActive) return;
+        round.mark("stream broken");
+        stream.cancel();
+        const error = statusError(RpcCode.unavailable, "Connection dropped", null);
+        cancelTimer = clock.setTimer(() => onEnd(error), random.below(300));
+      }, random.below(600));
+      const stream = connection.open(method, metadata, {
+        onMessage: (response) => listener.onMessage(response),
+        onEnd,
+      });
+      return {
+        send: (request) => stream.send(request),
+        cancel() {
+          cancelTimer();
+          stream.cancel();
+        },
+      };
     },
   }));
 }

@@ -9,6 +9,7 @@ import { putRequest, type WatchRequest } from "@quorate/store";
 import type { Application } from "@quorate/testkit/testbed";
 import { isEnvironmental } from "./errors.ts";
 import type { Ledger } from "./ledger.ts";
+import { breakingDial } from "./lossy-dial.ts";
 import { scopeRange, selectionOf, send } from "./requests.ts";
 import { positionOf, type WatchRecord } from "./watch-check.ts";
 
@@ -20,19 +21,23 @@ export class Watcher {
   private readonly grammar: Grammar;
   private watches = 0;
 
-  constructor(ledger: Ledger, name: string) {
+  constructor(ledger: Ledger, name: string, { breaksStreams = false } = {}) {
     const { round, known } = ledger;
     const { random } = round;
     this.ledger = ledger;
     this.name = name;
     this.application = round.startApplication(name);
     this.grammar = new Grammar(random, known, name, 6);
-    this.client = round.client(this.application, "app", {
+    const { application } = this;
+    const keepalive = { keepaliveTimeMs: 5000, keepaliveTimeoutMs: random.pick([1000, 5000]) };
+    this.client = round.client(application, "app", {
       watchRequiresLeader: random.chance(700_000),
       watchBufferEventsMax: random.pick([1, 4, 10_000]),
       watchBufferBytesMax: random.pick([2000, 1 << 24]),
-      keepaliveTimeMs: 5000,
-      keepaliveTimeoutMs: random.pick([1000, 5000]),
+      ...keepalive,
+      ...(breaksStreams
+        ? { dial: breakingDial(round, application.clientSeams(keepalive).dial, application.clock) }
+        : {}),
       onEvent: ({ type }) => void (type.startsWith("watch") && round.mark(type)),
     });
   }
