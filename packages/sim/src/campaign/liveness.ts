@@ -34,8 +34,7 @@ const deafMs = 1000;
 const hearsMs = 100;
 /** So long beyond the time of elections it is looked at whether such a one disturbs the peace. */
 const peaceMs = 12_000;
-/** The runs per million that continue until unrenewed leases have expired, and the longest such wait after the elections. */
-const vigilsPerMillion = 400_000;
+/** The longest wait, after the elections, for unrenewed leases to expire. */
 const vigilMs = 26_000;
 const shortLeaseSeconds = 5;
 
@@ -131,9 +130,7 @@ export class LivenessPhase {
 
   /** Where all of them end soon. */
   private mayWaitForLeases(): boolean {
-    const { streams, ghost } = this.world;
-    if (!streams.stream("liveness vigil").chance(vigilsPerMillion)) return false;
-    return [...historyOf(ghost).model.leases.values()].every(
+    return [...historyOf(this.world.ghost).model.leases.values()].every(
       ({ ttlSeconds }) => ttlSeconds <= shortLeaseSeconds,
     );
   }
