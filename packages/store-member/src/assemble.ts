@@ -9,6 +9,7 @@ import {
   type Member,
   type MemberSeams,
   type MemberSettings,
+  memberLimitsDefault,
   type StateMachine,
   tickMs,
 } from "@quorate/member";
@@ -79,6 +80,9 @@ export type StoreMemberSeams = MemberSeams & {
   readonly closeBackend?: () => Promise<void>;
 };
 
+/** Pinned views may keep as much memory as the write buffer, and at least this. */
+const pinnedBytesMin = 4 * 1024 * 1024;
+
 /**
  * Starts a store member with the given dependencies and takes ownership of them.
  * @throws MemberError, StoreError; nothing is left running
@@ -91,7 +95,9 @@ export async function assembleStoreMember(
   let member: Member<Outcome> | null = null;
   let storeMember: StoreMember | null = null;
   let quotaWatch: QuotaWatch | null = null;
-  const tuning = { ...tuningWithin(settings.memory), ...seams.storageTuning };
+  const { bufferedBytesMax = memberLimitsDefault.bufferedBytesMax } = settings.limits ?? {};
+  const pinnedBytes = Math.max(pinnedBytesMin, bufferedBytesMax);
+  const tuning = { pinnedBytes, ...tuningWithin(settings.memory), ...seams.storageTuning };
   try {
     await new Promise<void>((resolve, reject) => {
       const sink = settings.onStoreEvent ?? (() => undefined);

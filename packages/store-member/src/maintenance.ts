@@ -1,8 +1,9 @@
 /**
  * Background maintenance of a store, in small steps between event-loop iterations: commits and physical compaction.
+ * Under heavy writes, apply does further steps of the compaction itself (`Store.throttle`).
  */
 
-import { definiteError, indeterminateError, type MemberClock, nextIteration } from "@quorate/member";
+import { definiteError, indeterminateError, type MemberClock, type MemberLimits } from "@quorate/member";
 import { type Store, StoreError } from "@quorate/store";
 import { sleep } from "./call-deadline.ts";
 
@@ -11,12 +12,8 @@ const flushEveryMs = 100;
 /** Pause between compaction steps, which leaves most of the time to requests. */
 const compactEveryMs = 5;
 const compactionChanges = 1000;
-/** Uncommitted heap above which compaction waits. */
-const bufferedBytesMax = 16 * 1024 * 1024;
-/** The same limit in records: a read must skip all uncommitted deletions without yielding. */
-const pendingRecordsMax = 5000;
-/** Compaction starts a commit after writing this much. A commit copies its pages, so the file needs room for about two of them. */
-const committedBytes = 4 * 1024 * 1024;
+/** Compaction starts a commit after writing this many records: a scan must skip the uncommitted deletions. */
+const committedRecords = 5000;
 const defragmentTries = 10;
 const defragmentRetryMs = 100;
 
@@ -24,12 +21,15 @@ const defragmentRetryMs = 100;
 export class StoreMaintenance {
   private readonly store: Store;
   private readonly clock: MemberClock;
+  /** The same limit in bytes. A commit copies its pages, so the file needs room for about two of them. */
+  private readonly committedBytes: number;
   private isStopped = false;
   private compacting: Promise<void> | null = null;
 
-  constructor(store: Store, clock: MemberClock) {
+  constructor(store: Store, clock: MemberClock, limits: MemberLimits) {
     this.store = store;
     this.clock = clock;
+    this.committedBytes = Math.min(limits.flushBytes, limits.bufferedBytesMax) / 4;
     // The member commits a persistent store. An in-memory store only needs its write buffer emptied periodically.
     if (!store.isPersistent) this.armFlush();
     // Resume a compaction that an earlier process left unfinished.
@@ -42,18 +42,16 @@ export class StoreMaintenance {
 
   /** Deletes the versions that the compacted revision made unreachable. Resolves when done. */
   compact(): Promise<void> {
-    if (this.compacting !== null) return this.compacting.then(() => this.compact());
-    this.compacting = this.compactAll().finally(() => {
-      this.compacting = null;
-    });
+    this.compacting ??= this.compactAll();
     return this.compacting;
   }
 
   /** Resolves when everything that the store holds now is in its backend. */
   async settle(): Promise<void> {
-    await this.flushed();
+    const { appliedIndex } = this.store;
+    await this.flushed(appliedIndex);
     this.store.flush();
-    await this.flushed();
+    await this.flushed(appliedIndex);
   }
 
   /** Returns free space in the backend's file. @throws MemberError `failed` with the reason; the call may be retried */
@@ -72,26 +70,33 @@ export class StoreMaintenance {
     }
   }
 
+  /** Only its own writes make it wait for the disk, so that those of clients cannot starve it. */
   private async compactAll(): Promise<void> {
     const { store } = this;
-    for (let writtenBytes = 0; ; ) {
-      // Pause first, because this may have been called inside apply.
-      await sleep(this.clock, compactEveryMs);
-      await nextIteration(this.clock);
-      this.checkRunning();
-      if (writtenBytes > committedBytes && !store.flushing) {
-        writtenBytes = 0;
+    try {
+      for (let [bytes, records] = [0, 0]; ; ) {
+        // Pause first, because this may have been called inside apply.
+        await sleep(this.clock, compactEveryMs);
+        this.checkRunning();
+        const { bufferedBytes, pendingEntries } = store;
+        if (store.compactStep(compactionChanges)) return;
+        bytes += store.bufferedBytes - bufferedBytes;
+        records += store.pendingEntries - pendingEntries;
+        if (bytes <= this.committedBytes && records <= committedRecords) continue;
+        [bytes, records] = [0, 0];
+        await this.flushed(store.durableIndex());
+        this.checkRunning();
         store.flush();
       }
-      const { bufferedBytes, pendingEntries } = store;
-      if (bufferedBytes > bufferedBytesMax || pendingEntries > pendingRecordsMax) store.flush();
-      else if (store.compactStep(compactionChanges)) return;
-      writtenBytes += store.bufferedBytes - bufferedBytes;
+    } finally {
+      this.compacting = null;
     }
   }
 
-  private async flushed(): Promise<void> {
-    while (this.store.flushing) await sleep(this.clock, compactEveryMs);
+  /** Resolves when no commit is in progress or, since under load one always is, when an entry after `index` is durable. */
+  private async flushed(index: number): Promise<void> {
+    const { store } = this;
+    while (store.flushing && store.durableIndex() <= index) await sleep(this.clock, compactEveryMs);
   }
 
   private armFlush(): void {

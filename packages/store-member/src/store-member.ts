@@ -124,7 +124,7 @@ export class StoreMember {
     this.member = member;
     this.store = store;
     this.auth = new AuthCalls(store, (look, options) => this.read(look, "linearizable", options));
-    this.maintenance = new StoreMaintenance(store, clock);
+    this.maintenance = new StoreMaintenance(store, clock, member.limits);
     this.longReads = new LongReads(clock);
     this.pages = new RangePages(store, deps.rangePageRows, this.longReads);
     this.writes = new WriteQueue(store, clock, this.longReads, member.limits.proposalBytesMax);

@@ -9,7 +9,7 @@ import { ByteReader as Reader } from "@quorate/bytes";
  * - `corrupt`: stored or received bytes are invalid. Restore this member from its peers or a backup.
  * - `io`: the backend could not read or commit. The state in memory is ahead of the disk for good: restart the member.
  * - `format`: the bytes were written by a newer program. Use that one, or a snapshot of it.
- * - `busy`: not now; try again in a moment. Nothing has changed.
+ * - `busy`: not now; try again in a moment. Nothing has changed. Also thrown by a long read or a snapshot that has lost its view.
  * - `closed`: used after `close`.
  * - `encryption-key`: a value is encrypted with a key that this member was not given. Give it the key.
  * - `invariant`: a caller or the store itself broke a rule. A bug; the member must stop.

@@ -168,6 +168,10 @@ export class DurableStore {
     this.store.entrust(flusher);
   }
 
+  throttle(nowMs: number): number | null {
+    return this.store.throttle(nowMs);
+  }
+
   advance(index: number, term: number): void {
     this.store.advance(index, term);
   }

@@ -158,6 +158,8 @@ type ReadRequest = RangeRequest | TxnRequest;
 export type ResponseTo<Request> = Request extends RangeRequest ? RangeResponse : TxnResponse;
 
 const compactionTurnChanges = 1000;
+/** What may wait for a commit however little room the quota leaves. */
+const waitingBytesMin = 256 * 1024;
 
 /** The replicated state machine. One owner, one thread; nothing here waits. */
 export class Store {
@@ -209,6 +211,9 @@ export class Store {
       sink(event);
     };
     this.settings = { sink: this.sink, counts: this.counts, tuning: storageTuning(options.tuning) };
+    const { pins } = this.buffer;
+    pins.memoryBytesMax = this.settings.tuning.pinnedBytes;
+    pins.fileBytesMax = Math.min(2 * this.quotaBytes || Infinity, 0.75 * (this.sizeLimitBytes ?? Infinity));
     if (options.skipsMigration === true) recoverCommit(this.backend);
     else prepareState(this.backend, this.settings);
     this.state = loadState(this.buffer, this.settings);
@@ -547,21 +552,20 @@ export class Store {
     const cost = commandCostBytes(command);
     if (cost === 0) return null;
     if (this.hasAlarm(AlarmType.noSpace)) return "no-space";
-    return this.exceedsQuota(cost) ? "no-space" : null;
+    return cost > this.roomBytes ? "no-space" : null;
   }
 
   /** Whether more is in use than the quota allows: others' writes count, too, and pass by `quotaRefusal`. */
   get isOverQuota(): boolean {
-    return this.exceedsQuota(0);
+    return this.roomBytes < 0;
   }
 
-  private exceedsQuota(costBytes: number): boolean {
+  /** The bytes that can be written before the quota or the size limit is reached; negative beyond it. @internal */
+  get roomBytes(): number {
     const { backend, buffer, quotaBytes, sizeLimitBytes } = this;
-    if (quotaBytes !== 0 && this.usedBytes() + costBytes > quotaBytes) return true;
-    return (
-      sizeLimitBytes !== null &&
-      backend.sizes().totalBytes + buffer.bufferedBytes + costBytes > sizeLimitBytes
-    );
+    const roomBytes = quotaBytes === 0 ? Number.POSITIVE_INFINITY : quotaBytes - this.usedBytes();
+    if (sizeLimitBytes === null) return roomBytes;
+    return Math.min(roomBytes, sizeLimitBytes - backend.sizes().totalBytes - buffer.bufferedBytes);
   }
 
   /** The bytes that count against the quota: those in use in the backend, and those buffered for it. */
@@ -578,7 +582,7 @@ export class Store {
     return {
       ...counts,
       keys: this.state.keys.versions.index.liveKeys,
-      openReads: buffer.pins,
+      openReads: buffer.pins.size,
       isDefragmenting,
     };
   }
@@ -600,9 +604,28 @@ export class Store {
     return this.buffer.bufferedBytes;
   }
 
-  /** What of {@link Store.bufferedBytes} an owner should hold against its bound. */
+  /**
+   * What of {@link Store.bufferedBytes} an owner should hold against its bound. Infinite while an eighth of the room below the quota
+   * waits for a commit: buffered writes count against the quota, but buffered deletions do not make room yet.
+   */
   get pressingBytes(): number {
-    return this.buffer.pressingBytes;
+    const { waitingBytes, pressingBytes } = this.buffer;
+    const isTight = waitingBytes > waitingBytesMin && waitingBytes > this.roomBytes / 8;
+    return isTight && !this.hasAlarm(AlarmType.noSpace) ? Number.POSITIVE_INFINITY : pressingBytes;
+  }
+
+  /** Keeps writes from outrunning compaction and pinned views; see `DurableState.throttle` of the member. @internal */
+  throttle(nowMs: number): number | null {
+    const { buffer, state, compactRevision, counts, roomBytes } = this;
+    const mayCompact = this.running === null && !this.restoring;
+    if (
+      mayCompact &&
+      state.compactor.isBehind(compactRevision, counts.putBytes, this.usedBytes(), roomBytes)
+    ) {
+      this.compactStep();
+      return 0;
+    }
+    return buffer.pins.delayMs(nowMs, buffer.bufferedBytes) || null;
   }
 
   /** Records and versions that wait for a commit, excluding a commit in progress. */
@@ -734,7 +757,7 @@ export class Store {
     const { compactor, sweeper, keys } = this.state;
     if (this.running !== null || this.restoring) return false;
     if (!compactor.step(keys.compactRevision, changesMax)) return false;
-    return (sweeper.isDone || !this.buffer.committing) && sweeper.step(changesMax);
+    return (sweeper.isDone || !this.buffer.isCommitObsolete) && sweeper.step(changesMax);
   }
 
   /** Stores bytes of the owner's (configuration, sessions) with the next commit, under a name. Part of snapshots. */

@@ -319,3 +319,23 @@ test("a paced restore rebuilds the index in steps before it finishes, and can be
   }
   assert.deepEqual(store.hashKv(0), source.store.hashKv(0));
 });
+
+test("the state that a snapshot replaced is deleted although a commit is always in progress", () => {
+  const reader = new Driver().store.snapshot();
+  const backend = new MemoryBackend({ settling: "manual" });
+  const driver = new Driver({ backend });
+  const { store } = driver;
+  driver.put("old", "v".repeat(100_000));
+  store.flush();
+  backend.settle();
+  const restore = store.restore();
+  for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) restore.write(chunk);
+  restore.finish();
+  for (let round = 0; round < 3; round++) {
+    driver.put("new");
+    store.flush();
+    store.compactStep();
+    backend.settle();
+  }
+  assert.ok(backend.sizes().inUseBytes < 10_000, `${backend.sizes().inUseBytes}`);
+});

@@ -2,8 +2,8 @@
  * Applies committed entries to the replica in order, a slice at a time. Membership changes take effect here, and
  * callers get their results.
  *
- * Four things can delay entries: the event-loop iteration has used its time (heartbeats and votes must not wait, so a
- * single slow command is applied in parts); the machine's disk is behind and its buffer is full; the commit of a
+ * Five things can delay entries: the event-loop iteration has used its time (heartbeats and votes must not wait, so a
+ * single slow command is applied in parts); the machine's disk is behind and its buffer is full; its compaction is behind; the commit of a
  * membership change is not on disk yet; or the leader's snapshot is about to replace the state. The core limits the
  * entries that are not yet reported as applied, so the queue is bounded by `messageBytesMax`.
  */
@@ -37,7 +37,7 @@ const partMsMax = 1000;
 
 /** The callbacks that receive results and control backpressure. */
 export type ApplierDeps = {
-  readonly flusher: Pick<StateFlusher, "hasRoom" | "afterApply">;
+  readonly flusher: Pick<StateFlusher, "hasRoom" | "isThrottled" | "afterApply">;
   readonly gate: Pick<CommitGate, "limit">;
   readonly proposals: Pick<Proposals, "settle">;
   readonly conditions: Pick<Conditions, "noteMembership">;
@@ -90,6 +90,10 @@ export class Applier {
       const allowed = gate.limit - (entries[0]?.index ?? 0) + 1;
       if (allowed <= this.done) return hasApplied;
       this.isFirstSlice = false;
+      if (flusher.isThrottled(nowMs)) {
+        this.turnEndMs = nowMs;
+        return hasApplied;
+      }
       const end = Math.min(this.done + sliceEntries, entries.length, allowed);
       const isWhole = this.done === 0 && end === entries.length;
       const done = this.apply(isWhole ? entries : entries.slice(this.done, end));

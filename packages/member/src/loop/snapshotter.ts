@@ -242,9 +242,10 @@ export class Snapshotter {
     } catch (cause) {
       const error = toError(cause);
       loop.emit({ kind: "snapshot-failed", index, message: error.message });
-      // A full disk is only this snapshot's failure; of everything else the extent is not known.
+      // A full disk or a lost view is only this snapshot's failure; of everything else the extent is not known.
       if (cause instanceof Abandoned) return error;
-      if ("code" in error && error.code === "full") this.notBeforeMs = loop.clock.now() + retryAfterMs;
+      const code = "code" in error ? error.code : null;
+      if (code === "full" || code === "busy") this.notBeforeMs = loop.clock.now() + retryAfterMs;
       else loop.fail("a snapshot could not be created", error);
       return error;
     } finally {

@@ -17,6 +17,7 @@ export class StateFlusher {
   private nextDueMs = 0;
   private hasFailed = false;
   private isAwaited = false;
+  private hasTimer = false;
   private waiting: (() => void)[] = [];
 
   constructor(loop: LoopContext) {
@@ -37,6 +38,23 @@ export class StateFlusher {
     this.flush();
     this.isAwaited = durable.isFlushing;
     return !this.isAwaited;
+  }
+
+  /** Whether the machine's background work takes the place of the next slice. If so, the engine is woken later. */
+  isThrottled(nowMs: number): boolean {
+    const delayMs = this.durable?.throttle?.(nowMs) ?? null;
+    if (delayMs === null) return false;
+    if (delayMs === 0) {
+      this.afterApply();
+      this.loop.wake();
+    } else if (!this.hasTimer) {
+      this.hasTimer = true;
+      this.loop.clock.setTimer(() => {
+        this.hasTimer = false;
+        this.loop.wake();
+      }, delayMs);
+    }
+    return true;
   }
 
   /** Starts a commit if enough was applied since the last one, and returns whether it did. */

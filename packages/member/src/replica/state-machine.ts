@@ -21,7 +21,7 @@ export type Command = {
 export type SnapshotReader = {
   /**
    * The next chunk (up to about 1 MiB), or null at the end. It must not change before the next call. An empty chunk
-   * yields to the event loop.
+   * yields to the event loop. An error with the code `busy` fails only this snapshot; any other stops the member.
    */
   next(): Uint8Array | null;
   /** Called once, after the last chunk or when the rest is not needed. */
@@ -146,6 +146,12 @@ export type DurableState = {
   sidecar(name: string): Uint8Array | null;
   /** Starts a commit unless one is in flight (see `isCommitFull`) or nothing has changed. Never waits. */
   flush(): void;
+  /**
+   * For a machine whose background work must keep up with its commands. Called before each slice of entries, with the monotonic time.
+   * Returns null to let them be applied, or the milliseconds for which they must wait; 0 means until the next event-loop iteration. It
+   * may do a short step of that work.
+   */
+  throttle?(nowMs: number): number | null;
   /** Verifies the stored data, in short steps between which entries are applied. Yields the bytes of each step, and throws at damage. */
   scrub?(): Iterator<number, void>;
 };

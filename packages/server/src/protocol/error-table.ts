@@ -249,8 +249,8 @@ export function toRpcError(error: unknown): RpcError {
   if (error instanceof OverloadError) return ofOverload(error);
   if (error instanceof StoreError && error.code === "corrupt") return errors.corruptCluster;
   if (error instanceof StoreError && error.code === "closed") return errors.serverStopped;
-  // Another member may have the key.
-  if (error instanceof StoreError && error.code === "encryption-key")
+  // Another member may have the key, and a read that lost its view may succeed when it is repeated.
+  if (error instanceof StoreError && (error.code === "encryption-key" || error.code === "busy"))
     return new RpcError(unavailable, `${etcdPrefix}${error.message}`, { cause: error });
   if (error instanceof Error && error.name === "AbortError") return errors.requestCanceled;
   if (error instanceof Error && error.name === "TimeoutError")

@@ -82,6 +82,8 @@ export type BackendSizes = {
   readonly totalBytes: number;
   /** What of it holds data; the rest is free for reuse. */
   readonly inUseBytes: number;
+  /** A running count of the bytes that commits wrote, with the pages that they copied. Left out if the backend copies none. */
+  readonly writtenBytes?: number;
 };
 
 /**

@@ -218,6 +218,8 @@ function openMapped(path: string, wanted: LmdbMap, isDraft: boolean): [RootDatab
       noSync: isDraft,
       // Commits are batched explicitly here; lmdb's automatic batching would add a promise that cannot be observed.
       eventTurnBatching: false,
+      // For `pagesWritten`. lmdb's types leave the option out.
+      ...{ trackMetrics: true },
       mapSize,
       pageSize: newPageBytes,
       maxDbs: 4,
@@ -281,7 +283,7 @@ type PageStats = {
   readonly overflowPages: number;
 };
 
-type FileStats = PageStats & { readonly lastPageNumber: number };
+type FileStats = PageStats & { readonly lastPageNumber: number; readonly pagesWritten?: number };
 
 function usedPages(stats: PageStats): number {
   return stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
@@ -293,7 +295,11 @@ function measure(root: RootDatabase, tables: Tables): BackendSizes {
     usedPages(whole) +
     usedPages(tables.state.getStats() as PageStats) +
     usedPages(tables.long.getStats() as PageStats);
-  return { totalBytes: (whole.lastPageNumber + 1) * whole.pageSize, inUseBytes: used * whole.pageSize };
+  return {
+    totalBytes: (whole.lastPageNumber + 1) * whole.pageSize,
+    inUseBytes: used * whole.pageSize,
+    writtenBytes: (whole.pagesWritten ?? 0) * whole.pageSize,
+  };
 }
 
 /** LMDB's MDB_MAP_FULL. */

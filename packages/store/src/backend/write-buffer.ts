@@ -20,11 +20,11 @@ import {
   type Cursor,
   changesOf,
   type PinnedView,
-  pinnedView,
 } from "./backend.ts";
 import { ByteArena, ChunkPool } from "./byte-arena.ts";
 import { commitInParts, type Guard, largeCommitRecords } from "./large-commit.ts";
 import { Layer, LayeredView, LayersCursor } from "./layers.ts";
+import { PinnedViews } from "./pinned-views.ts";
 
 /** Rough cost of an entry of the buffer besides its bytes. */
 const entryOverheadBytes = 160;
@@ -39,7 +39,7 @@ type Content = { readonly layers: readonly Layer[]; readonly records: number; re
 /** An ordered write-behind buffer over a backend. */
 export class WriteBuffer implements BackendView {
   /** Views that are held open. */
-  pins = 0;
+  readonly pins = new PinnedViews();
   /** For readers that find a damaged record, before they throw. */
   onDamage: (error: StoreError) => void = () => undefined;
   /** The owner's count of visible rows. A draft has its own. */
@@ -121,13 +121,19 @@ export class WriteBuffer implements BackendView {
     return this.waitingBytes + Math.min(this.frozenBytes, frozenBytesMax);
   }
 
-  private get waitingBytes(): number {
+  /** The part of {@link bufferedBytes} that is not being committed. */
+  get waitingBytes(): number {
     return this.closed.reduce((sum, { bytes }) => sum + bytes, this.activeBytes + this.draftBytes);
   }
 
   /** Whether a commit is in progress. */
   get committing(): boolean {
     return this.isCommitting;
+  }
+
+  /** Whether the commit in progress began before the buffer was discarded. */
+  get isCommitObsolete(): boolean {
+    return this.isCommitting && this.frozen.length === 0;
   }
 
   /** Why no commit can succeed any more, or null. */
@@ -163,6 +169,8 @@ export class WriteBuffer implements BackendView {
     this.frozen = frozen;
     this.frozenBytes = bytes;
     this.isCommitting = true;
+    this.pins.beforeCommit(bytes);
+    const writtenBefore = this.backend.sizes().writtenBytes ?? 0;
     const done = (error: Error | null): void => {
       this.isCommitting = false;
       if (error !== null) {
@@ -176,6 +184,8 @@ export class WriteBuffer implements BackendView {
         this.frozenBytes = 0;
         this.look();
         for (const layer of frozen) layer.end();
+        const writtenBytes = (this.backend.sizes().writtenBytes ?? 0) - writtenBefore;
+        this.pins.afterCommit({ layers: frozen, bytes }, Math.max(bytes, writtenBytes));
       }
       ended(null, isCurrent);
     };
@@ -247,17 +257,11 @@ export class WriteBuffer implements BackendView {
     this.look();
   }
 
-  /** Pins everything that is visible now. Costs no copying. */
+  /** Pins everything that is visible now. Costs no copying. Reads throw `busy` if the view is revoked ({@link PinnedViews}). */
   pin(): PinnedView {
-    const layers = [this.active, ...this.older].map((layer) => layer.clone());
-    const base = this.backend.pin();
-    this.pins++;
-    let isOpen = true;
-    return pinnedView(new LayeredView(layers, base), () => {
-      if (isOpen) this.pins--;
-      isOpen = false;
-      base.close();
-    });
+    // A copy of an empty layer would keep all that is written to it later.
+    const layers = [this.active, ...this.older].filter(({ size }) => size > 0);
+    return this.pins.add(this.backend, layers);
   }
 
   /** All layers behind `active`, the newest first. */

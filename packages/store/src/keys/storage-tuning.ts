@@ -29,6 +29,8 @@ export type StorageTuning = {
   readonly migratedRecords: number;
   /** Compaction collects this many superseded versions, and then removes them in one pass over the log. */
   readonly compactionBatch: number;
+  /** The memory of finished commits that pinned views may keep alive. */
+  readonly pinnedBytes: number;
   /** Keys that a request reads, or writes, before it yields to the event loop. */
   readonly stepReads: number;
   readonly stepWrites: number;
@@ -45,6 +47,7 @@ const defaults: StorageTuning = {
   replayedVersions: 2000,
   migratedRecords: 50_000,
   compactionBatch: 256 * 1024,
+  pinnedBytes: 128 * 1024 * 1024,
   stepReads: portionKeys,
   stepWrites: writtenKeys,
 };

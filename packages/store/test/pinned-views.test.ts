@@ -1,0 +1,102 @@
+/** What a pinned view may keep from being reused: pages of the file, and memory of the write buffer. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { b } from "@quorate/testkit/fixtures/store/bytes-of";
+import { rangeRequest, SortTarget, type Store } from "../src/index.ts";
+import { runJob } from "../src/steps.ts";
+import { Driver } from "./driver.ts";
+import { openLmdb } from "./temp-folder.ts";
+
+const mebibyte = 1024 * 1024;
+
+async function commit(store: Store): Promise<void> {
+  for (store.flush(); store.flushing || store.pendingEntries > 0; store.flush()) await sleep(1);
+}
+
+function readAll(reader: { next(): Uint8Array | null }): void {
+  while (reader.next() !== null);
+}
+
+/** Each starts to read, and returns a function that reads the rest. */
+const holders: Record<string, (store: Store) => () => unknown> = {
+  "a portable snapshot": (store) => {
+    const reader = store.snapshot();
+    reader.next();
+    return () => readAll(reader);
+  },
+  "a native snapshot, which has a cursor open": (store) => {
+    const reader = store.snapshot({ isNative: true });
+    reader.next();
+    return () => readAll(reader);
+  },
+  "a hash": (store) => {
+    const job = store.startKvHash(0);
+    return () => job.ok && runJob(job.response);
+  },
+  "a long read": (store) => {
+    const job = store.startRange(
+      rangeRequest({ key: b("k"), rangeEnd: b("l"), sortTarget: SortTarget.value }),
+    );
+    return () => job !== null && runJob(job);
+  },
+};
+
+for (const [name, hold] of Object.entries(holders)) {
+  test(`${name} loses its view at twice the quota, however often it is retried`, async (context) => {
+    const { backend, close } = openLmdb();
+    context.after(close);
+    const quotaBytes = 4 * mebibyte;
+    const driver = new Driver({ backend, quotaBytes, tuning: { stepReads: 10 } });
+    const { store } = driver;
+    let puts = 0;
+    const overwrite = async (): Promise<void> => {
+      for (let left = 20; left > 0; left--) driver.put(`k${puts++ % 100}`, "v".repeat(20_000));
+      driver.compact(store.revision);
+      while (!store.compactStep());
+      await commit(store);
+    };
+    while (puts < 100) await overwrite();
+    for (let attempt = 0; attempt < 5; attempt++) {
+      const readRest = hold(store);
+      for (let round = 0; round < 20; round++) await overwrite();
+      const { totalBytes } = backend.sizes();
+      assert.ok(totalBytes < 2.4 * quotaBytes, `the file has ${totalBytes} bytes`);
+      assert.equal(store.figures().openReads, 0);
+      assert.throws(readRest, { code: "busy", message: /8 MiB.*--quota-backend-bytes/ });
+    }
+  });
+}
+
+test("the pages that small commits copy count against a view", async (context) => {
+  const { backend, close } = openLmdb();
+  context.after(close);
+  const driver = new Driver({ backend, quotaBytes: mebibyte });
+  const reader = driver.store.snapshot();
+  for (let round = 0; round < 400; round++) {
+    driver.put("key");
+    await commit(driver.store);
+  }
+  assert.ok(backend.sizes().totalBytes < 2.5 * mebibyte, `${backend.sizes().totalBytes}`);
+  reader.close();
+});
+
+test("views that keep too much of the write buffer alive are closed, the least recently read first", () => {
+  const driver = new Driver({ tuning: { pinnedBytes: 2.5 * mebibyte } });
+  const { store } = driver;
+  const pinAndCommit = (count: number) => {
+    for (let key = 0; key < 10; key++) driver.put(`k${key}`, "v".repeat(100_000));
+    const readers = Array.from({ length: count }, () => store.snapshot());
+    store.flush();
+    return readers;
+  };
+  const [busy = assert.fail()] = pinAndCommit(1);
+  const idle = pinAndCommit(3);
+  assert.equal(store.figures().openReads, 4, "views of the same commit share its memory");
+  busy.next();
+  const [latest = assert.fail()] = pinAndCommit(1);
+  for (const reader of idle) assert.throws(() => readAll(reader), { code: "busy", message: /memory/ });
+  readAll(busy);
+  readAll(latest);
+});
