@@ -30,7 +30,6 @@ const surroundings: Readonly<Record<string, string>> = {
   "docs/guide-leader-election.md#1": `${cluster} declare const consumeBatch: ${work};`,
   "docs/guide-cron.md#1": `${cluster} declare const sendReport: ${work};`,
   "docs/guide-distributed-lock.md#1": `${cluster} declare const exportOrders: ${work};`,
-  "docs/coordination.md#3": cluster,
   "docs/guide-rate-limit.md#2": cluster,
   "docs/guide-deploying-replicas.md#1": "// It waits for other replicas.",
   "docs/guide-deploying-replicas.md#2": `import { join } from "quorate";`,

@@ -126,6 +126,21 @@ suite("one replica", () => {
     assert.equal(await cluster.counter("hits").get(), 2);
   });
 
+  test("compacts large values before they fill the quota, and clears its alarm after deletions", async () => {
+    await using cluster = await join({ server: { quotaBytes: 16 * 1024 * 1024 } });
+    const value = "x".repeat(200_000);
+    for (let count = 0; count < 250; count++) await cluster.put(`big/${count % 3}`, value);
+    const isFull = (key: string): Promise<boolean> =>
+      cluster.put(key, value).then(
+        () => false,
+        (error: unknown) => (error as ClientError).code === "no-space" || assert.fail(error as Error),
+      );
+    for (let count = 0; !(await isFull(`big/${count}`)); count++);
+    await until(async () => (await cluster.maintenance.alarms()).length > 0);
+    await cluster.delete({ prefix: "big/" });
+    await until(async () => !(await isFull("big/0")));
+  });
+
   test("surfaces a crash of its thread, aborts every signal, and starts again with its data", async () => {
     const dataDir = joinPath(root, "crash");
     const failure = Promise.withResolvers<JoinError>();

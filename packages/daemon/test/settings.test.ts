@@ -107,6 +107,7 @@ test("compaction retention accepts hours, durations or revisions", () => {
     ["--auto-compaction-retention 1", { mode: "periodic", retentionMs: 3_600_000 }],
     ["--auto-compaction-retention 5m", { mode: "periodic", retentionMs: 300_000 }],
     ["--auto-compaction-retention 0s", { mode: "off" }],
+    ["--auto-compaction-on-quota", { mode: "off", onQuota: true }],
     [
       "--auto-compaction-mode revision --auto-compaction-retention 1000",
       { mode: "revision", retention: 1000 },

@@ -34,6 +34,7 @@ const flagValues: Readonly<Record<string, readonly (string | number | boolean)[]
   "snapshot-catchup-entries": [1, 10],
   "lease-reads": [true],
   "auto-compaction-retention": ["1s", "3s"],
+  "auto-compaction-on-quota": [true],
   "watch-progress-notify-interval": ["200ms", "1s"],
   "enable-lease-checkpoint": [true],
   "prompt-lease-expiry": [true],

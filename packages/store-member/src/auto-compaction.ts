@@ -4,44 +4,69 @@
  * - `periodic`: keeps the history of a period. The revision is sampled every tenth of the period, or of an hour if that
  *   is shorter, and the store is compacted once per period or hour.
  * - `revision`: keeps a number of revisions, checked every five minutes.
+ *
+ * With `onQuota`, every member also compacts for its own quota, since quotas may differ, and clears its NOSPACE alarm.
  */
 
-import type { MemberClock } from "@quorate/member";
-import type { Store } from "@quorate/store";
+import type { Member, MemberClock } from "@quorate/member";
+import {
+  AlarmAction,
+  AlarmType,
+  type Command,
+  type Outcome,
+  type Store,
+  type StoreEvent,
+} from "@quorate/store";
 
 /** The automatic compaction policy. */
-export type AutoCompaction =
+export type AutoCompaction = (
   | { readonly mode: "off" }
   | { readonly mode: "periodic"; readonly retentionMs: number }
-  | { readonly mode: "revision"; readonly retention: number };
+  | { readonly mode: "revision"; readonly retention: number }
+) & {
+  /**
+   * Also compacts by bytes, whatever the mode retains: the history is limited to between an eighth and a quarter of the room below the
+   * quota. A member with a NOSPACE alarm compacts all history, and clears the alarm when a tenth of its quota is free. Default false,
+   * as in etcd.
+   */
+  readonly onQuota?: boolean;
+};
 
 const hourMs = 60 * 60 * 1000;
 const samplesPerRound = 10;
 const revisionEveryMs = 5 * 60 * 1000;
 const samplesMax = 10_000;
+const alarmEveryMs = 1000;
+/** What a version takes besides its key and value, roughly. */
+const versionBytes = 32;
 
 type Sample = { readonly atMs: number; readonly revision: number };
 
-/** Compacts one store while its member is the leader. */
+/** Proposes the compactions of one member. */
 export class AutoCompactor {
+  private readonly member: Member<Outcome>;
   private readonly store: Store;
   private readonly clock: MemberClock;
-  private readonly compact: (revision: number) => void;
+  private readonly propose: (command: Command) => Promise<unknown>;
   private samples: Sample[] = [];
   private lastRevision = 0;
   private lastAtMs: number;
+  /** The revision that is compacted next by bytes, and the bytes written up to it; null without `onQuota`. */
+  private mark: { readonly revision: number; readonly bytes: number } | null = null;
+  private isReclaiming = false;
   private isStopped = false;
 
-  /** `compact` proposes a compaction if this member is the leader, and does nothing otherwise. */
   constructor(
+    member: Member<Outcome>,
     store: Store,
     clock: MemberClock,
     setting: AutoCompaction,
-    compact: (revision: number) => void,
+    propose: (command: Command) => Promise<unknown>,
   ) {
+    this.member = member;
     this.store = store;
     this.clock = clock;
-    this.compact = compact;
+    this.propose = propose;
     this.lastAtMs = clock.now();
     if (setting.mode === "periodic") {
       const roundMs = Math.min(setting.retentionMs, hourMs);
@@ -49,6 +74,14 @@ export class AutoCompactor {
     } else if (setting.mode === "revision") {
       this.every(revisionEveryMs, () => this.compactTo(this.store.revision - setting.retention));
     }
+    if (setting.onQuota !== true) return;
+    this.mark = { revision: store.revision, bytes: this.writtenBytes };
+    this.every(alarmEveryMs, () => this.checkAlarms());
+  }
+
+  /** Called inside the store. Commits are frequent enough: the less room is left, the smaller they are. */
+  note({ kind }: StoreEvent): void {
+    if (kind === "flushed" && this.mark !== null) this.clock.defer(() => this.checkBytes());
   }
 
   stop(): void {
@@ -70,7 +103,61 @@ export class AutoCompactor {
   private compactTo(revision: number): void {
     if (revision <= Math.max(1, this.lastRevision, this.store.compactRevision)) return;
     this.lastRevision = revision;
-    this.compact(revision);
+    if (this.member.isLeader) this.compact(revision);
+  }
+
+  private get writtenBytes(): number {
+    const { putBytes, puts, deletes } = this.store.figures();
+    return putBytes + versionBytes * (puts + deletes);
+  }
+
+  private checkBytes(): void {
+    const { mark, store, writtenBytes } = this;
+    if (this.isStopped || mark === null || writtenBytes - mark.bytes <= Math.max(0, store.roomBytes / 8))
+      return;
+    this.mark = { revision: store.revision, bytes: writtenBytes };
+    this.compact(mark.revision);
+  }
+
+  /** A failure is made up for by the next compaction. */
+  private compact(revision: number): void {
+    if (revision > Math.max(1, this.store.compactRevision))
+      this.propose({ kind: "compaction", revision }).catch(() => undefined);
+  }
+
+  private checkAlarms(): void {
+    if (this.isReclaiming || this.ownAlarms().length === 0) return;
+    this.isReclaiming = true;
+    this.reclaim()
+      // Without a quorum, the next check tries again.
+      .catch(() => undefined)
+      .finally(() => {
+        this.isReclaiming = false;
+      });
+  }
+
+  private async reclaim(): Promise<void> {
+    const { member, store } = this;
+    // A member that is replaying its log must not judge by an earlier state.
+    await member.read(() => undefined);
+    const alarms = this.ownAlarms();
+    if (alarms.length === 0) return;
+    // With less room, the next few writes or a single large one would raise the alarm again.
+    const usedBytes = store.usedBytes();
+    const neededBytes = Math.max(usedBytes / 9, Math.min(usedBytes, member.limits.commandBytesMax));
+    if (store.roomBytes < neededBytes) this.compact(store.revision);
+    else
+      for (const alarm of alarms)
+        await this.propose({ kind: "alarm", action: AlarmAction.deactivate, ...alarm });
+  }
+
+  /** This member's NOSPACE alarm and, on the leader, those of former members, which nobody else would clear. */
+  private ownAlarms(): Store["alarms"] {
+    const { member } = this;
+    const isOwn = (memberId: bigint): boolean =>
+      memberId === BigInt(member.id) ||
+      (member.isLeader && !member.members().some(({ id }) => BigInt(id) === memberId));
+    return this.store.alarms.filter(({ alarm, memberId }) => alarm === AlarmType.noSpace && isOwn(memberId));
   }
 
   private every(everyMs: number, look: () => void): void {

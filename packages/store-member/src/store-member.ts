@@ -167,10 +167,9 @@ export class StoreMember {
       periodMs: deps.corruptCheckMs,
       afterCompaction: deps.compactHashCheck,
     });
-    this.compactor = new AutoCompactor(store, clock, deps.autoCompaction, (revision) => {
-      const options = { principal: systemPrincipal };
-      if (member.isLeader) this.compact(revision, false, options).catch(() => undefined);
-    });
+    this.compactor = new AutoCompactor(member, store, clock, deps.autoCompaction, async (command) =>
+      member.propose(this.auth.encode(command, systemPrincipal)),
+    );
     member.onRequest((peer, bytes) =>
       answerStoreRequest(peer, bytes, {
         member,
@@ -564,6 +563,7 @@ export class StoreMember {
     this.lessor.noteEvent(event);
     this.auth.note(event);
     this.encryption.note(event);
+    this.compactor.note(event);
     if (event.kind === "damaged") this.member.stopForRepair({ state: "damaged", message: event.message });
     if (event.kind === "compacted") this.check.noteCompaction(event.compactRevision);
     if (event.kind === "compacted" || event.kind === "restored")

@@ -563,6 +563,14 @@ export const schema = [
       help: "key history to keep: hours, a duration (5m) or a number of revisions; 0 disables automatic compaction",
     },
     {
+      name: "auto-compaction-on-quota",
+      kind: "switch",
+      default: "false",
+      support: "quorate",
+      feeds: "autoCompaction",
+      help: "also compact when the history takes a quarter of the room below the quota, and clear this member's NOSPACE alarm when space is back",
+    },
+    {
       name: "watch-progress-notify-interval",
       kind: "duration",
       default: "10m",

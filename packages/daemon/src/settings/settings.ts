@@ -94,7 +94,10 @@ export function readSettings(
       notices,
     ),
     peerTls: readPeerTls(values, addresses.listenPeerUrls, notices),
-    autoCompaction: readAutoCompaction(values),
+    autoCompaction: {
+      ...readAutoCompaction(values),
+      ...(values.isOn("auto-compaction-on-quota") ? { onQuota: true } : {}),
+    },
     ...readGatedFeatures(values, notices),
     backups: readBackups(values),
     auth: readAuth(values, readFile),

@@ -111,7 +111,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
     listenPeerUrls: peerUrls,
     advertisePeerUrls: peerUrls,
     listenClientUrls: clientUrls,
-    autoCompaction: { mode: "revision", retention: keptRevisions },
+    autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
     promptLeaseExpiry: true,
     ...server,
     corsOrigins: server.corsOrigins ?? [],

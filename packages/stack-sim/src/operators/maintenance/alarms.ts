@@ -13,6 +13,9 @@ import {
   maintenanceService,
 } from "@quorate/etcd-api";
 import { disarmAlarms } from "@quorate/operations/alarms";
+import type { Round } from "../../run/round.ts";
+import { untilHealed } from "../../run/until-healed.ts";
+import { noteCompaction } from "../../workloads/keys/retention.ts";
 import { type OperatorSession, onlyAt, operatorKey } from "../operator-session.ts";
 import type { LateEffects } from "./late-effects.ts";
 import { restart } from "./restarts.ts";
@@ -32,6 +35,7 @@ export async function raiseAndDisarm(session: OperatorSession, late: LateEffects
     [AlarmType.CORRUPT],
     [AlarmType.NOSPACE, AlarmType.CORRUPT],
   ]);
+  if (clearsNoSpace(round) && types.includes(AlarmType.NOSPACE)) return raiseAndAwait(session, late, ids);
   const all = ids.flatMap((memberID) => types.map((alarm) => ({ memberID, alarm })));
   const raised: AlarmMember[] = [];
   for (const alarm of random.sample(all, random.between(1, 3))) {
@@ -45,6 +49,32 @@ export async function raiseAndDisarm(session: OperatorSession, late: LateEffects
   await disarm(session, late, raised);
 }
 
+/** Raises NOSPACE for a member that has room, or for one that does not exist. */
+async function raiseAndAwait(
+  session: OperatorSession,
+  late: LateEffects,
+  ids: readonly bigint[],
+): Promise<void> {
+  const { round, client } = session;
+  const memberID = round.random.pick(ids);
+  const request = AlarmRequest.create({ action: AlarmAction.ACTIVATE, memberID, alarm: AlarmType.NOSPACE });
+  const outcome = await round.attempt(client.rpc(maintenanceService.methods.alarm, request));
+  if (outcome.kind === "unknown") late.set("alarm", disarmOnce);
+  await untilCleared(session);
+}
+
+function clearsNoSpace(round: Round): boolean {
+  return round.enabledMachines.every(({ flags }) => flags.get("auto-compaction-on-quota") === "true");
+}
+
+async function untilCleared({ round, client }: OperatorSession): Promise<void> {
+  await untilHealed(round, "XM9", async () => {
+    const alarms = await round.insist(() => client.maintenance.alarms());
+    return alarms.length === 0 ? null : `${describe(alarms)} have not been cleared, although there is room`;
+  });
+  round.mark("NOSPACE cleared by its member");
+}
+
 /** Restarts a member with a quota that its data exceed, and then with its usual one. */
 export async function exceedQuota(session: OperatorSession, late: LateEffects): Promise<void> {
   const { round, client } = session;
@@ -53,6 +83,8 @@ export async function exceedQuota(session: OperatorSession, late: LateEffects): 
   const usual = machine.flags.get("quota-backend-bytes") ?? "0";
   // The member proposes its alarm in the background, so it may arrive at any later time.
   late.set("alarm", disarmOnce);
+  // A member without room compacts all history.
+  if (clearsNoSpace(round)) noteCompaction(round, Number.MAX_SAFE_INTEGER);
   machine.flags.set("quota-backend-bytes", "1");
   await restart(session, machine);
   // Writes through other members must raise the alarm too.
@@ -70,7 +102,7 @@ export async function exceedQuota(session: OperatorSession, late: LateEffects): 
   }
   machine.flags.set("quota-backend-bytes", usual);
   await restart(session, machine);
-  await disarm(session, late, []);
+  await (clearsNoSpace(round) ? untilCleared(session) : disarm(session, late, []));
 }
 
 /** Members repair damage without an alarm, so only this operator may raise CORRUPT. */
