@@ -191,6 +191,8 @@ export class Store {
   private restoring = false;
   private placeMoved = false;
   private defragmenting = false;
+  /** A compactor that cannot finish, so that writes do not wait for it. */
+  private damagedCompactor: State["compactor"] | null = null;
   /** A command that takes several event-loop iterations, and the index of its entry. */
   private running: { readonly index: number; readonly steps: Steps<Outcome> } | null = null;
 
@@ -617,12 +619,18 @@ export class Store {
   /** Keeps writes from outrunning compaction and pinned views; see `DurableState.throttle` of the member. @internal */
   throttle(nowMs: number): number | null {
     const { buffer, state, compactRevision, counts, roomBytes } = this;
-    const mayCompact = this.running === null && !this.restoring;
+    const mayCompact = this.running === null && !this.restoring && state.compactor !== this.damagedCompactor;
     if (
       mayCompact &&
       state.compactor.isBehind(compactRevision, counts.putBytes, this.usedBytes(), roomBytes)
     ) {
-      this.compactStep();
+      try {
+        this.compactStep();
+      } catch (error) {
+        // Damage in the history is reported as an event. It must not stop a member that has no peer to repair it from.
+        if (!(error instanceof StoreError && error.code === "corrupt")) throw error;
+        this.damagedCompactor = state.compactor;
+      }
       return 0;
     }
     return buffer.pins.delayMs(nowMs, buffer.bufferedBytes) || null;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { equalBytes } from "@quorate/bytes";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
-import { allRecords } from "@quorate/testkit/fixtures/store/stored-state";
+import { allRecords, replaceText } from "@quorate/testkit/fixtures/store/stored-state";
 import { type BackendView, changesOf } from "../src/backend/backend.ts";
 import { MemoryBackend, rangeRequest, Store, StoreError } from "../src/index.ts";
 import { AuthDriver } from "./auth-driver.ts";
@@ -162,4 +162,29 @@ test("a scrub finds a flipped bit in any record, and passes an intact store whil
   let steps = 0;
   for (const bytes of driver.store.scrub()) driver.put(`key/${steps++}`, String(bytes));
   assert.ok(steps > 3);
+});
+
+test("a compaction that meets a damaged block neither fails nor delays the writes", () => {
+  const backend = new MemoryBackend();
+  const tuning = { blockBytes: 100, compactionBatch: 1 };
+  const first = new Driver({ backend, tuning });
+  for (let number = 0; number < 50; number++) first.put("key", number === 0 ? "the first" : "a later one");
+  first.store.flush();
+  const events: string[] = [];
+  const driver = new Driver({
+    backend,
+    tuning: { ...tuning, cachedBlocks: 1 },
+    sink: ({ kind }) => events.push(kind),
+  });
+  assert.ok(replaceText(backend, "the first", "THE FIRST", { fixesChecksums: false }));
+  driver.compact(driver.store.revision);
+  const delays = Array.from({ length: 20 }, () => {
+    driver.put("other", "v".repeat(1000));
+    return driver.store.throttle(0);
+  });
+  assert.deepEqual(events, ["compacted", "damaged"]);
+  assert.deepEqual(
+    delays.filter((delay) => delay !== null),
+    [0],
+  );
 });
