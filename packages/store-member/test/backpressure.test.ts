@@ -76,7 +76,7 @@ function alarmEvents(all: StoreCluster): string[] {
 
 const loads = {
   "small values": { count: 1000, compactEvery: 30, commandOf: hundredPuts },
-  "large values": { count: 400, compactEvery: 10, commandOf: (number: number) => put(number % 5, 100_000) },
+  "large values": { count: 600, compactEvery: 20, commandOf: (number: number) => put(number % 30, 100_000) },
   deletions: {
     count: 1000,
     compactEvery: 30,
