@@ -18,6 +18,14 @@ export type Propose = (meter: ResponseMeter | undefined) => Promise<Outcome>;
 /** The work in flight, in keys or 2 KiB: enough for efficient batches, and applied within tens of milliseconds. */
 const windowUnitsMax = 1024;
 
+/**
+ * While another client has recently made a small write, large ones count more, so that fewer of them are ahead of its next. They
+ * are batches already, and lose little.
+ */
+const smallWriteUnits = 16;
+const smallWriteRecentMs = 1000;
+const largeWriteWeight = 4;
+
 /** Whether a command frees leases, space or the cluster, so that other writes must not delay it. */
 export function isEssentialCommand({ kind }: Command): boolean {
   return kind === "lease-revoke" || kind === "compaction" || kind === "alarm";
@@ -103,6 +111,10 @@ class WriteWindow {
   private readonly dropsEnded: boolean;
   private readonly queue = new FairQueue<() => void>();
   private units = 0;
+  private smallWrite: { readonly client: object | null; readonly atMs: number } = {
+    client: null,
+    atMs: Number.NEGATIVE_INFINITY,
+  };
 
   /** `dropsEnded`: whether a waiting write is dropped when its call ends. */
   constructor(clock: MemberClock, unitsMax: number, dropsEnded: boolean) {
@@ -135,10 +147,17 @@ class WriteWindow {
     });
   }
 
-  private start<Value>(account: CallAccount, units: number, propose: () => Promise<Value>): Promise<Value> {
+  private start<Value>(account: CallAccount, cost: number, propose: () => Promise<Value>): Promise<Value> {
     const proposed = propose();
+    const { client } = account;
+    const nowMs = this.clock.now();
+    const isSmall = cost <= smallWriteUnits;
+    if (isSmall) this.smallWrite = { client, atMs: nowMs };
+    const delaysOthers =
+      !isSmall && this.smallWrite.client !== client && nowMs - this.smallWrite.atMs < smallWriteRecentMs;
+    const units = delaysOthers ? largeWriteWeight * cost : cost;
     this.units += units;
-    account.client.work += units;
+    client.work += cost;
     const release = (): void => {
       this.units -= units;
       while (this.units < this.unitsMax && this.queue.size > 0) this.queue.shift()?.();
