@@ -25,6 +25,8 @@ const { range, put, txn, compact } = kvService.methods;
 const { watch } = watchService.methods;
 /** The deadline of every call, and how long a response is left unread. */
 const patienceMs = 5000;
+/** The open calls of one load. More would only queue in the generator, and make it occupy a core. */
+const openCallsMax = 5000;
 
 let url = "";
 const sessions = new Map<string, ClientHttp2Session>();
@@ -159,17 +161,20 @@ async function run(name: LoadName, seconds: number, perSecond: number | null): P
   const beganMs = performance.now();
   const elapsed = (): number => (performance.now() - beganMs) / 1000;
   let started = 0;
+  let ended = 0;
   let completed = 0;
   const callOnce = async (): Promise<void> => {
     if ((await call(started++)) === null) await sleep(10);
     else if (elapsed() < seconds) completed++;
+    ended++;
   };
   const repeat = async (): Promise<void> => {
     while (elapsed() < seconds) await callOnce();
   };
   if (perSecond === null) for (let at = 0; at < callers; at++) void repeat();
   for (; elapsed() < seconds; await sleep(10))
-    while (started < (perSecond ?? 0) * Math.min(seconds, elapsed())) void callOnce();
+    while (started < Math.min((perSecond ?? 0) * Math.min(seconds, elapsed()), ended + openCallsMax))
+      void callOnce();
   return { offered: started / seconds, completed: completed / seconds };
 }
 

@@ -36,7 +36,7 @@ export type TestVerdict = {
 type TestRun = { readonly failed: string | null; readonly tookMs: number };
 
 /** Tests that import these wait for the real clock, other programs or a browser. */
-const outsidePattern = /"node:(?:child_process|net|http|worker_threads)"/;
+const outsidePattern = /"node:(?:child_process|net|http|worker_threads)"|\bSubprocess\b/;
 const firstFiles = 5;
 /** A test file that takes longer is skipped. */
 const slowMs = 30_000;

@@ -34,6 +34,8 @@ const sliceEntries = 256;
 const turnBudgetMs = 20;
 /** A longer gap between two parts of a command is caused by a stalled disk or process, not by work. */
 const partMsMax = 1000;
+/** Bounds an iteration's parts where the clock stands still, as in the simulator. */
+const partsPerMsMax = 4;
 
 /** The callbacks that receive results and control backpressure. */
 export type ApplierDeps = {
@@ -57,6 +59,9 @@ export class Applier {
   /** When the last part of the command was applied that is not done yet. */
   private partAtMs: number | null = null;
   private longWorkMs = 0;
+  /** When the last iteration stopped in the middle of a slice. */
+  private pausedAtMs: number | null = null;
+  private partsLeft = 0;
 
   constructor(loop: LoopContext, around: ApplierDeps) {
     this.loop = loop;
@@ -68,9 +73,16 @@ export class Applier {
     this.messages.push(message);
   }
 
-  /** Starts an iteration that began at `nowMs`. Its other work counts against the time budget. */
+  /**
+   * Starts an iteration that began at `nowMs`. Its other work counts against the time budget. Every write waits for an
+   * unfinished command, so that gets as much time as the rest of the event loop has had since its last part.
+   */
   beginTurn(nowMs: number): void {
-    this.turnEndMs = nowMs + turnBudgetMs;
+    const { pausedAtMs } = this;
+    const budgetMs = pausedAtMs === null ? turnBudgetMs : Math.min(turnBudgetMs, nowMs - pausedAtMs);
+    this.turnEndMs = nowMs + budgetMs;
+    this.partsLeft = pausedAtMs === null ? 0 : Math.floor(budgetMs * partsPerMsMax);
+    this.pausedAtMs = null;
     this.isFirstSlice = true;
   }
 
@@ -102,12 +114,9 @@ export class Applier {
       hasApplied ||= done > 0;
       // To hand a commit to the disk takes as long as a slice.
       if (flusher.afterApply()) this.turnEndMs = nowMs;
-      if (this.done < end) {
-        this.turnEndMs = nowMs;
-        loop.wake();
-        return hasApplied;
-      }
-      if (end < entries.length) continue;
+      this.pausedAtMs = this.done < end ? loop.clock.now() : null;
+      if (this.done < end && this.partsLeft-- <= 0) this.turnEndMs = nowMs;
+      if (this.done < entries.length) continue;
       // There is nearly always one message, and V8's shift is slow on an almost empty array.
       if (this.messages.length === 1) this.messages = [];
       else this.messages.shift();
