@@ -281,3 +281,20 @@ test("an overflowing inbox keeps the earliest appends, on which the later ones d
   // Two round trips for ten entries, not for one.
   assert.equal((await cluster.converged(3000)).length, 100);
 });
+
+test("a command that is applied in parts gets as much time as the rest of a busy event loop", async () => {
+  const cluster = await VirtualCluster.started({ names: ["a"] });
+  const { clock, machine } = cluster.host("a");
+  const partsByIteration: number[] = [];
+  let parts = 0;
+  let endedAtMs = 0;
+  machine.applySome = (commands) => {
+    partsByIteration.push(clock.now() === endedAtMs ? (partsByIteration.pop() ?? 0) + 1 : 1);
+    clock.spend(4);
+    endedAtMs = clock.now();
+    return ++parts < 10 ? [] : machine.apply(commands);
+  };
+  clock.lateByUs = 10_000;
+  assert.equal(await cluster.propose("a", "slow"), 1);
+  assert.deepEqual(partsByIteration, [1, 3, 3, 3]);
+});

@@ -34,8 +34,6 @@ const sliceEntries = 256;
 const turnBudgetMs = 20;
 /** A longer gap between two parts of a command is caused by a stalled disk or process, not by work. */
 const partMsMax = 1000;
-/** Bounds an iteration's parts where the clock stands still, as in the simulator. */
-const partsPerMsMax = 4;
 
 /** The callbacks that receive results and control backpressure. */
 export type ApplierDeps = {
@@ -61,7 +59,7 @@ export class Applier {
   private longWorkMs = 0;
   /** When the last iteration stopped in the middle of a slice. */
   private pausedAtMs: number | null = null;
-  private partsLeft = 0;
+  private hasResumed = false;
 
   constructor(loop: LoopContext, around: ApplierDeps) {
     this.loop = loop;
@@ -81,7 +79,7 @@ export class Applier {
     const { pausedAtMs } = this;
     const budgetMs = pausedAtMs === null ? turnBudgetMs : Math.min(turnBudgetMs, nowMs - pausedAtMs);
     this.turnEndMs = nowMs + budgetMs;
-    this.partsLeft = pausedAtMs === null ? 0 : Math.floor(budgetMs * partsPerMsMax);
+    this.hasResumed = pausedAtMs !== null;
     this.pausedAtMs = null;
     this.isFirstSlice = true;
   }
@@ -115,7 +113,8 @@ export class Applier {
       // To hand a commit to the disk takes as long as a slice.
       if (flusher.afterApply()) this.turnEndMs = nowMs;
       this.pausedAtMs = this.done < end ? loop.clock.now() : null;
-      if (this.done < end && this.partsLeft-- <= 0) this.turnEndMs = nowMs;
+      // A clock that stands still would never end the iteration.
+      if (this.pausedAtMs !== null && (!this.hasResumed || this.pausedAtMs === nowMs)) this.turnEndMs = nowMs;
       if (this.done < entries.length) continue;
       // There is nearly always one message, and V8's shift is slow on an almost empty array.
       if (this.messages.length === 1) this.messages = [];

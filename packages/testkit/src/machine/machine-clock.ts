@@ -60,6 +60,11 @@ export class MachineClock {
     this.unsetMs = 0;
   }
 
+  /** Synchronous work, which takes no virtual time, advances this machine's clocks. */
+  spend(ms: number): void {
+    this.anchorLocalMs += ms;
+  }
+
   /** Sets the drift in parts per million; a negative value slows the clock. */
   setDrift(ppm: number): void {
     this.anchorLocalMs = this.now();
