@@ -454,7 +454,8 @@ test("findings from logs are merged with the current state, and expire", () => {
 test("a client that the memory budget rejects, or that holds much of it, is named", () => {
   const client = (peer: string, bytes: number, rejections: number): string =>
     `quorate_client_memory_bytes{client="${peer}"} ${bytes}\nquorate_client_rejections_per_second{client="${peer}"} ${rejections}\n`;
-  const clients = client("10.0.0.1:1", 1000, 5) + client("10.0.0.2:2", 5e7, 0) + client("10.0.0.3:3", 2e6, 0);
+  const clients =
+    client("10.0.0.1:1", 1000, 5) + client("10.0.0.2:2", 5e7, 0) + client("10.0.0.3:3", 2e6, 0.1);
   const { findings } = examine([reading("a", {}, `quorate_memory_budget_bytes 256e6\n${clients}`)], 1, nowMs);
   assert.deepEqual(
     findings

@@ -354,3 +354,55 @@ test("a client's watches beyond its part of the budget are canceled, and another
   await assertAllReturned(kit, greedy, light);
   assert.ok(server.environment.budget.heaviestClients(5).every(({ memoryBytes }) => memoryBytes === 0));
 });
+
+test("a light client can watch after many connections have each taken all the watches they can", async () => {
+  const { kit, server, light } = await start(0);
+  const create = { requestUnion: { case: "createRequest", value: WatchCreateRequest.create(docs) } } as const;
+  for (let at = 0; at < 7; at++) {
+    const stream = new MeteredConnection(server, `greedy:${at}`).begin(watchService.methods.watch, create);
+    for (let sent = 1; sent < 100; sent++) stream.send(create);
+    await kit.until(() => stream.received.length === 100);
+  }
+  const other = light.begin(watchService.methods.watch, create);
+  await kit.until(() => other.received.length === 1);
+  assert.equal(other.received[0]?.cancelReason, "");
+});
+
+describe("a large revision", () => {
+  const watchOf = (fields: Partial<WatchCreateRequest>) =>
+    ({ requestUnion: { case: "createRequest", value: WatchCreateRequest.create(fields) } }) as const;
+
+  test("reaches one watcher after the other if the budget cannot hold it for all, however late they start", async () => {
+    const { kit, server } = await start(35);
+    const fields = { ...docs, prevKv: true, startRevision: server.core.revision + 1 };
+    await server.call(deleteRange, docs);
+    const streams = [];
+    const clients = times(6, (at) => new MeteredConnection(server, `reader:${at}`, false));
+    for (const client of clients) {
+      streams.push(client.begin(watchService.methods.watch, watchOf(fields)));
+      await kit.time.advance(20);
+    }
+    for (const client of clients) client.resume();
+    await within(kit, () => streams.every(({ received }) => received.at(-1)?.events.length === 35), 500);
+    assert.equal(statistics(server).droppedResponses, 0);
+    await assertAllReturned(kit, ...clients);
+  });
+
+  test("that can never fit cancels only the watches that need all of it, with the limit and the remedy", async () => {
+    const { kit, server, light } = await start(60);
+    const stream = light
+      .begin(watchService.methods.watch, watchOf({ ...docs, prevKv: true }))
+      .send(watchOf(docs))
+      .send(watchOf({ key: bytesOf("doc/59"), prevKv: true }));
+    await kit.until(() => stream.received.length === 3);
+    await server.call(deleteRange, docs);
+    await within(kit, () => stream.received.length === 6);
+    const last = (id: bigint) => stream.received.findLast(({ watchId }) => watchId === id);
+    assert.match(
+      last(0n)?.cancelReason ?? "",
+      /revision 62 exceed the 860 kB that --memory-budget .* prev_kv/,
+    );
+    assert.deepEqual([last(1n)?.events.length, last(2n)?.events.length], [60, 1]);
+    await assertAllReturned(kit, light);
+  });
+});

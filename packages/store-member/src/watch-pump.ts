@@ -6,6 +6,7 @@
  * drain the watch, it must schedule another poll itself.
  */
 
+import { OverloadError } from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { type Store, StoreError, type WatchBatch, type Watcher, type WatchRequest } from "@quorate/store";
 
@@ -15,6 +16,8 @@ export type OpenWatch = {
   poll(): WatchBatch | null;
   /** All events up to this revision were delivered. Null while the watch lags or waits for a future revision. */
   progress(): number | null;
+  /** About the bytes of the events that the next poll returns. */
+  waitingBytes(): number;
   cancel(): void;
 };
 
@@ -76,12 +79,13 @@ export class WatchPump {
           return batch === null ? null : this.store.openedBatch(batch);
         } catch (error) {
           // Owners poll in this pump's own callback, where an exception would end the process.
-          if (!(error instanceof StoreError)) throw error;
+          if (!(error instanceof StoreError || error instanceof OverloadError)) throw error;
           cancel();
           return { kind: "canceled", compactRevision: 0, error };
         }
       },
       progress: () => watches.progress(watcher),
+      waitingBytes: () => watcher.waitingBytes,
       cancel,
     };
   }

@@ -17,7 +17,8 @@ export function heavyClients({ responding }: Cluster): readonly Draft[] {
         const rejections = sampleOf(metrics, "quorate_client_rejections_per_second", labels) ?? 0;
         const work = sampleOf(metrics, "quorate_client_work_per_second", labels) ?? 0;
         const holdsMuch = value >= Math.min(thresholds.clientBytes, thresholds.clientShare * budgetBytes);
-        if (rejections === 0 && !holdsMuch) return [];
+        // An occasional rejection may be caused by another client.
+        if (rejections < 1 && !holdsMuch) return [];
         const client = labels["client"] ?? "";
         const text = `${bytesText(value)} of a budget of ${bytesText(budgetBytes)}; per second ${Math.round(work)} units of work and ${rejections.toPrecision(2)} rejections`;
         return [
@@ -28,10 +29,10 @@ export function heavyClients({ responding }: Cluster): readonly Draft[] {
             title: `the client ${client} ${rejections > 0 ? "exceeds its part" : "holds much"} of the memory budget of ${member.name}`,
             members: [member],
             cause:
-              "it sends many requests at once, reads many keys at once, or does not read its responses. Other clients are served first",
+              "it sends many requests at once, reads many keys at once, leaks watches or leases, or does not read its responses. Other clients are served first",
             remedy: [
               "ss -tnp   # on the client's machine: which process has this port",
-              "make it read in pages and limit its requests in flight, or raise --memory-budget",
+              "make it read in pages, limit its requests in flight and release what it no longer needs, or raise --memory-budget",
             ],
             evidence: [[member, `quorate_client_memory_bytes{client="${client}"}`, text]],
           },

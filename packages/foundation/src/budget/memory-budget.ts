@@ -10,6 +10,7 @@ import {
   type ResponseHolder,
   ResponseMemory,
   type ResponseWire,
+  restartResponse,
   smallResponseBytes,
 } from "./response-memory.ts";
 import { type LoopClock, TimeSlices } from "./time-slices.ts";
@@ -32,6 +33,8 @@ export type BudgetStatistics = {
 
 /** About the work of one step of a large read. */
 const stepUnits = 500;
+/** About eight watches. */
+const firstWatchesBytes = 16 * 1024;
 
 /** What the accounts of one member share. */
 type Shared = {
@@ -205,12 +208,15 @@ export class CallAccount implements ResponseHolder {
     else this.client.requestBytes += bytes;
   }
 
-  /** Charges an open watch by the rule of {@link take}, or releases one if `bytes` is negative. Returns false if it does not fit. */
+  /**
+   * Charges an open watch, or releases one if `bytes` is negative. Returns false if it does not fit. The rule is that of {@link take},
+   * but a quarter of the share is kept for the first watches of each connection.
+   */
   chargeWatch(bytes: number): boolean {
     const { shared, client } = this;
     const freeBytes = shared.shares.watcherBytes - shared.watchBytes;
-    if (this.isClosed || (bytes > 0 && (bytes > freeBytes || client.watchBytes > 2 * freeBytes)))
-      return false;
+    const heldBytesMax = Math.max(firstWatchesBytes, 2 * (freeBytes - shared.shares.watcherBytes / 4));
+    if (this.isClosed || (bytes > 0 && (bytes > freeBytes || client.watchBytes > heldBytesMax))) return false;
     this.watchBytes += bytes;
     client.watchBytes += bytes;
     shared.watchBytes += bytes;
@@ -272,9 +278,28 @@ export class CallAccount implements ResponseHolder {
     return this.shared.responses.nextStep(this);
   }
 
+  /** The keys and values that one response may have. */
+  get largestBytes(): number {
+    return this.shared.responses.largestBytes / this.responseCopies;
+  }
+
+  /** Charges, in steps, until the call holds `bytes` of keys and values or {@link largestBytes}. Rejects if the call ends. */
+  async reserve(bytes: number): Promise<void> {
+    const missingBytes = (): number =>
+      Math.floor(Math.min(bytes, this.largestBytes) - this.builtBytes / this.responseCopies);
+    while (missingBytes() > 0) {
+      try {
+        await this.nextStep();
+        this.add(Math.min(missingBytes(), this.stepBytes));
+      } catch (error) {
+        if (error !== restartResponse) throw error;
+      }
+    }
+  }
+
   /** Whether a response with this many bytes of keys and values can ever fit. If not, see {@link responseError}. */
   fits(bytes: number): boolean {
-    this.isTooLarge = bytes * this.responseCopies > this.shared.responses.largestBytes;
+    this.isTooLarge = bytes > this.largestBytes;
     return !this.isTooLarge;
   }
 
@@ -289,7 +314,7 @@ export class CallAccount implements ResponseHolder {
     const { responses } = this.shared;
     if (this.isClosed) return callEnded();
     if (!this.isTooLarge) return this.reject(responses.fullError(), "bulk");
-    const reason = `--memory-budget allows ${bytesText(responses.largestBytes / this.responseCopies)} for one response; read the keys in pages with a limit, use RangeStream, or raise the budget`;
+    const reason = `--memory-budget allows ${bytesText(this.largestBytes)} for one response; read the keys in pages with a limit, use RangeStream, or raise the budget`;
     return this.reject(new OverloadError("too-large", reason), "bulk");
   }
 

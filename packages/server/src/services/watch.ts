@@ -48,7 +48,7 @@ export const watchKeyBytesMax = 64 * 1024 * 1024;
 const watchBytes = (keyBytes: number): number => 2048 + 2 * keyBytes;
 const tooManyWatches = new OverloadError(
   "busy",
-  "this connection has used its part of the watches that --memory-budget allows; watch a prefix instead of many keys, or raise the budget",
+  "too few of the watches that --memory-budget allows are left for this connection; cancel unused ones, watch a prefix instead of many keys, or raise the budget",
 );
 
 /** The amount by which a message may exceed the request limit, as in etcd. */
@@ -100,6 +100,11 @@ class WatchStream {
   private readonly ready = new Set<StreamWatch>();
   /** The version of the users and roles against which the watches were last authorized. */
   private accessVersion = -1;
+  /**
+   * The watch for whose large revision the call holds memory. It keeps that until the revision is sent, even if the store evicts the
+   * events meanwhile. Otherwise, watches could evict each other for ever.
+   */
+  private reservedFor: StreamWatch | null = null;
   private isProgressRequested = false;
   private isFull = false;
   private isClosed = false;
@@ -200,6 +205,7 @@ class WatchStream {
         prevKv: request.prevKv,
         noPut: request.filters.includes(FilterType.NOPUT),
         noDelete: request.filters.includes(FilterType.NODELETE),
+        revisionBytesMax: context.account?.largestBytes ?? Number.POSITIVE_INFINITY,
       },
       () => {
         if (watch === null || this.isClosed) return;
@@ -242,6 +248,7 @@ class WatchStream {
     watch.open.cancel();
     this.watches.delete(watch.id);
     this.ready.delete(watch);
+    this.releaseReserved(watch);
     const keyBytes = watch.key.length + watch.rangeEnd.length;
     this.keyBytes -= keyBytes;
     this.context.account?.chargeWatch(-watchBytes(keyBytes));
@@ -283,9 +290,8 @@ class WatchStream {
         fromMs = clock.now();
         continue;
       }
-      const { account } = this.context;
-      if (this.control.length === 0 && this.ready.size > 0 && account?.hasRoom === false)
-        await account.nextStep();
+      const memory = this.memoryForEvents();
+      if (memory !== null) await memory;
       this.dropDenied();
       if (!this.writeOne()) {
         await this.news();
@@ -296,6 +302,24 @@ class WatchStream {
         fromMs = clock.now();
       }
     }
+  }
+
+  /** Resolves when there is memory for the next watch's events, which stay in the store until then. Null if there is no need to wait. */
+  private memoryForEvents(): Promise<void> | null {
+    const { account } = this.context;
+    const watch = this.ready.values().next().value;
+    if (account === undefined || watch === undefined || this.control.length > 0) return null;
+    const bytes = watch.open.waitingBytes();
+    if (bytes <= this.core.settings.requestBytesMax + account.stepBytes)
+      return account.hasRoom || this.reservedFor !== null ? null : account.nextStep();
+    this.reservedFor = watch;
+    return account.reserve(bytes);
+  }
+
+  private releaseReserved(watch: StreamWatch): void {
+    if (this.reservedFor !== watch) return;
+    this.reservedFor = null;
+    this.context.account?.releaseBuilt();
   }
 
   private news(): Promise<void> {
@@ -336,11 +360,16 @@ class WatchStream {
     if (batch === null) return true;
     if (batch.kind === "canceled") {
       // The stream fails, so that the client tries another member, which may have the key.
-      if (batch.error !== undefined) throw batch.error;
+      const { compactRevision, error } = batch;
+      if (error !== undefined && !(error instanceof OverloadError)) throw error;
       this.forget(watch);
-      const { compactRevision } = batch;
-      return this.send(controlResponse(this.core.header(0), watch.id, { canceled: true, compactRevision }));
+      if (error !== undefined) this.context.account?.reject(error, "bulk");
+      const cancelReason = error === undefined ? "" : `${etcdPrefix}${error.message}`;
+      return this.send(
+        controlResponse(this.core.header(0), watch.id, { canceled: true, compactRevision, cancelReason }),
+      );
     }
+    this.releaseReserved(watch);
     // More events may be waiting, but other watches are served first.
     this.ready.add(watch);
     watch.isFresh = true;

@@ -53,7 +53,8 @@ export class EventMemory {
     const groups = watcher.take();
     this.stalled.delete(watcher);
     for (const [at, charge] of charges.entries()) {
-      const isLast = --charge.holders === 0;
+      charge.holders--;
+      const isLast = charge.holders === 0;
       const freed = isLast ? charge.bytes : listBytes(1, (groups[at] as RevisionChanges).events.length);
       charge.bytes -= freed;
       this.bytes -= freed;

@@ -5,7 +5,7 @@
 import { ByteTree } from "../backend/byte-tree.ts";
 import type { WatchEvent } from "../keys/change.ts";
 import { IntervalIndex } from "./interval-index.ts";
-import { listBytes, type Watcher } from "./watcher.ts";
+import { eventBytes, listBytes, type Watcher } from "./watcher.ts";
 
 export class WatchGroup {
   /** In the order in which they joined. */
@@ -68,6 +68,7 @@ export class WatchGroup {
 
   select(watcher: Watcher, event: WatchEvent): void {
     const events = this.selected.get(watcher);
+    watcher.selectedBytes = (events === undefined ? 0 : watcher.selectedBytes) + eventBytes(event);
     if (events === undefined) this.selected.set(watcher, [event]);
     else events.push(event);
     this.references++;

@@ -6,6 +6,7 @@
  * been listed as ready, and joins a group when its consumer has emptied its buffer and polls again.
  */
 
+import { bytesText, OverloadError } from "@quorate/foundation";
 import { EventType, type WatchEvent } from "../keys/change.ts";
 import { isEmptyRange, keyRange } from "../keys/key-range.ts";
 import type { AppliedChange } from "../keys/key-space.ts";
@@ -450,6 +451,16 @@ export class WatchHub {
       work.handedBytes += bytes * takers.length;
     } catch (error) {
       this.fail(takers, error);
+      return;
+    }
+    for (const watcher of takers) {
+      const { revisionBytesMax } = watcher.request;
+      if (revisionBytesMax === undefined || watcher.selectedBytes <= revisionBytesMax) continue;
+      watcher.failure = new OverloadError(
+        "too-large",
+        `the events of revision ${pass.revision} exceed the ${bytesText(revisionBytesMax)} that --memory-budget allows for one response; watch fewer keys or without prev_kv, read the keys and watch from then on, or raise the budget`,
+      );
+      this.fallBehind(watcher, 0);
     }
   }
 

@@ -17,6 +17,8 @@ export type WatchRequest = {
   readonly noPut: boolean;
   /** Leaves out deletions (NODELETE). */
   readonly noDelete: boolean;
+  /** About the bytes that one revision's events may have. A larger one ends the watch with an `OverloadError`. Default: any size. */
+  readonly revisionBytesMax?: number;
 };
 
 /** The result of polling a watch: whole revisions, in order. */
@@ -32,7 +34,7 @@ export type WatchBatch =
       readonly kind: "canceled";
       /** The watch needs revisions below this one, which are forgotten. The watcher is closed. */
       readonly compactRevision: number;
-      /** If present, the reason instead: the next event is damaged, or has a value that cannot be decrypted. `compactRevision` is 0 then. */
+      /** If present, the reason instead: the next revision is too large or damaged, or has a value that cannot be decrypted. `compactRevision` is 0 then. */
       readonly error?: Error;
     };
 
@@ -88,6 +90,8 @@ export class Watcher {
   evicted = false;
   /** The error that a shared pass met in its place. A poll throws it once the buffer is empty. */
   failure: Error | null = null;
+  /** About the bytes of the events that its group has selected for it, if there are any. */
+  selectedBytes = 0;
   /** Number in its group's interval index; 0 for a single key. */
   indexId = 0;
   /** One for each revision in the buffer. */
