@@ -124,8 +124,8 @@ function drive({ host, hostname, port }: URL, load: Load, tally: Tally): Promise
     else tally.failed++;
   };
 
-  write(Frame.settings, 0, 0, Buffer.alloc(0));
-  // A window large enough for all responses on one connection.
+  // Windows large enough for one response on a stream (SETTINGS_INITIAL_WINDOW_SIZE), and for all on one connection.
+  write(Frame.settings, 0, 0, Uint8Array.of(0, 4, 0x7f, 0, 0, 0));
   write(Frame.windowUpdate, 0, 0, Uint8Array.of(0x7f, 0, 0, 0));
   socket.once("connect", call).on("data", (chunk: Buffer) => {
     const bytes = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
