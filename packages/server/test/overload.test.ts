@@ -10,6 +10,7 @@ import {
   SortOrder,
   SortTarget,
   WatchCreateRequest,
+  type WatchResponse,
   watchService,
 } from "@quorate/etcd-api";
 import { sliceUnits } from "@quorate/foundation";
@@ -376,7 +377,7 @@ describe("a large revision", () => {
     const { kit, server } = await start(35);
     const fields = { ...docs, prevKv: true, startRevision: server.core.revision + 1 };
     await server.call(deleteRange, docs);
-    const streams = [];
+    const streams: { received: readonly WatchResponse[] }[] = [];
     const clients = times(6, (at) => new MeteredConnection(server, `reader:${at}`, false));
     for (const client of clients) {
       streams.push(client.begin(watchService.methods.watch, watchOf(fields)));
