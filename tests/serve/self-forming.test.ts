@@ -175,6 +175,9 @@ test("a cluster forms, grows and heals without a command, and loses no write", {
     for (let count = 0; count < 140; count++) await store(`filler/${count % 4}`, "f".repeat(1_000_000));
   for (const name of living) await store(`log/${name}`);
   await until(() => living.every((name) => hasOnDisk(name, `log/${name}`)));
+  // Those pages may belong to an unfinished commit, which a restart discards. A later commit begins only after it.
+  await store("later");
+  await until(() => living.every((name) => hasOnDisk(name, "later")));
   const lastLines = (): string =>
     living
       .flatMap((name) =>
@@ -200,11 +203,13 @@ test("a cluster forms, grows and heals without a command, and loses no write", {
   });
   for (const name of living) {
     const { stdout, stderr } = processes.get(name) ?? assert.fail();
-    const sources = [...stdout, ...stderr].flatMap(
-      (line) => /"event":"repaired".*"from":"([\w-]+)"/.exec(line)?.[1] ?? [],
-    );
+    const sources = await until(() => {
+      const found = [...stdout, ...stderr].flatMap(
+        (line) => /"event":"repaired".*"from":"([\w-]+)"/.exec(line)?.[1] ?? [],
+      );
+      return found.some((source) => source !== "own") && found;
+    }, lastLines);
     context.diagnostic(`${name} was repaired from: ${sources.join(", ")}`);
-    assert.ok(sources.some((source) => source !== "own"));
     const logFile = join(dir, `${name}.log`);
     writeFileSync(logFile, [...stdout, ...stderr].join("\n"));
     if (name === living[0])
