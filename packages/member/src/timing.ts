@@ -88,17 +88,18 @@ export type LinkTiming = { readonly srttMs: number; readonly rttvarMs: number };
 /**
  * The election window that fits the measured delays (as TCP's retransmission timeout, RFC 6298): a heartbeat may be
  * late by the round trip, four times its deviation, and the time that a disk takes. Never below the configured window,
- * never above `adaptionMax` times it.
+ * never above `adaptionMax` times it. It shrinks by one tick from `previousLowTicks`, because a busy leader stalls again soon.
  */
 export function adaptedWindow(
   timing: TickTiming,
   links: readonly LinkTiming[],
   diskMs: number,
+  previousLowTicks = 0,
 ): { readonly lowTicks: number; readonly spreadTicks: number } {
   const slowestMs = links.reduce((slowest, link) => Math.max(slowest, link.srttMs + 4 * link.rttvarMs), 0);
   const neededTicks = timing.heartbeatTicks * 2 + Math.ceil((slowestMs + diskMs) / tickMs);
   const highestTicks = Math.floor(timing.electionTicks * timing.adaptionMax);
-  const lowTicks = Math.min(Math.max(timing.electionTicks, neededTicks), highestTicks);
+  const lowTicks = Math.min(Math.max(timing.electionTicks, neededTicks, previousLowTicks - 1), highestTicks);
   const scale = lowTicks / timing.electionTicks;
   return { lowTicks, spreadTicks: Math.max(1, Math.round(timing.electionSpreadTicks * scale)) };
 }

@@ -261,8 +261,23 @@ test("election timeouts grow with a slow disk, and shrink when it is fast again"
   assert.ok(lowMs() > 300, `${lowMs()} ms`);
   slow.syncMs = 1;
   await write(60, 20);
-  await cluster.advance(200);
+  await cluster.advance(5000);
   assert.equal(lowMs(), 150);
+});
+
+test("a leader that was late several times is not replaced when it stalls for longer than the configured timeout", async () => {
+  const cluster = await VirtualCluster.started();
+  const lead = await cluster.leader();
+  const { term } = lead.running.status();
+  for (const stallMs of [80, 80, 80, 140, 140, 140, 180, 180, 260]) {
+    await cluster.advance(150);
+    await cluster.propose(lead.name, "value");
+    lead.pause();
+    await cluster.advance(stallMs);
+    lead.resume();
+  }
+  await cluster.advance(1000);
+  assert.equal(lead.running.status().term, term);
 });
 
 for (const place of [0, 1]) {

@@ -473,12 +473,14 @@ export class Raft implements AckedIndexes, CoreView {
     this.randomizedElectionTicks = lowTicks + this.settings.random.below(spreadTicks);
   }
 
-  /** Sets where election timeouts are drawn from, from the next draw on. */
+  /** Sets where election timeouts are drawn from. A present timeout outside the window is drawn again. */
   setElectionWindow(lowTicks: number, spreadTicks: number): void {
     this.electionWindow = {
       lowTicks: Math.max(this.settings.electionTicks, Math.floor(lowTicks)),
       spreadTicks: Math.max(1, Math.floor(spreadTicks)),
     };
+    const offset = this.randomizedElectionTicks - this.electionWindow.lowTicks;
+    if (offset < 0 || offset >= this.electionWindow.spreadTicks) this.drawElectionTimeout();
   }
 
   /** Sets the present election timeout. */

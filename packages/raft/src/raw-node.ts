@@ -212,9 +212,9 @@ export class RawNode {
   }
 
   /**
-   * Sets where election timeouts are drawn from, `[lowTicks, lowTicks + spreadTicks)`, from the next draw on. Not below
-   * the configured `electionTicks`: leases rely on that. A leader gives its quorum, and a successor, `lowTicks` to
-   * respond.
+   * Sets where election timeouts are drawn from, `[lowTicks, lowTicks + spreadTicks)`. A present timeout outside
+   * the window is drawn again. Not below the configured `electionTicks`: leases rely on that. A leader gives its quorum,
+   * and a successor, `lowTicks` to respond.
    */
   setElectionWindow(lowTicks: number, spreadTicks: number): void {
     const isWindow = Number.isFinite(lowTicks) && Number.isFinite(spreadTicks);

@@ -230,6 +230,15 @@ describe("leader election (Raft §5.2)", () => {
     assert.equal(ticks, 20);
   });
 
+  test("§5.2: setElectionWindow also moves the timeout of a follower whose leader stays", () => {
+    const member = follower({ electionTicks: 5 });
+    member.receive(MessageType.MsgHeartbeat, { from: 2, term: 2 });
+    member.node.setElectionWindow(20, 1);
+    let ticks = 0;
+    for (; member.node.status().role === Role.follower; ticks++) member.node.tick();
+    assert.equal(ticks, 20);
+  });
+
   test("§5.2: a split vote is resolved by the next timeouts", () => {
     const cluster = new Cluster({ voters: [1, 2, 3, 4], settings: plain });
     cluster.get(1).node.campaign();

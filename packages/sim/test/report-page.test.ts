@@ -27,7 +27,7 @@ import { assertWellFormed } from "./well-formed.ts";
 
 const hostile = `</svg></script><script>alert("1")</script> & 'x' \u0007 \ud800 ]]>`;
 
-const calm = swarmPlan(3, { members: 3, safetyMs: 1500, hasFaults: false });
+const calm = swarmPlan(3, { members: 3, safetyMs: 2500, hasFaults: false });
 const plan: Plan = {
   ...calm,
   name: "one kill",

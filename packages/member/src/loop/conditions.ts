@@ -301,7 +301,12 @@ export class Conditions {
 
   private adaptWindow(links: readonly LinkTiming[]): void {
     const { timing } = this.loop;
-    const { lowTicks, spreadTicks } = adaptedWindow(timing, links, this.diskMs + 4 * this.diskVarMs);
+    const { lowTicks, spreadTicks } = adaptedWindow(
+      timing,
+      links,
+      this.diskMs + 4 * this.diskVarMs,
+      this.windowLowTicks,
+    );
     if (lowTicks === this.windowLowTicks) return;
     this.windowLowTicks = lowTicks;
     this.windowSpreadTicks = spreadTicks;
