@@ -3,22 +3,25 @@
  */
 
 import type { RpcEvent, RpcEventSink } from "@quorate/rpc";
-import { codeName, hostOf, type Now, RateLimit } from "@quorate/rpc";
+import { codeName, hostOf, type Now, type Rate, RateLimit } from "@quorate/rpc";
 import { loggerFor, type ServerLine, type ServerLog, withFields } from "./server-log.ts";
 
 /** Creates an event sink that writes to `target`. Lines that clients can trigger are rate-limited. */
 export function logRpcEvents(target: ServerLog, now?: Now): RpcEventSink {
   const log = loggerFor(target);
   const limit = new LineLimit(now);
+  const slowCalls = new LineLimit(now, { perSecond: 1, burst: 20 });
+  const write = (event: RpcEvent, leftOut: number | null): void => {
+    if (leftOut !== null) log(...(leftOut === 0 ? lineOf(event) : withFields(lineOf(event), { leftOut })));
+  };
   return (event) => {
-    const line = lineOf(event);
-    const isFull = event.kind === "connections-full" || event.kind === "descriptors-low";
-    if (event.kind !== "client-refused" && event.kind !== "certificate-refused" && !isFull) {
-      log(...line);
-      return;
-    }
-    const leftOut = limit.take(isFull ? line[1] : `${hostOf(event.peer)} ${event.what}`);
-    if (leftOut !== null) log(...(leftOut === 0 ? line : withFields(line, { leftOut })));
+    const { kind } = event;
+    if (kind === "slow-call") write(event, slowCalls.take(`${hostOf(event.peer)} ${event.path}`));
+    else if (kind === "client-refused" || kind === "certificate-refused")
+      write(event, limit.take(`${hostOf(event.peer)} ${event.what}`));
+    else if (kind === "connections-full" || kind === "descriptors-low")
+      write(event, limit.take(`${kind} ${event.url}`));
+    else write(event, 0);
   };
 }
 
@@ -100,9 +103,9 @@ export class LineLimit {
   private readonly all: RateLimit;
   private leftOut = 0;
 
-  /** `now` returns monotonic milliseconds. */
-  constructor(now: Now = () => performance.now()) {
-    this.alike = new RateLimit({ perSecond: 1 / 60, burst: 5 }, now);
+  /** `now` returns monotonic milliseconds. `rate` is that of similar lines. */
+  constructor(now: Now = () => performance.now(), rate: Rate = { perSecond: 1 / 60, burst: 5 }) {
+    this.alike = new RateLimit(rate, now);
     this.all = new RateLimit({ perSecond: 2, burst: 100 }, now);
   }
 

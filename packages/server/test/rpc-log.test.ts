@@ -43,3 +43,16 @@ test("a rejected certificate is logged with subject, address, reason and remedy,
     'warn rejected a client: its certificate was revoked. Give it a new one. {"event":"client-certificate-rejected","peer":"10.0.0.1:1","subject":"CN=x","error":"its certificate was revoked"}',
   );
 });
+
+test("a client with thousands of slow requests neither floods the log nor hides another client's", () => {
+  const lines: string[] = [];
+  const emit = logRpcEvents(
+    { write: (_level, _message, fields) => void lines.push(JSON.stringify(fields)) },
+    () => 0,
+  );
+  const slow = { kind: "slow-call", path: "/etcdserverpb.KV/Range", durationMs: 500, code: 0 } as const;
+  for (let port = 1; port <= 5000; port++) emit({ ...slow, peer: `10.0.0.1:${port}` });
+  emit({ ...slow, peer: "10.0.0.2:1" });
+  assert.equal(lines.length, 21);
+  assert.match(lines[20] ?? "", /10\.0\.0\.2.*"leftOut":4980/);
+});
