@@ -2,7 +2,9 @@
  * The greedy client of the overload benchmark. It runs in a process of its own, so that it does not delay the light client.
  */
 
+import { readdirSync } from "node:fs";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import { setPriority } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   decode,
@@ -54,12 +56,16 @@ function open<Request extends object>(
   return stream.on("error", () => undefined);
 }
 
-/** Reads a call to its end. Resolves with its first bytes if it succeeded, and otherwise with null. */
+/** Reads a call to its end. Resolves with its first 16 KiB or more if it succeeded, and otherwise with null. */
 function finish(stream: ClientHttp2Stream): Promise<Buffer | null> {
   let first: Buffer | null = null;
+  const keep = (bytes: Buffer): void => {
+    if (first === null) first = bytes;
+    else if (first.length < 16_384) first = Buffer.concat([first, bytes]);
+  };
   let isOk = false;
   stream
-    .on("data", (bytes: Buffer) => (first ??= bytes))
+    .on("data", keep)
     .on("trailers", (all: Record<string, string>) => (isOk = all["grpc-status"] === "0"));
   return new Promise((resolve) => stream.on("close", () => resolve(isOk ? first : null)));
 }
@@ -201,4 +207,6 @@ async function fill(target: string): Promise<void> {
 
 const functions = { fill, run, names: () => Object.keys(loads) as LoadName[] };
 export type Greedy = typeof functions;
+// A real client has its own machine. Here it gets the CPU time that the members leave.
+for (const thread of readdirSync("/proc/self/task")) setPriority(Number(thread), 10);
 serveCalls(functions);
