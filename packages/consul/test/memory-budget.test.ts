@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { test } from "node:test";
 import { ConsulServer } from "@quorate/consul";
+import { sliceUnits, workUnitBytes } from "@quorate/foundation";
 import { until } from "@quorate/testkit";
 import { closeLater } from "@quorate/testkit/fixtures/rpc/rpc-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
@@ -53,6 +54,27 @@ test("lists that together exceed the budget all complete, as the JSON that one s
   assert.equal(pretty, `${JSON.stringify(entries, null, 4)}\n`);
   for (const text of texts) assert.equal(text, JSON.stringify(entries));
   await until(isEmpty);
+});
+
+test("blocking queries that wake together get a large body in bounded slices", async () => {
+  const { budget, url, isEmpty } = await start(8);
+  const first = await fetch(`${url}/v1/kv/doc?recurse`);
+  await first.arrayBuffer();
+  const query = `${url}/v1/kv/doc?recurse&index=${first.headers.get("x-consul-index")}`;
+  const responses = Array.from({ length: 40 }, async () => {
+    const response = await fetch(query, { headers: { "accept-encoding": "identity" } });
+    return ((await response.json()) as unknown[]).length;
+  });
+  await until(() => budget.statistics().requestBytes >= 40 * 4096);
+  await fetch(`${url}/v1/kv/doc/new`, { method: "PUT", body: "v" });
+  assert.deepEqual(new Set(await Promise.all(responses)), new Set([9]));
+  await until(isEmpty);
+  const bodyUnits = 1_100_000 / workUnitBytes;
+  const { peakSliceUnits } = budget.statistics();
+  assert.ok(
+    peakSliceUnits > 0.9 * bodyUnits && peakSliceUnits < sliceUnits + bodyUnits + 100,
+    `${peakSliceUnits}`,
+  );
 });
 
 test("unfinished bodies that fill the budget leave room for the leader's address, and return their bytes", async () => {

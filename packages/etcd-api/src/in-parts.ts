@@ -21,8 +21,11 @@ const delimited = 2;
 type Properties = Readonly<Record<string, unknown>>;
 type Choice = { readonly case: string; readonly value: unknown };
 
-/** Fields through which lists of messages are reached, by type. Most types have none. */
-const ways = new WeakMap<MessageType<object>, readonly Field[]>();
+/** A field through which lists of messages are reached, and the same fields of its messages. */
+type Way = { readonly field: Field; readonly further: readonly Way[] };
+
+/** By type. Most types have none. */
+const ways = new WeakMap<MessageType<object>, readonly Way[]>();
 
 /** Whether a message has lists so long, or so large, that it is worth encoding in parts. Quick for those that can have none. */
 export function isLong<T extends object>(type: MessageType<T>, message: T): boolean {
@@ -184,28 +187,31 @@ function weightOf({ value }: { readonly value?: unknown }): number {
 }
 
 function countItems(type: MessageType<object>, message: object): number {
-  const fields = waysOf(type);
+  return countAlong(waysOf(type), message);
+}
+
+function countAlong(along: readonly Way[], message: object): number {
   let count = 0;
-  for (const field of fields) {
-    const inner = field.message?.();
-    if (inner === undefined) continue;
-    const items = itemsOf(field, message as Properties);
-    if (field.repeated) for (const item of items) count += weightOf(item);
-    if (waysOf(inner).length > 0) for (const item of items) count += countItems(inner, item);
+  for (const { field, further } of along) {
+    for (const item of itemsOf(field, message as Properties)) {
+      if (field.repeated) count += weightOf(item);
+      if (further.length > 0) count += countAlong(further, item);
+    }
   }
   return count;
 }
 
-function waysOf(type: MessageType<object>): readonly Field[] {
+function waysOf(type: MessageType<object>): readonly Way[] {
   const known = ways.get(type);
   if (known !== undefined) return known;
   // A message may contain itself.
-  ways.set(type, []);
-  const leads = (field: Field): boolean => {
+  const found: Way[] = [];
+  ways.set(type, found);
+  for (const field of type.fields) {
     const inner = field.message?.();
-    return inner !== undefined && (field.repeated || inner === type || waysOf(inner).length > 0);
-  };
-  const fields = type.fields.filter(leads);
-  ways.set(type, fields);
-  return fields;
+    if (inner === undefined) continue;
+    const further = waysOf(inner);
+    if (field.repeated || inner === type || further.length > 0) found.push({ field, further });
+  }
+  return found;
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestClock } from "@quorate/testkit/clock";
 import { testBudget } from "@quorate/testkit/fixtures/budget";
-import { FairQueue, memoryBudgetBytesMin, memoryShares } from "../src/index.ts";
+import { FairQueue, memoryBudgetBytesMin, memoryShares, sliceUnits } from "../src/index.ts";
 
 test("the shares of any budget add up to no more than the budget, and hold the largest request", () => {
   for (const requestBytesMax of [256, 32_768, 1_572_864, 536_870_912])
@@ -47,10 +47,22 @@ test("essential work runs at once while normal work waits", async () => {
   const budget = testBudget({}, clock);
   const order: string[] = [];
   const normal = budget.open("client:1");
-  const waits = Array.from({ length: 3 }, () => normal.run(1024, () => order.push("normal")));
+  const waits = Array.from({ length: 3 }, () => normal.run(sliceUnits, () => order.push("normal")));
   void budget.open("client:1", true).run(1, () => order.push("essential"));
   await clock.run(Promise.all(waits.map((wait) => Promise.resolve(wait))));
   assert.deepEqual(order, ["normal", "essential", "normal", "normal"]);
+});
+
+test("a small task passes the queue at once, unless its own client is waiting", async () => {
+  const clock = new TestClock();
+  const budget = testBudget({}, clock);
+  const order: string[] = [];
+  const run = (peer: string, units: number) =>
+    Promise.resolve(budget.open(peer).run(units, () => order.push(`${peer} ${units}`)));
+  const waits = [run("heavy:1", sliceUnits), run("heavy:1", 100), run("heavy:1", 1), run("light:1", 1)];
+  assert.deepEqual(order, [`heavy:1 ${sliceUnits}`, "light:1 1"]);
+  await clock.run(Promise.all(waits));
+  assert.deepEqual(order.slice(2), ["heavy:1 100", "heavy:1 1"]);
 });
 
 test("bulk work takes one step in four iterations while normal work waits", async () => {
@@ -58,7 +70,7 @@ test("bulk work takes one step in four iterations while normal work waits", asyn
   const budget = testBudget({}, clock);
   let slices = 0;
   const normal = budget.open("normal:1");
-  for (let at = 0; at < 100; at++) void normal.run(1024, () => slices++);
+  for (let at = 0; at < 100; at++) void normal.run(sliceUnits, () => slices++);
   const bulk = budget.open("bulk:1");
   for (let step = 0; step < 5; step++) await clock.run(bulk.nextStep());
   assert.ok(slices >= 15 && slices < 40, `${slices} slices`);

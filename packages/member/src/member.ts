@@ -150,15 +150,25 @@ export class Member<Result> {
    * must not change the state.
    */
   read<Value>(query: () => Value, options: ReadOptions = {}): Promise<Value> {
-    return untilAborted(() => {
-      // Not an async function, whose promise would follow this one by three more microtasks.
-      try {
-        return this.engine.read(query, options.consistency ?? "linearizable", options.timeoutMs);
-      } catch (error) {
-        // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- whatever `look` throws
-        return Promise.reject(error);
-      }
-    }, options.signal);
+    return this.readAt(options.consistency ?? "linearizable", query, options);
+  }
+
+  /** Like {@link read}, for a caller that would otherwise copy its options. @internal */
+  readAt<Value>(consistency: Consistency, query: () => Value, options: CallOptions): Promise<Value> {
+    const { signal, timeoutMs } = options;
+    return signal === undefined
+      ? this.beginRead(consistency, query, timeoutMs)
+      : untilAborted(() => this.beginRead(consistency, query, timeoutMs), signal);
+  }
+
+  /** Not an async function, whose promise would follow the read's by three more microtasks. */
+  private beginRead<Value>(consistency: Consistency, query: () => Value, timeoutMs?: number): Promise<Value> {
+    try {
+      return this.engine.read(query, consistency, timeoutMs);
+    } catch (error) {
+      // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- whatever `query` throws
+      return Promise.reject(error);
+    }
   }
 
   /**

@@ -296,5 +296,5 @@ test("a command that is applied in parts gets as much time as the rest of a busy
   };
   clock.lateByUs = 10_000;
   assert.equal(await cluster.propose("a", "slow"), 1);
-  assert.deepEqual(partsByIteration, [1, 3, 3, 3]);
+  assert.deepEqual(partsByIteration, [5, 3, 2]);
 });

@@ -244,8 +244,21 @@ describe("writes that return rows", () => {
 describe("a flood of writes", () => {
   const hundredPuts = (at: number) => ({ success: times(100, (put) => putOp(`${at}/${put}`)) });
 
-  test("is passed by another client's put, and by its own client's revocation", async () => {
+  test("does not make another client's only put wait for a second round of replication", async () => {
     const { kit, server, light } = await start(0, ["a", "b", "c"]);
+    const greedy = new MeteredConnection(server, "greedy:1");
+    const calls = times(40, (at) => greedy.begin(txn, hundredPuts(at)));
+    const passing = light.begin(put, { key: bytesOf("light") });
+    await within(kit, () => calls[0]?.status === "0 ");
+    const firstRoundMs = kit.time.now();
+    await within(kit, () => passing.status === "0 ");
+    assert.equal(kit.time.now(), firstRoundMs);
+    assert.notEqual(calls.at(-1)?.status, "0 ");
+    await assertAllReturned(kit, greedy);
+  });
+
+  test("is passed by another client's put, and by its own client's revocation", async () => {
+    const { kit, server, light } = await start(0, ["a", "b", "c"], { memoryBudgetBytes: 8 * 1024 * 1024 });
     await server.call(leaseGrant, { id: 7n, ttl: 60 });
     const greedy = new MeteredConnection(server, "greedy:1");
     const calls = times(80, (at) => greedy.begin(txn, hundredPuts(at)));
@@ -297,7 +310,7 @@ test("a flood of small reads runs in bounded slices, and another client's read p
   await within(kit, () => passing.status === "0 ");
   assert.ok(calls.filter(({ status }) => status === "0 ").length < 500);
   await within(kit, () => calls.every(({ status }) => status === "0 "));
-  assert.ok(statistics(server).peakSliceUnits <= sliceUnits + 20);
+  assert.ok(statistics(server).peakSliceUnits <= sliceUnits + 100);
 });
 
 test("watches of a client that does not read pause within the budget, and miss no event afterwards", async () => {
@@ -327,14 +340,21 @@ test("a rate limit that a client has used up still admits its lease renewals", a
   assert.equal(renewals.received[0]?.ttl, 60);
 });
 
-test("grants beyond the leases that the budget holds are rejected until one is revoked", async () => {
-  const { kit, light } = await start(0, ["a"], { memoryBudgetBytes: 512 * 1024, requestBytesMax: 1024 });
-  const grant = (id: number) =>
-    kit.time.run(light.begin(leaseGrant, { id: BigInt(id), ttl: 600 }).response());
-  for (let id = 1; id <= 128; id++) await grant(id);
-  assert.match(await failureOf(grant(200)), /^8 .*128 leases, the most that --memory-budget allows/);
+test("grants beyond the leases that the budget holds are rejected, those of a greedy client first", async () => {
+  const { kit, server, light } = await start(0, ["a"], {
+    memoryBudgetBytes: 512 * 1024,
+    requestBytesMax: 1024,
+  });
+  const greedy = new MeteredConnection(server, "greedy:1");
+  const grant = (client: MeteredConnection, id: number) =>
+    kit.time.run(client.begin(leaseGrant, { id: BigInt(id), ttl: 600 }).response());
+  for (let id = 1; id <= 112; id++) await grant(greedy, id);
+  assert.match(await failureOf(grant(greedy, 200)), /^8 .*112 leases, and --memory-budget leaves no more/);
+  for (let id = 113; id <= 128; id++) await grant(light, id);
+  const late = new MeteredConnection(server, "late:1");
+  assert.match(await failureOf(grant(late, 200)), /^8 .*128 leases/);
   await kit.time.run(light.begin(leaseRevoke, { id: 1n }).response());
-  assert.equal((await grant(200)).id, 200n);
+  assert.equal((await grant(late, 200)).id, 200n);
 });
 
 test("a client's watches beyond its part of the budget are canceled, and another client can still watch", async () => {

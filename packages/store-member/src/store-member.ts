@@ -5,7 +5,7 @@
  * what is rejected before the log, what waits for which confirmation, and what only the leader does.
  */
 
-import { OverloadError, toError } from "@quorate/foundation";
+import { type CallAccount, OverloadError, toError } from "@quorate/foundation";
 import {
   type ApplicationHandler,
   type CallOptions,
@@ -85,6 +85,8 @@ export type StoreMemberDeps = {
 const applyLagMax = 5000;
 /** Leases are held in memory, at about a tenth of this each. */
 const budgetBytesPerLease = 4096;
+/** The last eighth of the leases is for connections that have asked for fewer than this many. */
+const fewLeases = 16;
 /** A random 63-bit id that is taken twice in a row means that something else is wrong. */
 const leaseIdTries = 8;
 /** Commands that cost more than this are encoded in several event-loop iterations. */
@@ -343,10 +345,7 @@ export class StoreMember {
 
   private read<Value>(look: () => Value, consistency: ReadConsistency, options: CallOptions): Promise<Value> {
     const fresh = this.deps.leaseReads ? "lease" : "linearizable";
-    return this.member.read(look, {
-      ...options,
-      consistency: consistency === "serializable" ? "stale" : fresh,
-    });
+    return this.member.readAt(consistency === "serializable" ? "stale" : fresh, look, options);
   }
 
   // --- leases
@@ -358,12 +357,7 @@ export class StoreMember {
    */
   async grantLease(id: bigint, ttlSeconds: number, options: StoreCallOptions = {}): Promise<Outcome> {
     if (ttlSeconds > leaseTtlSecondsMax) return { ok: false, code: "lease-ttl-too-large" };
-    const { account } = options;
-    const { size } = this.store.leases;
-    if (account !== undefined && size >= account.shares.totalBytes / budgetBytesPerLease) {
-      const reason = `the cluster has ${size} leases, the most that --memory-budget allows; revoke or share leases, or raise the budget`;
-      throw account.reject(new OverloadError("busy", reason));
-    }
+    if (options.account !== undefined) this.admitLease(options.account);
     const clamped = clampLeaseTtl(ttlSeconds, this.deps.electionMinMs);
     for (let tries = 1; ; tries++) {
       const chosen = id === 0n ? this.freeLeaseId() : id;
@@ -371,6 +365,19 @@ export class StoreMember {
       const isTaken = !outcome.ok && outcome.code === "lease-exists";
       if (!isTaken || id !== 0n || tries === leaseIdTries) return outcome;
     }
+  }
+
+  /** @throws OverloadError */
+  private admitLease(account: CallAccount): void {
+    const { client, shares } = account;
+    const { size } = this.store.leases;
+    const leasesMax =
+      (shares.totalBytes / budgetBytesPerLease) * (client.leaseGrants < fewLeases ? 1 : 7 / 8);
+    if (size + client.openWrites >= leasesMax) {
+      const reason = `the cluster has ${size} leases, and --memory-budget leaves no more for this connection; revoke or share leases, or raise the budget`;
+      throw account.reject(new OverloadError("busy", reason));
+    }
+    client.leaseGrants++;
   }
 
   /** Renews a lease at the leader, which first confirms its leadership. @throws MemberError */

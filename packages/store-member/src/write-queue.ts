@@ -6,7 +6,14 @@
  * the disk, apply or compaction falls behind, the window empties more slowly, and so the writers slow down.
  */
 
-import { type CallAccount, callEnded, FairQueue, OverloadError, workUnitBytes } from "@quorate/foundation";
+import {
+  type CallAccount,
+  type ClientUsage,
+  callEnded,
+  FairQueue,
+  OverloadError,
+  workUnitBytes,
+} from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import { type Command, type Outcome, type ResponseMeter, returnsRows, type Store } from "@quorate/store";
 import type { StoreCallOptions } from "./auth-calls.ts";
@@ -16,15 +23,15 @@ import { type LongReads, slotWaitMs } from "./long-reads.ts";
 export type Propose = (meter: ResponseMeter | undefined) => Promise<Outcome>;
 
 /** The work in flight, in keys or 2 KiB: enough for efficient batches, and applied within tens of milliseconds. */
-const windowUnitsMax = 1024;
+const windowUnitsMax = 2048;
 
 /**
- * While another client has recently made a small write, large ones count more, so that fewer of them are ahead of its next. They
- * are batches already, and lose little.
+ * While another client has recently made a small write, large ones fill the window sooner, so that fewer of them are ahead of its
+ * next. They are batches already, and lose little.
  */
 const smallWriteUnits = 16;
 const smallWriteRecentMs = 1000;
-const largeWriteWeight = 4;
+const largeWritesUnitsMax = 256;
 
 /** Whether a command frees leases, space or the cluster, so that other writes must not delay it. */
 export function isEssentialCommand({ kind }: Command): boolean {
@@ -41,15 +48,10 @@ export class WriteQueue {
   constructor(store: Store, clock: MemberClock, longReads: LongReads, proposalBytesMax: number) {
     this.store = store;
     this.longReads = longReads;
-    // The last write may exceed the window, and must still find room among the proposals.
+    // Twice the window may be in flight. The last write may exceed it, and must still find room among the proposals.
     const units = Math.min(windowUnitsMax, proposalBytesMax / 4 / workUnitBytes);
     this.normal = new WriteWindow(clock, units, true);
     this.essential = new WriteWindow(clock, windowUnitsMax, false);
-  }
-
-  /** The number of writes that wait for a window. */
-  get waiting(): number {
-    return this.normal.waiting + this.essential.waiting;
   }
 
   /** Proposes a client's command in its turn. @throws OverloadError; whatever `propose` throws */
@@ -111,10 +113,10 @@ class WriteWindow {
   private readonly dropsEnded: boolean;
   private readonly queue = new FairQueue<() => void>();
   private units = 0;
-  private smallWrite: { readonly client: object | null; readonly atMs: number } = {
-    client: null,
-    atMs: Number.NEGATIVE_INFINITY,
-  };
+  /** The work in flight that has passed the queue. */
+  private passingUnits = 0;
+  private smallWriter: object | null = null;
+  private smallWriteAtMs = Number.NEGATIVE_INFINITY;
 
   /** `dropsEnded`: whether a waiting write is dropped when its call ends. */
   constructor(clock: MemberClock, unitsMax: number, dropsEnded: boolean) {
@@ -123,43 +125,61 @@ class WriteWindow {
     this.dropsEnded = dropsEnded;
   }
 
-  get waiting(): number {
-    return this.queue.size;
-  }
-
   run<Value>(account: CallAccount, cost: number, propose: () => Promise<Value>): Promise<Value> {
     // Whole numbers, so that the sum returns to zero. Reads of the past have no known cost.
-    const units = Math.ceil(Math.min(cost, 16 * this.unitsMax));
-    if (this.units < this.unitsMax && this.queue.size === 0) return this.start(account, units, propose);
+    const units = Math.max(1, Math.round(Math.min(cost, 16 * this.unitsMax)));
+    const { client } = account;
+    if (this.units < this.unitsMax && this.queue.size === 0) return this.start(client, units, propose, false);
+    // The only write of its connection would be next anyway. In the queue, it would wait for one more round trip.
+    if (units <= smallWriteUnits && client.openWrites === 0 && this.passingUnits < this.unitsMax)
+      return this.start(client, units, propose, true);
+    // A decoded transaction takes about as much memory as its message.
+    const decodedBytes = units > smallWriteUnits ? account.requestBytes : 0;
+    if (decodedBytes > 0 && !account.take(decodedBytes)) return Promise.reject(account.requestError());
     const deadlineMs = this.clock.now() + slotWaitMs;
+    client.openWrites++;
     return new Promise((resolve, reject) => {
       // It needs no timer: every proposal ends by its timeout, so the queue always moves.
-      const entry = this.queue.push(account.client, units, () => {
+      const entry = this.queue.push(client, units, () => {
         account.onClose = null;
-        if (this.clock.now() < deadlineMs) resolve(this.start(account, units, propose));
+        account.give(decodedBytes);
+        client.openWrites--;
+        if (this.clock.now() < deadlineMs) resolve(this.start(client, units, propose, false));
         else reject(account.reject(new OverloadError("busy", waitedTooLong)));
       });
       if (!this.dropsEnded) return;
       account.onClose = () => {
         entry.item = null;
+        client.openWrites--;
         reject(callEnded());
       };
     });
   }
 
-  private start<Value>(account: CallAccount, cost: number, propose: () => Promise<Value>): Promise<Value> {
+  private start<Value>(
+    client: ClientUsage,
+    cost: number,
+    propose: () => Promise<Value>,
+    isPassing: boolean,
+  ): Promise<Value> {
     const proposed = propose();
-    const { client } = account;
     const nowMs = this.clock.now();
     const isSmall = cost <= smallWriteUnits;
-    if (isSmall) this.smallWrite = { client, atMs: nowMs };
+    if (isSmall) {
+      this.smallWriter = client;
+      this.smallWriteAtMs = nowMs;
+    }
     const delaysOthers =
-      !isSmall && this.smallWrite.client !== client && nowMs - this.smallWrite.atMs < smallWriteRecentMs;
-    const units = delaysOthers ? largeWriteWeight * cost : cost;
-    this.units += units;
+      !isSmall && this.smallWriter !== client && nowMs - this.smallWriteAtMs < smallWriteRecentMs;
+    const units = delaysOthers ? Math.ceil(this.unitsMax / largeWritesUnitsMax) * cost : cost;
+    if (isPassing) this.passingUnits += units;
+    else this.units += units;
     client.work += cost;
+    client.openWrites++;
     const release = (): void => {
-      this.units -= units;
+      if (isPassing) this.passingUnits -= units;
+      else this.units -= units;
+      client.openWrites--;
       while (this.units < this.unitsMax && this.queue.size > 0) this.queue.shift()?.();
     };
     proposed.then(release, release);

@@ -114,13 +114,13 @@ test("a long range read is denied if its permission is revoked while it runs", a
   for (let name = 0; name < 20; name++) responseOf(await run(all, at, put(`a${name}`), plainUser));
   const whole = await all.run(at.range(keyRange("a", "b"), "linearizable", { principal: plainUser }));
   assert.ok(whole.ok && whole.response.kvs.length === 20);
-  // Each check looks at who asks: the second time is that of the first page, which the revocation follows at once.
+  // Each check reads the principal. The first one is for the first page, and the revocation follows it at once.
   let looks = 0;
   const { store } = at;
   const options = {
     get principal(): Principal {
       looks++;
-      if (looks === 2) queueMicrotask(revokeNow);
+      if (looks === 1) queueMicrotask(revokeNow);
       return plainUser;
     },
   };
@@ -131,8 +131,8 @@ test("a long range read is denied if its permission is revoked while it runs", a
     store.apply([{ index: appliedIndex + 1, term: appliedTerm, command, principal: root }]);
   }
   assert.deepEqual(await all.run(reading), refusedAs("permission-denied"));
-  // The third time chooses the slot for the other pages, and the fourth is the check at the end.
-  assert.equal(looks, 4);
+  // The second read chooses the slot for the other pages, and the third is the check at the end.
+  assert.equal(looks, 3);
   assert.equal(at.auth.view.permits("u", bytesOf("a"), bytesOf("b"), "read"), false);
 });
 

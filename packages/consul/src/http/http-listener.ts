@@ -2,7 +2,13 @@
  * Connects sockets to the API: reads bodies, enforces limits and detects clients that disconnect.
  */
 
-import { type CallAccount, type MemoryBudget, workUnitBytes } from "@quorate/foundation";
+import {
+  type CallAccount,
+  callEnded,
+  type MemoryBudget,
+  smallResponseBytes,
+  workUnitBytes,
+} from "@quorate/foundation";
 import type { MemberClock } from "@quorate/member";
 import type { HttpRequest, HttpResponse } from "@quorate/server";
 import type { Api } from "./api.ts";
@@ -74,10 +80,19 @@ export async function serveRequest(
     if (answer === null || response.destroyed) return;
     const backlogBytesMax = budget.shares.responseReserveBytes;
     const encoded = await encodeAnswer(answer, head.headers["accept-encoding"], backlogBytesMax);
-    respond(request, response, encoded, api.isClosing);
-    account.releaseBuilt();
-    if (response.writableLength > 0 && !account.isClosed) chargeUnsent(encoded.body, account, response);
+    const send = (): void => {
+      respond(request, response, encoded, api.isClosing);
+      account.releaseBuilt();
+      if (response.writableLength > 0 && !account.isClosed) chargeUnsent(encoded.body, account, response);
+    };
+    // The system copies the body, and one change may wake thousands of queries for it.
+    if (encoded.body.length <= smallResponseBytes) send();
+    else await Promise.resolve(account.run(encoded.body.length / workUnitBytes, send)).catch(ignoreEnded);
   }
+}
+
+function ignoreEnded(error: unknown): void {
+  if (error !== callEnded()) throw error;
 }
 
 /** For each body, the responses that have not sent it yet. The first one is charged. */

@@ -9,6 +9,10 @@ export class ClientUsage {
   /** The user of its latest authenticated call. */
   user: string | null = null;
   openCalls = 0;
+  /** Writes that wait for their turn or their outcome. */
+  openWrites = 0;
+  /** The leases that it has asked for. */
+  leaseGrants = 0;
   requestBytes = 0;
   essentialBytes = 0;
   responseBytes = 0;

@@ -21,6 +21,11 @@ export class FairQueue<Item> {
     return this.entries.length;
   }
 
+  /** Whether a client has entries, or was served last. */
+  has(client: object): boolean {
+    return (this.lastPositions.get(client) ?? -1) >= this.position;
+  }
+
   push(client: object, cost: number, item: Item): QueueEntry<Item> {
     const { entries, lastPositions } = this;
     if (lastPositions.size > 2 * entries.length + 64) this.forgetServedClients();
@@ -65,7 +70,7 @@ export class FairQueue<Item> {
 
   private forgetServedClients(): void {
     for (const [client, position] of this.lastPositions)
-      if (position <= this.position) this.lastPositions.delete(client);
+      if (position < this.position) this.lastPositions.delete(client);
   }
 }
 

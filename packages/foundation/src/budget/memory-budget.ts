@@ -22,6 +22,7 @@ export type WorkClass = "essential" | "normal" | "bulk";
 export type BudgetStatistics = {
   readonly requestBytes: number;
   readonly responseBytes: number;
+  readonly watchBytes: number;
   /** Calls that wait for their turn. */
   readonly waiting: Readonly<Record<WorkClass, number>>;
   /** Totals since the start. */
@@ -101,10 +102,11 @@ export class MemoryBudget {
   }
 
   statistics(): BudgetStatistics {
-    const { requestBytes, responses, essential, normal, rejections } = this.shared;
+    const { requestBytes, watchBytes, responses, essential, normal, rejections } = this.shared;
     return {
       requestBytes,
       responseBytes: responses.usedBytes,
+      watchBytes,
       waiting: { essential: essential.waiting, normal: normal.waiting, bulk: responses.waitingCalls },
       rejections: { ...rejections },
       droppedResponses: this.droppedResponses,
@@ -147,8 +149,8 @@ export class CallAccount implements ResponseHolder {
 
   close(): void {
     if (this.isClosed) return;
-    this.give(this.requestBytes);
-    this.chargeWatch(-this.watchBytes);
+    if (this.requestBytes > 0) this.changeRequest(-this.requestBytes);
+    if (this.watchBytes > 0) this.chargeWatch(-this.watchBytes);
     this.isClosed = true;
     const { responses, clients } = this.shared;
     responses.releaseBuilt(this);
@@ -190,7 +192,7 @@ export class CallAccount implements ResponseHolder {
 
   /** Releases bytes of the request early. */
   give(bytes: number): void {
-    if (this.isClosed) return;
+    if (this.isClosed || bytes === 0) return;
     if (bytes > this.requestBytes)
       throw new Error(`released ${bytes} bytes, but only ${this.requestBytes} were charged`);
     this.changeRequest(-bytes);
@@ -227,7 +229,7 @@ export class CallAccount implements ResponseHolder {
 
   /** Runs work of about `units` now, or in its client's turn. Work that waited for a call that has ended is rejected instead. */
   run<Value>(units: number, work: () => Value | Promise<Value>): Value | Promise<Value> {
-    if (this.slices.isOpen) {
+    if (this.slices.admit(this.client, units)) {
       this.spend(units);
       return work();
     }

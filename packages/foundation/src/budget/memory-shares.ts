@@ -39,7 +39,8 @@ export function memoryBudgetBytesMin(requestBytesMax: number): number {
 export function memoryShares(totalBytes: number, requestBytesMax: number): MemoryShares {
   const share = (sixtyFourths: number, bytesMax = Number.POSITIVE_INFINITY): number =>
     Math.floor(Math.min((totalBytes * sixtyFourths) / 64, bytesMax));
-  const responseBytes = share(28);
+  // Large responses leave the most garbage, so part of their share stays unused, unless the largest request needs it.
+  const responseBytes = share(28, Math.max(share(24), 16 * Math.max(requestBytesMax, mebibyte)));
   const stepBytes = share(0.25, 2 * mebibyte);
   return {
     totalBytes,

@@ -113,6 +113,7 @@ export class ResponseMemory {
   releaseBuilt(holder: ResponseHolder): void {
     if (this.incomplete.size > 0) this.incomplete.delete(holder);
     const { builtBytes } = holder;
+    if (builtBytes === 0) return;
     holder.builtBytes = 0;
     this.change(holder, -builtBytes);
   }

@@ -12,10 +12,14 @@ export type LoopClock = Clock & Required<Pick<Clock, "defer">>;
 export const workUnitBytes = 2048;
 
 /** A slice ends after this much work or time, whichever comes first. */
-export const sliceUnits = 1024;
+export const sliceUnits = 2048;
 const sliceMs = 5;
-/** Less work than this neither reads the clock nor schedules anything, so that a lone request pays nothing. */
-const untimedUnits = 16;
+/** The time of a slice without a large task. Small requests are cheaper in large batches, and cost less to run than to queue. */
+const smallTasksMs = 25;
+/** The work of a large task. Less work than this neither reads the clock nor schedules anything, so a lone request pays nothing. */
+const largeUnits = 16;
+/** After a slice has ended, clients that have nothing in the queue may still run small tasks of this much work together. */
+const passingUnitsMax = 64;
 
 /** The slices of one class. Work runs at once while the slice lasts, and otherwise waits in a fair queue. */
 export class TimeSlices {
@@ -26,6 +30,10 @@ export class TimeSlices {
   private spentUnits = 0;
   /** When the slice ends; null while it is not timed. */
   private endMs: number | null = null;
+  /** The work that was done when the clock was last read. */
+  private timedUnits = 0;
+  /** The work at which tasks stop passing the queue; null until the first one has. */
+  private passingEndUnits: number | null = null;
   private isScheduled = false;
 
   constructor(clock: LoopClock) {
@@ -37,16 +45,22 @@ export class TimeSlices {
     return this.queue.size;
   }
 
-  /** Whether work may run now. If not, pass it to {@link enqueue}. */
-  get isOpen(): boolean {
-    return this.queue.size === 0 && this.lasts();
+  /** Whether a task may run now. If not, pass it to {@link enqueue}. */
+  admit(client: object, units: number): boolean {
+    if (this.queue.size === 0 && this.lasts()) return true;
+    // It would be among the first of the next slice, one iteration later.
+    if (units >= largeUnits || this.queue.has(client)) return false;
+    this.passingEndUnits ??= this.spentUnits + passingUnitsMax;
+    return this.spentUnits < this.passingEndUnits;
   }
 
   /** Counts work against the slice. */
   spend(units: number): void {
     this.spentUnits += units;
-    if (this.endMs !== null || this.spentUnits < untimedUnits) return;
-    this.endMs = this.clock.now() + sliceMs;
+    const isLarge = units >= largeUnits;
+    if (!isLarge && (this.endMs !== null || this.spentUnits < largeUnits)) return;
+    const endMs = this.clock.now() + (isLarge ? sliceMs : smallTasksMs);
+    this.endMs = Math.min(endMs, this.endMs ?? endMs);
     this.schedule();
   }
 
@@ -57,7 +71,10 @@ export class TimeSlices {
   }
 
   private lasts(): boolean {
-    return this.endMs === null || (this.spentUnits < sliceUnits && this.clock.now() < this.endMs);
+    if (this.endMs === null || this.spentUnits < this.timedUnits + largeUnits) return true;
+    if (this.spentUnits >= sliceUnits || this.clock.now() >= this.endMs) return false;
+    this.timedUnits = this.spentUnits;
+    return true;
   }
 
   private schedule(): void {
@@ -70,6 +87,8 @@ export class TimeSlices {
     this.isScheduled = false;
     this.peakUnits = Math.max(this.peakUnits, this.spentUnits);
     this.spentUnits = 0;
+    this.timedUnits = 0;
+    this.passingEndUnits = null;
     this.endMs = null;
     while (this.queue.size > 0 && this.lasts()) this.queue.shift()?.();
   };

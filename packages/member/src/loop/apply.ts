@@ -59,7 +59,6 @@ export class Applier {
   private longWorkMs = 0;
   /** When the last iteration stopped in the middle of a slice. */
   private pausedAtMs: number | null = null;
-  private hasResumed = false;
 
   constructor(loop: LoopContext, around: ApplierDeps) {
     this.loop = loop;
@@ -79,9 +78,13 @@ export class Applier {
     const { pausedAtMs } = this;
     const budgetMs = pausedAtMs === null ? turnBudgetMs : Math.min(turnBudgetMs, nowMs - pausedAtMs);
     this.turnEndMs = nowMs + budgetMs;
-    this.hasResumed = pausedAtMs !== null;
     this.pausedAtMs = null;
     this.isFirstSlice = true;
+  }
+
+  /** Whether entries wait to be applied. */
+  get hasWork(): boolean {
+    return this.messages.length > 0;
   }
 
   /** Applies as much as is allowed now and reports it to the core. Returns whether anything was applied. */
@@ -114,7 +117,7 @@ export class Applier {
       if (flusher.afterApply()) this.turnEndMs = nowMs;
       this.pausedAtMs = this.done < end ? loop.clock.now() : null;
       // A clock that stands still would never end the iteration.
-      if (this.pausedAtMs !== null && (!this.hasResumed || this.pausedAtMs === nowMs)) this.turnEndMs = nowMs;
+      if (this.pausedAtMs === nowMs) this.turnEndMs = nowMs;
       if (this.done < entries.length) continue;
       // There is nearly always one message, and V8's shift is slow on an almost empty array.
       if (this.messages.length === 1) this.messages = [];

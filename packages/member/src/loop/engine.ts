@@ -454,19 +454,28 @@ export class Engine implements LoopContext {
   private drain(nowMs: number): void {
     const outgoing: Message[] = [];
     this.applier.beginTurn(nowMs);
-    for (;;) {
-      this.work(outgoing);
-      const due = this.writer.kick();
-      if (due.length === 0) break;
-      for (const message of due) {
-        if (message.to === this.id) this.check(this.node.step(message));
-        else outgoing.push(message);
-      }
+    if (this.node.hasReady()) this.takeReady(outgoing);
+    if (this.applier.hasWork && outgoing.length > 0) {
+      // The peers and the disk work while this member applies.
+      this.startWrite(outgoing);
+      this.send(outgoing.splice(0));
     }
+    do this.work(outgoing);
+    while (this.startWrite(outgoing));
     this.send(outgoing);
     this.reads.release(this.replica.applied);
     this.recovery.release();
     this.snapshotter.serve();
+  }
+
+  /** Starts a write to the log. Returns whether any messages were acknowledged without one. */
+  private startWrite(outgoing: Message[]): boolean {
+    const due = this.writer.kick();
+    for (const message of due) {
+      if (message.to === this.id) this.check(this.node.step(message));
+      else outgoing.push(message);
+    }
+    return due.length > 0;
   }
 
   /** Processes the core's output and applies entries, until neither produces more work. */

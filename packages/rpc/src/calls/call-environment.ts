@@ -113,12 +113,16 @@ export function statusOf(environment: CallEnvironment, path: string, error: unkn
   return known ?? new RpcError(RpcCode.unknown, errorMessage(error));
 }
 
+/** Thousands of calls may end at once, and a stack trace for each would block the event loop. */
+const expired = new RpcError(RpcCode.deadlineExceeded, "context deadline exceeded");
+const canceled = new RpcError(RpcCode.canceled, "context canceled");
+
 /** The status of a call whose deadline has passed. */
 export function deadlineExceeded(): RpcError {
-  return new RpcError(RpcCode.deadlineExceeded, "context deadline exceeded");
+  return expired;
 }
 
 /** The status of a call that its client cancelled. Only logs and handlers see it. */
 export function callCanceled(): RpcError {
-  return new RpcError(RpcCode.canceled, "context canceled");
+  return canceled;
 }

@@ -75,11 +75,22 @@ export class Http2Wire implements CallWire {
   /** Sends a status without any message, in one HEADERS frame. */
   private rejectCall(code: RpcCode, message: string): void {
     this.isResponded = true;
-    const fields = [...headFields(this.contentType), ...statusFields(code, message)];
-    if (code === RpcCode.unimplemented) fields.push(["grpc-accept-encoding", acceptedEncodings]);
-    this.stream.respond(encodeBlock(fields), true);
+    const { contentType } = this;
+    if (
+      lastStatus?.code !== code ||
+      lastStatus.message !== message ||
+      lastStatus.contentType !== contentType
+    ) {
+      const fields = [...headFields(contentType), ...statusFields(code, message)];
+      if (code === RpcCode.unimplemented) fields.push(["grpc-accept-encoding", acceptedEncodings]);
+      lastStatus = { code, message, contentType, block: encodeBlock(fields) };
+    }
+    this.stream.respond(lastStatus.block, true);
   }
 }
+
+/** Under overload, thousands of calls in a row end with the same status. */
+let lastStatus: { code: RpcCode; message: string; contentType: string; block: Block } | null = null;
 
 function headFields(contentType: string): Field[] {
   return [

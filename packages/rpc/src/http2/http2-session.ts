@@ -36,6 +36,8 @@ export type SessionOwner = RequestSink & {
 
 /** A connection is read for this many bytes in one event-loop iteration. Node would read up to 2 MiB, which can be 40,000 calls. */
 const readBytesMax = 256 * 1024;
+/** A new stream counts as this many bytes per stream ID, of which it uses two. */
+const bytesPerStreamId = 512;
 const lastStreamIdMax = 0x7fff_ffff;
 const keepalivePing = Buffer.from("keepaliv", "latin1");
 const leavePing = Buffer.from("leaving.", "latin1");
@@ -191,7 +193,8 @@ export class Http2Session implements FrameSink {
 
   private read(bytes: Buffer): void {
     if (this.isDeaf) return;
-    const { sender } = this;
+    const { sender, streams } = this;
+    const { lastStreamId } = streams;
     sender.isGathering = true;
     try {
       this.reader.push(bytes);
@@ -205,7 +208,7 @@ export class Http2Session implements FrameSink {
     sender.flush();
     // Stop reading from a client that does not read its responses.
     if (sender.isFlooded) this.socket.pause();
-    this.readBytes += bytes.length;
+    this.readBytes += bytes.length + (streams.lastStreamId - lastStreamId) * bytesPerStreamId;
     if (this.readBytes < readBytesMax) return;
     this.readBytes = 0;
     this.socket.pause();

@@ -29,17 +29,27 @@ export function exportBudget(metricSet: MetricSet, budget: MemoryBudget): void {
     heavyClients(budget).map((client): [Labels, number] => [{ client: client.peer }, client[field]]);
 
   metricSet.gauge("quorate_memory_budget_bytes", "The member's memory budget.", () => shares.totalBytes);
-  metricSet.gauge("quorate_budget_share_bytes", "The budget's shares for requests and responses.", () => [
-    [{ share: "requests" }, shares.requestBytes + shares.essentialBytes],
-    [{ share: "responses" }, shares.responseBytes],
-  ]);
-  metricSet.gauge("quorate_budget_used_bytes", "Memory that requests and responses hold.", () => {
-    const { requestBytes, responseBytes } = budget.statistics();
-    return [
-      [{ share: "requests" }, requestBytes],
-      [{ share: "responses" }, responseBytes],
-    ];
-  });
+  metricSet.gauge(
+    "quorate_budget_share_bytes",
+    "The budget's shares for requests, responses and open watches.",
+    () => [
+      [{ share: "requests" }, shares.requestBytes + shares.essentialBytes],
+      [{ share: "responses" }, shares.responseBytes],
+      [{ share: "watches" }, shares.watcherBytes],
+    ],
+  );
+  metricSet.gauge(
+    "quorate_budget_used_bytes",
+    "Memory that requests, responses and open watches hold.",
+    () => {
+      const { requestBytes, responseBytes, watchBytes } = budget.statistics();
+      return [
+        [{ share: "requests" }, requestBytes],
+        [{ share: "responses" }, responseBytes],
+        [{ share: "watches" }, watchBytes],
+      ];
+    },
+  );
   metricSet.gauge("quorate_budget_waiting_calls", "Calls that wait for a time slice or for memory.", () =>
     byClass(budget.statistics().waiting),
   );

@@ -28,13 +28,12 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
   const { methods } = kvService;
   const { storeMember } = core;
 
-  router.unary(methods.range, async (request, context) => {
+  router.unary(methods.range, (request, context) => {
     const consistency = request.serializable ? "serializable" : "linearizable";
     const storeRequest = toStoreRange(request);
-    const response = await core.asCaller(context, (options) =>
-      storeMember.range(storeRequest, consistency, options),
-    );
-    return rangeResponse(core.header(response.revision), response);
+    return core
+      .asCaller(context, (options) => storeMember.range(storeRequest, consistency, options))
+      .then((response) => rangeResponse(core.header(response.revision), response));
   });
 
   router.serverStream(methods.rangeStream, (request, context, sink) =>
