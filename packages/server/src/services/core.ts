@@ -115,10 +115,19 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
    * the request timeout. A fixed number of attempts would not outlast a script that creates several users.
    * @throws RpcError if the operation is rejected; MemberError
    */
-  async asCaller<Value>(
+  asCaller<Value>(
     context: CallContext,
     ask: (options: StoreCallOptions) => Promise<Result<Value>>,
   ): Promise<Value> {
+    return this.respond(context, ask, unchanged);
+  }
+
+  /** Like {@link asCaller}, and converts the response. For frequent calls, where another promise has a measurable cost. */
+  async respond<Value, Converted>(
+    context: CallContext,
+    ask: (options: StoreCallOptions) => Promise<Result<Value>>,
+    convert: (response: Value) => Converted,
+  ): Promise<Converted> {
     let endMs: number | null = null;
     for (;;) {
       const options = this.callOptions(context);
@@ -126,7 +135,7 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
       // A handler does not keep the rows of its previous operation.
       options.account?.releaseBuilt();
       const result = await ask(options);
-      if (result.ok) return result.response;
+      if (result.ok) return convert(result.response);
       if (!isOutdated(result.code) || !(await this.access.hasChanged(context, used)))
         throw rejectionError(result.code);
       endMs ??= this.clock.now() + (options.timeoutMs ?? this.requestTimeoutMs);
@@ -151,6 +160,10 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     }
     return this.isLearnerNow;
   }
+}
+
+function unchanged<Value>(value: Value): Value {
+  return value;
 }
 
 /** Whether a rejection may be caused by an admission just before users or roles changed. */

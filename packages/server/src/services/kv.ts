@@ -5,7 +5,7 @@
 import type * as etcd from "@quorate/etcd-api";
 import { kvService } from "@quorate/etcd-api";
 import type { Router } from "@quorate/rpc";
-import { isReadOnlyTxn, txnOperationsMax } from "@quorate/store";
+import { isReadOnlyTxn, type RangeResponse, type Response, txnOperationsMax } from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";
 import {
   deleteResponse,
@@ -27,13 +27,13 @@ import { foldTxn, unfolded } from "./wide-txn.ts";
 export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard): void {
   const { methods } = kvService;
   const { storeMember } = core;
+  const ofRange = (response: RangeResponse) => rangeResponse(core.header(response.revision), response);
+  const ofPut = (response: Response) => putResponse(core.header(response.revision), ofKind("put", response));
 
   router.unary(methods.range, (request, context) => {
     const consistency = request.serializable ? "serializable" : "linearizable";
     const storeRequest = toStoreRange(request);
-    return core
-      .asCaller(context, (options) => storeMember.range(storeRequest, consistency, options))
-      .then((response) => rangeResponse(core.header(response.revision), response));
+    return core.respond(context, (options) => storeMember.range(storeRequest, consistency, options), ofRange);
   });
 
   router.serverStream(methods.rangeStream, (request, context, sink) =>
@@ -41,9 +41,7 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
   );
   router.unary(methods.put, (request, context) => {
     const command = toStorePut(request);
-    return core
-      .asCaller(context, (options) => storeMember.execute(command, options))
-      .then((response) => putResponse(core.header(response.revision), ofKind("put", response)));
+    return core.respond(context, (options) => storeMember.execute(command, options), ofPut);
   });
 
   router.unary(methods.deleteRange, async (request, context) => {
