@@ -190,11 +190,16 @@ function countItems(type: MessageType<object>, message: object): number {
   return countAlong(waysOf(type), message);
 }
 
+/** Runs for every response. Its arrays are of many kinds, for which V8 does not optimize iterators. */
 function countAlong(along: readonly Way[], message: object): number {
   let count = 0;
-  for (const { field, further } of along) {
-    for (const item of itemsOf(field, message as Properties)) {
-      if (field.repeated) count += weightOf(item);
+  for (let way = 0; way < along.length; way++) {
+    const { field, further } = along[way] as Way;
+    const items = itemsOf(field, message as Properties);
+    const { repeated } = field;
+    for (let at = 0; at < items.length; at++) {
+      const item = items[at] as object;
+      if (repeated) count += weightOf(item);
       if (further.length > 0) count += countAlong(further, item);
     }
   }

@@ -9,6 +9,7 @@ import {
   describeHealth,
   describeLinks,
   describeStatus,
+  isPermanentLearner,
   type LinkStatus,
   type MemberHealth,
   type MemberStatus,
@@ -215,6 +216,11 @@ export class Member<Result> {
   /** The summary that readiness checks and dashboards use. */
   health(): MemberHealth {
     return describeHealth(this.engine);
+  }
+
+  /** `health().isLearner`, cheap enough for every request. @internal */
+  get isLearner(): boolean {
+    return isPermanentLearner(this.engine);
   }
 
   /** Measurements of the links to the other members. */

@@ -88,14 +88,13 @@ export type MemberHealth = {
 };
 
 /** See {@link MemberHealth}. */
-export function describeHealth({ id, node, conditions, replica, progress }: Engine): MemberHealth {
-  const { voters, learners } = node.config;
-  const own = replica.roster.get(id);
+export function describeHealth(engine: Engine): MemberHealth {
+  const { id, node, conditions, replica, progress } = engine;
+  const { voters } = node.config;
   return {
     hasLeader: node.lead !== none,
     hasLostQuorum: conditions.hasLostQuorum,
-    // The configuration can arrive before the state that records how this member was added.
-    isLearner: learners.includes(id) && own?.awaitsVote === false && own.placement === undefined,
+    isLearner: isPermanentLearner(engine),
     isIsolated: conditions.isIsolated,
     isRemoved: conditions.isRemoved,
     isDiskStalled: conditions.isDiskStalled,
@@ -166,4 +165,12 @@ export function describeLinks({ transport, clock, id: self }: Engine): readonly 
 function roleIn(config: ConfState, id: NodeId): PeerStatus["role"] {
   if (config.voters.includes(id)) return "voter";
   return config.learners.includes(id) ? "learner" : "leaving";
+}
+
+/** Whether this member was added as a learner, rather than waiting for a vote. */
+export function isPermanentLearner({ id, node, replica }: Engine): boolean {
+  if (!node.config.learners.includes(id)) return false;
+  // The configuration can arrive before the state that records how this member was added.
+  const own = replica.roster.get(id);
+  return own?.awaitsVote === false && own.placement === undefined;
 }

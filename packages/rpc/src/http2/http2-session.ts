@@ -38,6 +38,8 @@ export type SessionOwner = RequestSink & {
 const readBytesMax = 256 * 1024;
 /** A new stream counts as this many bytes per stream ID, of which it uses two. */
 const bytesPerStreamId = 512;
+/** About the size of a full read over TLS; other full reads are larger. */
+const tlsRecordBytes = 16_000;
 const lastStreamIdMax = 0x7fff_ffff;
 const keepalivePing = Buffer.from("keepaliv", "latin1");
 const leavePing = Buffer.from("leaving.", "latin1");
@@ -208,6 +210,8 @@ export class Http2Session implements FrameSink {
     sender.flush();
     // Stop reading from a client that does not read its responses.
     if (sender.isFlooded) this.socket.pause();
+    // After a short read, the socket is empty.
+    if (bytes.length < tlsRecordBytes) this.readBytes = 0;
     this.readBytes += bytes.length + (streams.lastStreamId - lastStreamId) * bytesPerStreamId;
     if (this.readBytes < readBytesMax) return;
     this.readBytes = 0;

@@ -18,9 +18,6 @@ import type { FillRandom } from "../encryption/value-cipher.ts";
 import { etcdError, rejectionError } from "../protocol/error-table.ts";
 import { type BaseSettings, requestTimeoutMs, type ServerSettings } from "../settings.ts";
 
-/** How long this member's role is cached: longer than a call takes, shorter than a role change. */
-const viewAgeMsMax = 20;
-
 /** The dependencies of {@link ServerCore}. */
 export type ServerCoreDeps<Settings extends BaseSettings = ServerSettings> = {
   readonly storeMember: StoreMember;
@@ -61,8 +58,6 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
   readonly requestTimeoutMs: number;
   /** Streams the registry section of a snapshot. Set when the registry has started. */
   registryBackup: (() => AsyncIterable<Uint8Array>) | null = null;
-  private viewedAtMs = Number.NEGATIVE_INFINITY;
-  private isLearnerNow = false;
 
   constructor(deps: ServerCoreDeps<Settings>) {
     this.storeMember = deps.storeMember;
@@ -148,17 +143,9 @@ export class ServerCore<Settings extends BaseSettings = ServerSettings> {
     return this.storeMember.member.lead !== 0;
   }
 
-  /**
-   * Whether this member is a permanent learner. A member added as a voter serves from the start, through the leader.
-   * The value is cached for a few milliseconds, because computing it on every call is too expensive.
-   */
+  /** Whether this member is a permanent learner. A member added as a voter serves from the start, through the leader. */
   get isLearner(): boolean {
-    const nowMs = this.clock.now();
-    if (nowMs - this.viewedAtMs >= viewAgeMsMax) {
-      this.viewedAtMs = nowMs;
-      this.isLearnerNow = this.storeMember.member.health().isLearner;
-    }
-    return this.isLearnerNow;
+    return this.storeMember.member.isLearner;
   }
 }
 

@@ -21,6 +21,8 @@ export class WatchGroup {
   private references = 0;
   private readonly byKey = new ByteTree<Set<Watcher>>();
   private readonly byRange = new IntervalIndex<Watcher>();
+  private readonly found: Watcher[] = [];
+  private readonly noteFound = (watcher: Watcher): void => void this.found.push(watcher);
 
   constructor(revision: number) {
     this.revision = revision;
@@ -56,14 +58,11 @@ export class WatchGroup {
   }
 
   /** The watchers whose range holds a key. */
-  holding(key: Uint8Array): Watcher[] {
-    const watchers: Watcher[] = [];
-    const add = (watcher: Watcher): void => {
-      watchers.push(watcher);
-    };
-    if (this.byKey.size > 0) this.byKey.get(key)?.forEach(add);
-    if (this.byRange.size > 0) this.byRange.stab(key, add);
-    return watchers;
+  holding(key: Uint8Array): readonly Watcher[] {
+    if (this.byKey.size > 0) this.byKey.get(key)?.forEach(this.noteFound);
+    if (this.byRange.size > 0) this.byRange.stab(key, this.noteFound);
+    // Most keys have none, and then nothing is allocated.
+    return this.found.length === 0 ? noWatchers : this.found.splice(0);
   }
 
   select(watcher: Watcher, event: WatchEvent): void {
@@ -80,3 +79,5 @@ export class WatchGroup {
     this.references = 0;
   }
 }
+
+const noWatchers: readonly Watcher[] = [];

@@ -322,9 +322,14 @@ export class WatchHub {
     const { synced } = this;
     if (synced.watchers.size === 0) return;
     for (const { kv, previous } of changes) {
-      const takers = synced.holding(kv.key).filter((watcher) => this.takes(synced, watcher, kv));
+      const holding = synced.holding(kv.key);
+      const takers = holding.length === 0 ? holding : this.takersOf(synced, holding, kv);
       if (takers.length > 0) this.select(synced, takers, kv, previous);
     }
+  }
+
+  private takersOf(group: WatchGroup, holding: readonly Watcher[], change: KeyValue): readonly Watcher[] {
+    return holding.filter((watcher) => this.takes(group, watcher, change));
   }
 
   /** Whether a watcher takes a change of one of its keys. It falls behind instead if the group has selected too much. */
