@@ -244,6 +244,22 @@ describe("connections", () => {
     assert.equal((await fixture.client.call(range, {})).code, 0);
   });
 
+  test("of one address cannot keep another address out", async () => {
+    const fixture = await serve({}, { limits: { connectionsMax: 5 } });
+    assert.equal((await fixture.client.call(range, {})).code, 0);
+    const greedy = Array.from({ length: 5 }, () => open(fixture));
+    await Promise.any(greedy.map(({ closed }) => closed));
+    const { hostname: host, port } = new URL(fixture.url);
+    const other = connect({ host, port: Number(port), localAddress: "127.0.0.2" });
+    closeLater(() => void other.destroy());
+    other.write(Buffer.concat([Buffer.from(preface), frame(FrameType.settings, 0, 0, Buffer.of())]));
+    const isServed = await new Promise((resolve) =>
+      other.on("data", () => resolve(true)).on("close", () => resolve(false)),
+    );
+    assert.equal(isServed, true);
+    assert.equal((await fixture.client.call(range, {})).code, 0, "the oldest connection stays");
+  });
+
   test("advertise their limit on concurrent streams", async () => {
     const fixture = await serve({}, { limits: { streamsPerConnectionMax: 3 } });
     const { client } = fixture;

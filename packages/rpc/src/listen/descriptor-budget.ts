@@ -4,6 +4,8 @@
  */
 
 import { readFileSync } from "node:fs";
+import type { Socket } from "node:net";
+import { ConnectionLimit } from "./connection-limit.ts";
 
 /** Descriptors reserved for files, peers and health checks: half of the limit, within these bounds. */
 const reservedMin = 96;
@@ -21,7 +23,7 @@ function connectionsWithin(limit: number | null): number {
 }
 
 /** Descriptors belong to the process, so all listeners in it share one count. */
-let openConnections = 0;
+const open = new ConnectionLimit();
 let budget: number | null = null;
 
 /** The number of connections that all listeners together accept. */
@@ -31,11 +33,8 @@ export function connectionBudget(): number {
 }
 
 /** Counts a new connection until it closes. False: it is over the budget, and the caller closes it. */
-export function admitConnection(socket: NodeJS.EventEmitter, isForProbes: boolean): boolean {
-  if (openConnections >= connectionBudget() + (isForProbes ? probeConnections : 0)) return false;
-  openConnections++;
-  socket.once("close", () => openConnections--);
-  return true;
+export function admitConnection(socket: Socket, isForProbes: boolean): boolean {
+  return open.admit(socket, connectionBudget() + (isForProbes ? probeConnections : 0));
 }
 
 /** Returns the process's open-file limit, or null if the system does not report it. */

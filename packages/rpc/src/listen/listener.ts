@@ -21,6 +21,7 @@ import { clientPreface } from "../http2/frame.ts";
 import type { RpcLimits } from "../rpc-limits.ts";
 import { type ListenUrl, listenAt } from "./address.ts";
 import { bunVersion, checkBunVersion } from "./bun.ts";
+import { ConnectionLimit } from "./connection-limit.ts";
 import { admitConnection, connectionBudget } from "./descriptor-budget.ts";
 import type { EarlyPort } from "./early-ports.ts";
 import { closeWithConnection, isResponding } from "./pipelined-responses.ts";
@@ -148,7 +149,7 @@ export class Listener {
   ): Promise<Listener> {
     const listener = new Listener(address, target, credentials);
     if (host === null) {
-      listener.guardDescriptors();
+      listener.limitConnections();
       const onError = (error: Error): void => listener.reportRejection("a connection", error.message);
       await listenAt(listener.acceptor, address, onError, early?.server);
     } else host.share(listener);
@@ -211,10 +212,12 @@ export class Listener {
     });
   }
 
-  /** Closes a new connection, before anything else sees it, if the process is short of file descriptors. */
-  private guardDescriptors(): void {
+  /** Closes a new connection, before anything else sees it, if too many are open at this URL or in the process. */
+  private limitConnections(): void {
     const { server, target } = this;
     const serve = server.listeners("connection");
+    const open = new ConnectionLimit();
+    const { connectionsMax } = target.limits;
     let isFull = false;
     this.dispatch = (socket) => {
       for (const one of serve) one.call(server, socket);
@@ -222,31 +225,23 @@ export class Listener {
     server.removeAllListeners("connection");
     server.on("connection", (socket: Socket) => {
       const wasFull = isFull;
-      isFull = target.seams === null && !admitConnection(socket, target.isForProbes);
+      const fitsUrl = open.admit(socket, connectionsMax);
+      isFull = !fitsUrl || (target.seams === null && !admitConnection(socket, target.isForProbes));
       if (!isFull) {
         this.dispatch(socket);
         return;
       }
       socket.destroy();
-      if (!wasFull)
-        target.emit({ kind: "descriptors-low", url: this.url, connectionsMax: connectionBudget() });
+      // Report once until a connection is accepted again, so that an attack cannot flood the log.
+      if (wasFull) return;
+      const { url } = this;
+      if (fitsUrl) target.emit({ kind: "descriptors-low", url, connectionsMax: connectionBudget() });
+      else target.emit({ kind: "connections-full", url, connectionsMax });
     });
   }
 
   private watch(): void {
     const { server, target } = this;
-    const limited = target.seams === null ? this.acceptor : server;
-    limited.maxConnections = target.limits.connectionsMax;
-    let isFull = false;
-    limited.on("drop", () => {
-      // Report once until a connection is accepted again, so that an attack cannot flood the log.
-      if (!isFull)
-        target.emit({ kind: "connections-full", url: this.url, connectionsMax: limited.maxConnections });
-      isFull = true;
-    });
-    server.on(this.credentials === null ? "connection" : "secureConnection", () => {
-      isFull = false;
-    });
     // Accepted, but perhaps not through the handshake yet.
     if (this.credentials !== null) server.on("connection", (socket: Socket) => this.keep(socket));
     // Node's own listener would report each of these again as an HTTP error.
@@ -408,7 +403,6 @@ function acceptorForBun(isTls: boolean): Server | null {
   return process.getBuiltinModule("node:net").createServer(options);
 }
 
-/** Returns the peer's `address:port`, or `@` for a Unix socket, as Go does. */
 function statusOfClientError(error: NodeJS.ErrnoException): string {
   if (error.code === "HPE_HEADER_OVERFLOW") return "431 Request Header Fields Too Large";
   return error.code === "ERR_HTTP_REQUEST_TIMEOUT" ? "408 Request Timeout" : "400 Bad Request";
