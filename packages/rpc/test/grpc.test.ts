@@ -3,6 +3,7 @@ import { describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import {
   encode,
+  KeyValue,
   kvService,
   leaseService,
   maintenanceService,
@@ -47,6 +48,26 @@ describe("unary calls", () => {
     );
     for (const [at, ending] of endings.entries()) {
       assert.equal(answerOf(range, ending).count, at + 1);
+    }
+  });
+
+  test("keep large responses apart, whether they are sent at once or wait for the window", async () => {
+    const valueOf = (limit: number) => new Uint8Array(100_000 - limit).fill(limit);
+    const { client } = await serve({
+      range: (request) =>
+        RangeResponse.create({ kvs: [KeyValue.create({ value: valueOf((request as RangeRequest).limit) })] }),
+    });
+    await client.call(range, { limit: 1 });
+    client.session.settings({ initialWindowSize: 200_000 });
+    client.session.setLocalWindowSize(500_000);
+    for (let round = 0; round < 3; round++) {
+      const limits = Array.from({ length: 20 }, (_, at) => 20 * round + at + 1);
+      const endings = await Promise.all(limits.map((limit) => client.call(range, { limit })));
+      for (const [at, ending] of endings.entries())
+        assert.equal(
+          Buffer.compare(answerOf(range, ending).kvs[0]?.value ?? Buffer.of(), valueOf(limits[at] ?? 0)),
+          0,
+        );
     }
   });
 

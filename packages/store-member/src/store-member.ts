@@ -49,7 +49,7 @@ import { type LongReadKind, LongReads, resultJob } from "./long-reads.ts";
 import { StoreMaintenance } from "./maintenance.ts";
 import { answerStoreRequest } from "./peer-handler.ts";
 import { encodeStoreRequest, type Neighbour } from "./peer-requests.ts";
-import { type BegunRead, type FirstPage, type RangePage, RangePages } from "./range-pages.ts";
+import { type BegunRead, type RangePage, RangePages } from "./range-pages.ts";
 import { describeStore, type MeasuredWork, type StoreStatus, type WorkSink } from "./store-status.ts";
 import { type OpenWatch, type WatchOwner, WatchPump } from "./watch-pump.ts";
 import { isEssentialCommand, WriteQueue } from "./write-queue.ts";
@@ -129,7 +129,13 @@ export class StoreMember {
     this.maintenance = new StoreMaintenance(store, clock, member.limits);
     this.longReads = new LongReads(clock);
     this.pages = new RangePages(store, deps.rangePageRows, this.longReads);
-    this.writes = new WriteQueue(store, clock, this.longReads, member.limits.proposalBytesMax);
+    this.writes = new WriteQueue(
+      store,
+      clock,
+      this.longReads,
+      member.limits.proposalBytesMax,
+      (command, options, meter) => this.proposeNow(command, options, meter),
+    );
     this.pump = new WatchPump(store, clock);
     this.lessor = new Lessor({
       member,
@@ -230,15 +236,12 @@ export class StoreMember {
 
   private propose(command: Command, options: StoreCallOptions): Promise<Outcome> {
     const { account } = options;
-    if (account === undefined) return this.proposeNow(command, options, undefined);
-    return this.writes.run(command, account, options, (meter) => this.proposeNow(command, options, meter));
+    return account === undefined
+      ? this.proposeNow(command, options)
+      : this.writes.run(command, account, options);
   }
 
-  private proposeNow(
-    command: Command,
-    options: StoreCallOptions,
-    meter: ResponseMeter | undefined,
-  ): Promise<Outcome> {
+  private proposeNow(command: Command, options: StoreCallOptions, meter?: ResponseMeter): Promise<Outcome> {
     const { principal = null } = options;
     if (commandCostBytes(command) <= longCommandBytes)
       return this.member.proposeFor(meter, this.auth.encode(command, principal), options);
@@ -265,25 +268,19 @@ export class StoreMember {
    * each step and again at the end.
    * @throws MemberError
    */
-  async range(
+  range(
     request: RangeRequest,
     consistency: ReadConsistency,
     options: StoreCallOptions = {},
   ): Promise<Result<RangeResponse>> {
     const malformed = checkRange(request);
-    if (malformed !== null) return { ok: false, code: malformed };
-    const { clock, onWork } = this.deps;
-    let beganMs = 0;
-    const look = (): FirstPage => {
-      beganMs = clock.now();
-      return this.auth.guard(request, options, () => this.pages.first(request, options));
+    if (malformed !== null) return Promise.resolve({ ok: false, code: malformed });
+    const look = () => {
+      const beganMs = this.deps.clock.now();
+      const first = this.auth.guard(request, options, () => this.pages.first(request, options));
+      return this.endRead("range", request, options, beganMs, this.pages.rest(request, first, options));
     };
-    const units = request.rangeEnd.length === 0 ? 1 : rangeUnits;
-    // The first page gets no variable, which would keep it in memory while the read waits.
-    const rest = this.pages.rest(request, await this.readInTurn(units, look, consistency, options), options);
-    const whole = rest instanceof Promise ? await rest : rest;
-    onWork("range", clock.now() - beganMs, whole.ok);
-    return whole === rest ? whole : this.auth.guard(request, options, () => whole);
+    return this.readInTurn(request.rangeEnd.length === 0 ? 1 : rangeUnits, look, consistency, options);
   }
 
   /**
@@ -307,23 +304,38 @@ export class StoreMember {
   }
 
   /** Runs a transaction that only reads, without the log. @throws MemberError */
-  async readTxn(
+  readTxn(
     request: TxnRequest,
     consistency: ReadConsistency,
     options: StoreCallOptions = {},
   ): Promise<Result<TxnResponse>> {
     const malformed = checkTxn(request);
-    if (malformed !== null) return { ok: false, code: malformed };
-    const { clock, onWork } = this.deps;
-    let beganMs = 0;
-    const look = (): BegunRead<TxnResponse> => {
-      beganMs = clock.now();
-      return this.auth.guard(request, options, () => this.pages.beginTxn(request, options));
+    if (malformed !== null) return Promise.resolve({ ok: false, code: malformed });
+    const look = () => {
+      const beganMs = this.deps.clock.now();
+      const begun = this.auth.guard(request, options, () => this.pages.beginTxn(request, options));
+      return this.endRead("read-txn", request, options, beganMs, this.pages.finish(begun, options));
     };
-    const rest = this.pages.finish(await this.readInTurn(rangeUnits, look, consistency, options), options);
-    const whole = rest instanceof Promise ? await rest : rest;
-    onWork("read-txn", clock.now() - beganMs, whole.ok);
-    return whole === rest ? whole : this.auth.guard(request, options, () => whole);
+    return this.readInTurn(rangeUnits, look, consistency, options);
+  }
+
+  /** Reports a read's duration. If it takes several iterations, its permission is checked again at the end. */
+  private endRead<Response>(
+    kind: "range" | "read-txn",
+    request: RangeRequest | TxnRequest,
+    options: StoreCallOptions,
+    beganMs: number,
+    read: Result<Response> | Promise<Result<Response>>,
+  ): Result<Response> | Promise<Result<Response>> {
+    const { clock, onWork } = this.deps;
+    if (!(read instanceof Promise)) {
+      onWork(kind, clock.now() - beganMs, read.ok);
+      return read;
+    }
+    return read.then((whole) => {
+      onWork(kind, clock.now() - beganMs, whole.ok);
+      return this.auth.guard(request, options, () => whole);
+    });
   }
 
   /** Resolves when everything acknowledged before the call is applied here; with the revision. @throws MemberError */
@@ -334,7 +346,7 @@ export class StoreMember {
   /** A client's read may run after its confirmation, on a later state, if other work has used up the iteration. */
   private readInTurn<Value>(
     units: number,
-    look: () => Value,
+    look: () => Value | Promise<Value>,
     consistency: ReadConsistency,
     options: StoreCallOptions,
   ): Promise<Value> {

@@ -19,8 +19,12 @@ import { type Command, type Outcome, type ResponseMeter, returnsRows, type Store
 import type { StoreCallOptions } from "./auth-calls.ts";
 import { type LongReads, slotWaitMs } from "./long-reads.ts";
 
-/** Proposes the command. `meter` counts the rows of its response. */
-export type Propose = (meter: ResponseMeter | undefined) => Promise<Outcome>;
+/** Proposes a command. `meter` counts the rows of its response. */
+export type Propose = (
+  command: Command,
+  options: StoreCallOptions,
+  meter?: ResponseMeter,
+) => Promise<Outcome>;
 
 /** The work in flight, in keys or 2 KiB: enough for efficient batches, and applied within tens of milliseconds. */
 const windowUnitsMax = 2048;
@@ -42,10 +46,18 @@ export function isEssentialCommand({ kind }: Command): boolean {
 export class WriteQueue {
   private readonly store: Store;
   private readonly longReads: LongReads;
+  private readonly propose: Propose;
   private readonly normal: WriteWindow;
   private readonly essential: WriteWindow;
 
-  constructor(store: Store, clock: MemberClock, longReads: LongReads, proposalBytesMax: number) {
+  constructor(
+    store: Store,
+    clock: MemberClock,
+    longReads: LongReads,
+    proposalBytesMax: number,
+    propose: Propose,
+  ) {
+    this.propose = propose;
     this.store = store;
     this.longReads = longReads;
     // Twice the window may be in flight. The last write may exceed it, and must still find room among the proposals.
@@ -55,18 +67,37 @@ export class WriteQueue {
   }
 
   /** Proposes a client's command in its turn. @throws OverloadError; whatever `propose` throws */
-  run(command: Command, account: CallAccount, options: StoreCallOptions, propose: Propose): Promise<Outcome> {
+  run(command: Command, account: CallAccount, options: StoreCallOptions): Promise<Outcome> {
     const window = account.isEssential || isEssentialCommand(command) ? this.essential : this.normal;
     // The keys of deletions and comparisons cost nothing to apply, but take room in the log.
     const units = Math.max(this.store.costOf(command), Math.floor(account.requestBytes / workUnitBytes) - 1);
-    if (!returnsRows(command)) return window.run(account, units, () => propose(undefined));
+    if (units <= smallWriteUnits && window.isOpen && !returnsRows(command))
+      return window.track(
+        account.client,
+        Math.max(1, Math.round(units)),
+        this.propose(command, options),
+        account.openedAtMs,
+      );
+    return this.runInTurn(window, command, units, account, options);
+  }
+
+  /** Separate, so that the common case allocates no closures. */
+  private runInTurn(
+    window: WriteWindow,
+    command: Command,
+    units: number,
+    account: CallAccount,
+    options: StoreCallOptions,
+  ): Promise<Outcome> {
+    const { propose } = this;
+    if (!returnsRows(command)) return window.run(account, units, () => propose(command, options));
     const size = this.store.responseBytesInSteps(command).next();
-    const asBulk = () => this.runBulk(command, units, account, options, propose);
+    const asBulk = () => this.runBulk(command, units, account, options);
     if (size.done !== true || size.value > account.allowedBytes) return asBulk();
     // The client may have stopped reading while the write waited.
     return window
       .run(account, units + size.value / workUnitBytes, () =>
-        size.value > account.allowedBytes ? Promise.resolve(null) : propose(account),
+        size.value > account.allowedBytes ? Promise.resolve(null) : propose(command, options, account),
       )
       .then((outcome) => outcome ?? asBulk());
   }
@@ -77,9 +108,8 @@ export class WriteQueue {
     units: number,
     account: CallAccount,
     options: StoreCallOptions,
-    propose: Propose,
   ): Promise<Outcome> {
-    const { longReads, store } = this;
+    const { longReads, store, propose } = this;
     const reserveAndPropose = async (): Promise<Outcome> => {
       const code = store.auth.authorize(options.principal ?? null, command);
       if (code !== null) return { ok: false, code };
@@ -99,7 +129,7 @@ export class WriteQueue {
         return account.add(missingBytes);
       };
       return this.normal.run(account, units + expectedBytes / workUnitBytes, () =>
-        propose({ add, expectedBytes }),
+        propose(command, options, { add, expectedBytes }),
       );
     };
     return longReads.hold("paged-range", reserveAndPropose, options);
@@ -125,14 +155,19 @@ class WriteWindow {
     this.dropsEnded = dropsEnded;
   }
 
+  /** Whether a write may be proposed at once. */
+  get isOpen(): boolean {
+    return this.units < this.unitsMax && this.queue.size === 0;
+  }
+
   run<Value>(account: CallAccount, cost: number, propose: () => Promise<Value>): Promise<Value> {
     // Whole numbers, so that the sum returns to zero. Reads of the past have no known cost.
     const units = Math.max(1, Math.round(Math.min(cost, 16 * this.unitsMax)));
     const { client } = account;
-    if (this.units < this.unitsMax && this.queue.size === 0) return this.start(client, units, propose, false);
+    if (this.isOpen) return this.track(client, units, propose(), this.clock.now());
     // The only write of its connection would be next anyway. In the queue, it would wait for one more round trip.
     if (units <= smallWriteUnits && client.openWrites === 0 && this.passingUnits < this.unitsMax)
-      return this.start(client, units, propose, true);
+      return this.track(client, units, propose(), this.clock.now(), true);
     // A decoded transaction takes about as much memory as its message.
     const decodedBytes = units > smallWriteUnits ? account.requestBytes : 0;
     if (decodedBytes > 0 && !account.take(decodedBytes)) return Promise.reject(account.requestError());
@@ -144,7 +179,8 @@ class WriteWindow {
         account.onClose = null;
         account.give(decodedBytes);
         client.openWrites--;
-        if (this.clock.now() < deadlineMs) resolve(this.start(client, units, propose, false));
+        const nowMs = this.clock.now();
+        if (nowMs < deadlineMs) resolve(this.track(client, units, propose(), nowMs));
         else reject(account.reject(new OverloadError("busy", waitedTooLong)));
       });
       if (!this.dropsEnded) return;
@@ -156,14 +192,14 @@ class WriteWindow {
     });
   }
 
-  private start<Value>(
+  /** Counts a proposal as in flight until it is settled. */
+  track<Value>(
     client: ClientUsage,
     cost: number,
-    propose: () => Promise<Value>,
-    isPassing: boolean,
+    proposed: Promise<Value>,
+    nowMs: number,
+    isPassing = false,
   ): Promise<Value> {
-    const proposed = propose();
-    const nowMs = this.clock.now();
     const isSmall = cost <= smallWriteUnits;
     if (isSmall) {
       this.smallWriter = client;

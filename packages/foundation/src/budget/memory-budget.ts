@@ -97,8 +97,9 @@ export class MemoryBudget {
    * of its keys and values a response takes while it is encoded: by default the rows, and their message.
    */
   open(peer: string, isEssential = false, responseCopies = 2): CallAccount {
-    const client = this.shared.clients.enter(peer, this.clock.now());
-    return new CallAccount(this.shared, client, isEssential, responseCopies);
+    const nowMs = this.clock.now();
+    const client = this.shared.clients.enter(peer, nowMs);
+    return new CallAccount(this.shared, client, isEssential, responseCopies, nowMs);
   }
 
   statistics(): BudgetStatistics {
@@ -124,6 +125,8 @@ export class MemoryBudget {
 export class CallAccount implements ResponseHolder {
   readonly client: ClientUsage;
   readonly isEssential: boolean;
+  /** On the budget's clock. */
+  readonly openedAtMs: number;
   isClosed = false;
   /** What {@link take} has charged. */
   requestBytes = 0;
@@ -139,7 +142,14 @@ export class CallAccount implements ResponseHolder {
   private isTooLarge = false;
 
   /** Use {@link MemoryBudget.open}. */
-  constructor(shared: Shared, client: ClientUsage, isEssential: boolean, responseCopies: number) {
+  constructor(
+    shared: Shared,
+    client: ClientUsage,
+    isEssential: boolean,
+    responseCopies: number,
+    nowMs: number,
+  ) {
+    this.openedAtMs = nowMs;
     this.shared = shared;
     this.client = client;
     this.isEssential = isEssential;
@@ -227,12 +237,20 @@ export class CallAccount implements ResponseHolder {
 
   // --- work
 
+  /** Counts work of about `units` if it may run now. If it returns false, pass the work to {@link runLater}. */
+  admit(units: number): boolean {
+    if (!this.slices.admit(this.client, units)) return false;
+    this.spend(units);
+    return true;
+  }
+
   /** Runs work of about `units` now, or in its client's turn. Work that waited for a call that has ended is rejected instead. */
   run<Value>(units: number, work: () => Value | Promise<Value>): Value | Promise<Value> {
-    if (this.slices.admit(this.client, units)) {
-      this.spend(units);
-      return work();
-    }
+    return this.admit(units) ? work() : this.runLater(units, work);
+  }
+
+  /** Runs work that {@link admit} has refused. */
+  runLater<Value>(units: number, work: () => Value | Promise<Value>): Promise<Value> {
     return new Promise((resolve, reject) => {
       this.slices.enqueue(this.client, units, () => {
         try {

@@ -31,6 +31,8 @@ export type CallWire = {
   resume(): void;
   /** Bytes that were written but not yet accepted by the connection. */
   readonly bufferedBytes: number;
+  /** Whether the wire keeps no reference to a gRPC frame that it does not count as buffered. */
+  readonly copiesFrames?: boolean;
   /** Drops those bytes and breaks the call, so that its client treats the outcome as unknown. */
   abort?(): void;
 };

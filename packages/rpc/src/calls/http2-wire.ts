@@ -25,6 +25,10 @@ export class Http2Wire implements CallWire {
     this.contentType = contentType;
   }
 
+  get copiesFrames(): boolean {
+    return true;
+  }
+
   get bufferedBytes(): number {
     return this.stream.bufferedBytes;
   }

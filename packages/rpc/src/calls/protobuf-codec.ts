@@ -58,9 +58,30 @@ function* encodeFrameInParts(type: MessageType<object>, message: object): Steps<
   return frame;
 }
 
+/** The memory of a large frame that has been sent. Encoding into it is much faster than into memory that the CPU has not cached. */
+let spare: ArrayBufferLike | null = null;
+/** Smaller frames may share their memory with other buffers. */
+const spareBytesMin = 64 * 1024;
+const spareBytesMax = 2 * 1024 * 1024;
+
+/** Keeps the memory of a frame, which nothing else refers to, for a later one. */
+export function recycleFrame(frame: Uint8Array): void {
+  if (frame.length >= Math.max(spareBytesMin, Buffer.poolSize) && frame.length <= spareBytesMax)
+    spare = frame.buffer;
+}
+
+function allocate(bytes: number): Buffer {
+  // An unsent frame is charged by its length, so it must not hold much more.
+  if (spare === null || bytes > spare.byteLength || bytes < 0.75 * spare.byteLength)
+    return Buffer.allocUnsafe(bytes);
+  const frame = Buffer.from(spare, 0, bytes);
+  spare = null;
+  return frame;
+}
+
 /** Allocates a frame for a message of `size` bytes and its prefix. */
 function frameFor(size: number): Buffer {
-  const frame = Buffer.allocUnsafe(prefixBytes + size);
+  const frame = allocate(prefixBytes + size);
   frame[0] = 0;
   frame.writeUInt32BE(size, 1);
   return frame;

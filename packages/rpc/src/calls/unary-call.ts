@@ -9,6 +9,7 @@ import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "
 import type { TracedCall } from "./call-tracer.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
+import { recycleFrame } from "./protobuf-codec.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode } from "./rpc-error.ts";
@@ -24,7 +25,6 @@ export class UnaryCall implements CallReceiver {
   private readonly context: RequestContext;
   private readonly wire: CallWire;
   private readonly decompress: Decompress | null;
-  private readonly startedAt: number;
   /** Created only if the request arrives in several chunks. */
   private source: MessageSource | null = null;
   private isStarted = false;
@@ -46,7 +46,6 @@ export class UnaryCall implements CallReceiver {
     this.context = context;
     this.wire = wire;
     this.decompress = decompress;
-    this.startedAt = environment.clock.now();
     environment.observer.started(route, context);
   }
 
@@ -114,10 +113,16 @@ export class UnaryCall implements CallReceiver {
     this.environment.observer.received(this.route, message.length);
     const { account } = this.context;
     if (!account.take(message.length)) throw account.requestError();
-    const waiting = account.run(1 + message.length / workUnitBytes, () => this.identify(message));
-    if (!(waiting instanceof Promise)) return;
+    const units = 1 + message.length / workUnitBytes;
+    if (account.admit(units)) this.identify(message);
+    else this.identifyLater(units, message);
+  }
+
+  private identifyLater(units: number, message: Uint8Array): void {
     this.armDeadline();
-    waiting.catch((error: unknown) => this.fail(error));
+    this.context.account
+      .runLater(units, () => this.identify(message))
+      .catch((error: unknown) => this.fail(error));
   }
 
   private identify(message: Uint8Array): void {
@@ -217,6 +222,7 @@ export class UnaryCall implements CallReceiver {
     this.environment.observer.sent(this.route, frame.length);
     wire.end(frame, RpcCode.ok, "");
     if (wire.bufferedBytes === 0) {
+      if (wire.copiesFrames === true) recycleFrame(frame);
       account.close();
       return;
     }
@@ -237,7 +243,7 @@ export class UnaryCall implements CallReceiver {
     this.isEnded = true;
     this.source?.clear();
     this.cancelTimer?.();
-    const durationMs = this.environment.clock.now() - this.startedAt;
+    const durationMs = this.environment.clock.now() - this.context.account.openedAtMs;
     const { environment, route, context, traced } = this;
     if (traced === null) {
       environment.observer.ended(route, code, durationMs, context.peer);

@@ -101,6 +101,8 @@ export class IndexDelta {
   /** The newest entry of each key in a list, in key order. Without a range the caller merges them, and they are marked as merged. */
   sorted(head: number, range: KeyRange | null): DeltaEntry[] {
     const entries: DeltaEntry[] = [];
+    // The length of the prefix that all keys so far have in common.
+    let shared = 2 ** 29;
     for (let sequence = head; sequence !== 0; sequence = this.after(sequence)) {
       const { words, bytes } = this.segmentOf(sequence);
       const at = this.wordOf(sequence);
@@ -111,14 +113,10 @@ export class IndexDelta {
         range === null ||
         (compareKey(bytes, start, range.low) >= 0 &&
           (range.high === null || compareKey(bytes, start, range.high) < 0));
-      if (isWanted)
-        insert(entries, {
-          bytes,
-          start,
-          end,
-          keyStart: keyStart(bytes, start),
-          keyEnd: keyEnd(bytes, start),
-        });
+      if (!isWanted) continue;
+      const entry = { bytes, start, end, keyStart: keyStart(bytes, start), keyEnd: keyEnd(bytes, start) };
+      shared = sharedPrefix(entries[0] ?? entry, entry, shared);
+      insert(entries, entry, shared);
     }
     return entries.toReversed();
   }
@@ -174,18 +172,29 @@ export class IndexDelta {
   }
 }
 
-/** Inserts into entries in descending key order, unless they have the key. Keys that were written in order arrive in that order. */
-function insert(entries: DeltaEntry[], entry: DeltaEntry): void {
+/** The length of the common prefix of two keys, up to `lengthMax`. */
+function sharedPrefix(one: DeltaEntry, other: DeltaEntry, lengthMax: number): number {
+  const end = Math.min(lengthMax, one.keyEnd - one.keyStart, other.keyEnd - other.keyStart);
+  let length = 0;
+  while (length < end && one.bytes[one.keyStart + length] === other.bytes[other.keyStart + length]) length++;
+  return length;
+}
+
+/**
+ * Inserts into entries in descending key order, unless they have the key. Keys that were written in order arrive in that order. All
+ * keys are equal in their first `shared` bytes.
+ */
+function insert(entries: DeltaEntry[], entry: DeltaEntry, shared: number): void {
   let low = 0;
   let high = entries.length;
   for (let middle = high - 1; low < high; middle = (low + high) >>> 1) {
     const other = entries[middle] as DeltaEntry;
     const order = compareParts(
       other.bytes,
-      other.keyStart,
+      other.keyStart + shared,
       other.keyEnd,
       entry.bytes,
-      entry.keyStart,
+      entry.keyStart + shared,
       entry.keyEnd,
     );
     if (order === 0) return;

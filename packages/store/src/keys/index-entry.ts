@@ -115,12 +115,30 @@ export function lowerBound(
   from = 0,
   to: number = key.length,
 ): number {
+  const { bytes } = block;
+  const keyLength = to - from;
   let low = first;
   let high = block.count;
+  // The key shares this many bytes with the entry on either side, and so do all entries between them.
+  let sharedLow = 0;
+  let sharedHigh = 0;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (compareKey(block.bytes, block.start(middle), key, from, to) < 0) low = middle + 1;
-    else high = middle;
+    const entry = block.start(middle);
+    const start = keyStart(bytes, entry);
+    const length = keyEnd(bytes, entry) - start;
+    const end = Math.min(length, keyLength);
+    let shared = Math.min(sharedLow, sharedHigh);
+    while (shared < end && bytes[start + shared] === key[from + shared]) shared++;
+    if (
+      shared < end ? (bytes[start + shared] as number) < (key[from + shared] as number) : length < keyLength
+    ) {
+      low = middle + 1;
+      sharedLow = shared;
+    } else {
+      high = middle;
+      sharedHigh = shared;
+    }
   }
   return low;
 }
