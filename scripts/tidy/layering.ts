@@ -48,11 +48,11 @@ const libraries = {
   discovery: layer("etcd-api registry client", { testImports: ["rpc", "server"] }),
   adapters: layer("client", { testImports: ["daemon"] }),
   operations: layer("bytes storage registry store-member etcd-api server client doctor"),
-  quorate: layer("member store-member rpc server daemon client"),
+  quorate: layer("bytes storage transport member store-member etcd-api rpc server daemon client"),
   testkit: layer("raft transport store member store-member client"),
   sim: layer(`${serverStack} client discovery testkit`),
   playground: layer("raft transport dashboard sim"),
-  "stack-sim": layer(`${serverStack} dashboard daemon client discovery operations testkit sim`),
+  "stack-sim": layer(`${serverStack} dashboard daemon client discovery operations quorate testkit sim`),
   lab: layer("raft transport store-member client testkit sim stack-sim"),
 };
 

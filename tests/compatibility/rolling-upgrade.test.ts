@@ -1,32 +1,21 @@
 /** Real processes of the last release are replaced one at a time, while a client of each member writes. */
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Client, ClientError, createClient } from "@quorate/client";
 import { freePorts, type Subprocess, scratch, until } from "@quorate/testkit";
 import { program, quorate } from "@quorate/testkit/fixtures/processes";
+import { previousRelease, release } from "../support/previous-release.ts";
 import { runCommand } from "../support/run-client-command.ts";
 
-const release = "557648e";
 const skip =
   process.env["QUORATE_LONG_TESTS"] === undefined ? `a drill: it installs release ${release}` : false;
 const names = ["a", "b", "c"];
 /** Each step waits for this many writes through each member, so that logs are compacted during the upgrade. */
 const snapshotCount = 50;
-
-function installRelease(dir: string): string {
-  const archive = join(dir, "release.tar");
-  execFileSync("git", ["archive", "--output", archive, release], {
-    cwd: resolve(import.meta.dirname, "../.."),
-  });
-  execFileSync("tar", ["-xf", archive], { cwd: dir });
-  execFileSync("npm", ["ci", "--omit=dev", "--ignore-scripts", "--no-audit"], { cwd: dir });
-  return dir;
-}
 
 /** Writes new keys until the signal is aborted, and records the revision of each acknowledged write. */
 async function write(
@@ -141,8 +130,7 @@ async function upgrade(context: TestContext, previous: string, isSelfForming: bo
 test(`a rolling upgrade from ${release} keeps every member and every acknowledged write`, {
   skip,
 }, async (context) => {
-  const checkout = process.env["QUORATE_PREVIOUS_RELEASE"] ?? installRelease(scratch(context));
-  const previous = resolve(checkout, "packages/cli/bin/quorate.js");
+  const previous = join(previousRelease(context), "packages/cli/bin/quorate.js");
   const options = { timeout: 300_000 };
   await context.test("with a static member list", options, (inner) => upgrade(inner, previous, false));
   await context.test("with --join", options, (inner) => upgrade(inner, previous, true));

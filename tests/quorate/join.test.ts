@@ -161,7 +161,6 @@ suite("one replica", () => {
       cluster.lock("lock"),
     ]);
     await cluster.counter("kept").add(7);
-    await assert.rejects(join({ dataDir }), { code: "data-locked", message: /its own dataDir/ });
     await (await thread)[0].terminate();
     assert.equal((await failure.promise).code, "crashed");
     assert.deepEqual(
@@ -212,7 +211,6 @@ suite("one replica", () => {
       [{ expect: 3, peers: undefined }, /expect is 3, but peers is missing/],
       [{ peers: "", dataDir }, /peers must be HOST/],
       [{ peers: "http://127.0.0.1:1", dataDir }, /without a scheme/],
-      [{ peers: "127.0.0.1:1" }, /dataDir is missing/],
       [{ peers: "127.0.0.1:1", dataDir, host: "0.0.0.0" }, /secret is missing/],
       [{ secret: "short" }, /at least 16 characters/],
       [{ peer: "127.0.0.1:1" } as JoinOptions, /no option "peer". Did you mean "peers"/],

@@ -277,7 +277,9 @@ test("the autopilot obeys commands, a wrong secret is rejected, and a removed me
 
   for (const name of ["b", "c"]) await kill(name);
   for (const name of ["b", "c"]) rmSync(join(dir, name), { recursive: true });
-  await Promise.all(["b", "c"].map((name) => start(name).line(/its cluster has no quorum/)));
+  await Promise.all(
+    ["b", "c"].map((name) => start(name).line(/the cluster has no quorum, and needs 1 of b, c/)),
+  );
   await shell.eventually("doctor --cluster", /b and c are running, but not taking part[^]*lost majority/, 2);
   assert.match(await shell.ok("autopilot status"), /^The autopilot is waiting for a leader/);
 });

@@ -6,14 +6,19 @@ import { type Channel, ChannelConnection } from "./calls/channel-connection.ts";
 import { Client } from "./client.ts";
 import { type ClientOptions, resolveSettings } from "./settings.ts";
 
-/** Creates a client whose calls go over `channel`, which is open. Throws ClientError `invalid`. */
-export function createEmbeddedClient(channel: Channel, options: Omit<ClientOptions, "endpoints">): Client {
+/** Creates a client whose calls go over `channel`, which is open. `describeOutage` returns why the cluster is unavailable, or an empty text. Throws ClientError `invalid`. */
+export function createEmbeddedClient(
+  channel: Channel,
+  options: Omit<ClientOptions, "endpoints">,
+  describeOutage: () => string,
+): Client {
   return new Client(
     resolveSettings(
       { ...options, endpoints: ["http://embedded"] },
       (_, { clock }) =>
         new ChannelConnection("the embedded member", {
           clock,
+          describeOutage,
           openChannel(listener) {
             queueMicrotask(() => listener.onReady());
             return channel;

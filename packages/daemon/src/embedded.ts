@@ -47,7 +47,7 @@ export async function startEmbeddedServer(
  * Completes settings; a cluster that is not named is this member alone. Unknown settings are dropped with a process warning.
  * @throws Error if `peers` is malformed, lacks this member or is given together with `initialCluster`
  */
-function completeSettings(all: StartServerSettings): ServerSettings {
+export function completeSettings(all: StartServerSettings): ServerSettings {
   warnOfUnknownOptions<StartServerSettings>("startServer", all, {
     ...declaredNames,
     peers: true,

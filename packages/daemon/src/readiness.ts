@@ -2,7 +2,8 @@
  * Decides when a member is ready.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
+import { type Clock, pause } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { MemberError } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
 
@@ -13,7 +14,11 @@ const pollEveryMs = 50;
  * one. Returns early if the signal is aborted, or if an operator isolated the member: a supervisor would otherwise restart it
  * repeatedly.
  */
-export async function untilCurrent(storeMember: StoreMember, signal: AbortSignal): Promise<void> {
+export async function untilCurrent(
+  storeMember: StoreMember,
+  signal: AbortSignal,
+  clock: Clock = systemClock,
+): Promise<void> {
   const { member } = storeMember;
   while (!signal.aborted && !member.isIsolated) {
     try {
@@ -23,6 +28,6 @@ export async function untilCurrent(storeMember: StoreMember, signal: AbortSignal
       // A missing leader, a lost quorum and a backlog may all be temporary.
       if (!(error instanceof MemberError)) throw error;
     }
-    await sleep(pollEveryMs);
+    await pause(clock, pollEveryMs, signal);
   }
 }

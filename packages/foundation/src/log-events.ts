@@ -115,6 +115,8 @@ export const logEvents = {
     "error",
   ],
   "peer-other-incarnation": ["warn", "A peer has data from another bootstrap of this cluster", "peer"],
+  "members-needed": ["warn", "`join()` has no quorum; the line names the members that it needs", "error"],
+  "handover-failed": ["warn", "The member stops with its vote, although another should have taken it"],
   removed: ["warn", "This member was removed from the cluster"],
   isolated: ["warn", "An operator isolated this member"],
   reinstated: ["info", "This member is no longer isolated"],

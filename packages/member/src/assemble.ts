@@ -11,6 +11,7 @@ import {
   Bootstrap,
   decodeBootstrapRequest,
   encodeBootstrapResponse,
+  foundingTimeOf,
   unnumbered,
 } from "./cluster/bootstrap.ts";
 import { forgetfulMark, inquireNobody } from "./cluster/isolation.ts";
@@ -128,6 +129,11 @@ export type MemberSeams = {
   readonly forming?: SelfForming & { readonly record: RecordFile };
   /** Absent if the transport cannot reach other clusters. @internal */
   readonly guard?: IdentityGuard;
+  /**
+   * Called on every founder of a cluster of temporary members, with the same time in microseconds, before the first state is captured.
+   * @internal
+   */
+  readonly onTemporaryFounding?: (foundedAtUs: number) => void;
   /** Absent if the member does not repair itself. @internal */
   readonly repairs?: RepairSeams | undefined;
 };
@@ -217,12 +223,12 @@ async function assemble<Result>(
           ? { kind: "membership", step: "identity-conflict", message: reason }
           : { kind: "join-waiting", reason },
       });
-    const { clock, random } = seams;
+    const { clock, random, wallNow } = seams;
     const opened = isSelfForming
       ? await openOrEnter(
           seams,
           settings,
-          new Newcomer({ ...forming, clock, random, signal: settings.signal, onWaiting }),
+          new Newcomer({ ...forming, clock, random, wallNow, signal: settings.signal, onWaiting }),
           gate,
         )
       : {
@@ -237,8 +243,12 @@ async function assemble<Result>(
     const replica = new Replica<Result>(settings.stateMachine, limits.sessionsMax);
     const origin = opened.isNew ? (settings.origin ?? null) : null;
     const isOld = origin === null && (await loadReplica(replica, log));
-    if (!isOld && opened.founders !== null)
-      await makeFirstState(replica, log, opened.founders, opened.incarnation ?? unnumbered, origin);
+    if (!isOld && opened.founders !== null) {
+      const incarnation = opened.incarnation ?? unnumbered;
+      const foundedAtUs = foundingTimeOf(incarnation);
+      if (foundedAtUs !== null) seams.onTemporaryFounding?.(foundedAtUs);
+      await makeFirstState(replica, log, opened.founders, incarnation, origin);
+    }
     // Before the member takes part: a record that outlived the log would give its ID to an empty disk.
     await forming?.record.remove();
     const engine: Engine = new Engine({

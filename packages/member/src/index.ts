@@ -45,7 +45,14 @@ export type { StepDownOptions, StepDownPlan } from "./cluster/step-down.ts";
 export { definitely, drawBirth, ownTurn, perhaps, type Tell } from "./deprecated.ts";
 export type { EventSink, MemberEvent, SourcedEvent } from "./event.ts";
 export { FormatError } from "./format.ts";
-export { type AutopilotTiming, type FormingSettings, isNameToJoin, namesToJoin } from "./forming/settings.ts";
+export {
+  type AutopilotTiming,
+  autopilotTimingDefault,
+  type FormingSettings,
+  isNameToJoin,
+  namesToJoin,
+  type ReplicaRole,
+} from "./forming/settings.ts";
 export { clusterIdOf, memberIdOf, newMemberId } from "./identity.ts";
 export { LeaderLoss, type LeaderLossReason, type LostLeader } from "./leader-loss.ts";
 export type { Consistency } from "./loop/engine.ts";

@@ -3,12 +3,14 @@
  */
 
 import { type ConfState, type CoreView, EntryType, type NodeId, none, Role, roleName } from "@quorate/raft";
+import type { Handover } from "./autopilot/handover.ts";
 import type { ApplicationHandler } from "./cluster/application-requests.ts";
 import { type Leadership, runWhileLeader } from "./cluster/leadership.ts";
 import {
   describeHealth,
   describeLinks,
   describeStatus,
+  hasDeparted,
   isPermanentLearner,
   type LinkStatus,
   type MemberHealth,
@@ -293,6 +295,17 @@ export class Member<Result> {
     return this.engine.replica.roster.isRemoved(id);
   }
 
+  /** Whether a member is a standby that has stopped in order, so that its silence is no problem. @internal */
+  hasDeparted(id: NodeId): boolean {
+    return hasDeparted(this.engine, id);
+  }
+
+  /** Whether a member has announced its stop, or was removed. @internal */
+  isLeaving(id: NodeId): boolean {
+    const { roster } = this.engine.replica;
+    return roster.get(id)?.placement?.departure !== undefined || roster.isRemoved(id);
+  }
+
   /** Milliseconds since the last message from a member; null if there was none, or for this member itself. */
   heardAgoMs(peer: NodeId): number | null {
     const heardAtMs = this.engine.transport.stats(peer)?.lastHeardAtMs ?? null;
@@ -506,13 +519,25 @@ export class Member<Result> {
     return this.deps.damage.stopFor(new DamageError(damage));
   }
 
-  /** The first step of {@link stop}, for an owner that has more to shut down in between. Never rejects. @internal */
-  handOverVote(): Promise<void> {
-    return this.deps.server.management.handOverVote();
+  /** The handover with which {@link stop} begins, for an owner that has more to do in between. Null for a static member. @internal */
+  get handover(): Pick<Handover, "begin" | "complete"> | null {
+    return this.deps.server.management.handover;
+  }
+
+  /** Whether a replica that acts as a client would be admitted as a member now. @internal */
+  hasRoom(): boolean {
+    return this.deps.server.management.hasRoom();
+  }
+
+  /** While the quorum is lost: which members are needed, and the way out. Null if that is not known. @internal */
+  describeOutage(): string | null {
+    return this.deps.server.management.describeOutage();
   }
 
   private async stopOnce(): Promise<void> {
-    await this.handOverVote();
+    const { handover } = this.deps.server.management;
+    await handover?.complete();
+    await handover?.leave();
     if (this.isLeader && this.engine.isRunning && this.engine.conditions.bestSuccessor() !== none) {
       // Best effort: without it, the other members notice after an election timeout.
       await this.stepDown({ force: true }).catch(() => undefined);

@@ -321,6 +321,7 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
       ...(forming === null ? {} : pollingLimits),
       ...settings.linkLimits,
     },
+    onTunnel: forming?.replica && ((socket) => forming.replica?.serve(socket)),
     isExpected: (peer, addresses) => guard?.isExpected(peer, addresses) ?? false,
     onEvent: (event) => {
       if (!guard?.take(event)) passOn(event);
@@ -328,6 +329,7 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
     },
   });
   const logPlace = LogStore.place(disk, settings.dataDir, {
+    ...(forming?.placement.isTemporary === true && { segmentBytes: temporarySegmentBytes }),
     ...host.logOptions,
     identity: { clusterId, memberId },
     now: () => clock.now(),
@@ -369,6 +371,9 @@ export async function openNodeSeamsOn(host: Host, settings: NodeSettings): Promi
   const self = { id: memberId, name: settings.name, addresses: advertised, placement: forming.placement };
   return { ...seams, forming: { ...forming, discovery, self, record: joinRecord(disk, settings.dataDir) } };
 }
+
+/** Segments are allocated ahead, and a temporary directory is often in memory. */
+const temporarySegmentBytes = 8 * 1024 * 1024;
 
 /** Every node polls every other one while a cluster forms. */
 const pollingLimits = { inquiriesMax: 32, inquiriesPerSecondMax: 200 };

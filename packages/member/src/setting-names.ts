@@ -15,6 +15,7 @@ export const nodeSettingNames = {
   zone: true,
   leaderPriority: true,
   autopilot: { stableMs: true, deadVoterMs: true, deadStandbyMs: true },
+  replica: true,
   secret: true,
   signal: true,
   startTimeoutMs: true,

@@ -29,9 +29,17 @@ const views = fc.tuple(members, fc.integer({ min: 1, max: 5 })).map(
   ([drawn, wantedVoters]): ClusterView => ({
     leader: 1,
     wantedVoters,
+    hasClients: false,
     timing: autopilotTimingDefault,
     members: drawn.map(({ isVoter, condition, placement }, at) => ({
-      ...{ id: at + 1, label: `m${at + 1}`, isVoter: isVoter || at === 0, placement, failingMs: null },
+      ...{
+        id: at + 1,
+        label: `m${at + 1}`,
+        isVoter: isVoter || at === 0,
+        placement,
+        failingMs: null,
+        departedMs: null,
+      },
       ...conditions[at === 0 ? "stable" : condition],
     })),
   }),
@@ -45,10 +53,11 @@ function settle(start: ClusterView): ClusterView {
   for (let steps = 0; steps < 50; steps++) {
     const decision = decide(view);
     if (decision === null) return view;
-    const { promote, demote, remove, transferTo = view.leader } = decision;
+    const { promote, demote = [], remove, transferTo = view.leader } = decision;
     const named = (id: number | undefined) => view.members.find((member) => member.id === id);
-    assert.ok(![demote, remove].includes(view.leader), decision.reason);
-    for (const id of [promote, demote, remove]) assert.notEqual(named(id)?.placement, null, decision.reason);
+    assert.ok(![...demote, remove].includes(view.leader), decision.reason);
+    for (const id of [promote, ...demote, remove])
+      assert.notEqual(named(id)?.placement, null, decision.reason);
     if (promote !== undefined) assert.equal(named(promote)?.healthyMs, conditions.stable.healthyMs);
     const next = {
       ...view,
@@ -57,7 +66,7 @@ function settle(start: ClusterView): ClusterView {
         .filter(({ id }) => id !== remove)
         .map((member) => ({
           ...member,
-          isVoter: member.id === promote || (member.isVoter && member.id !== demote),
+          isVoter: member.id === promote || (member.isVoter && !demote.includes(member.id)),
         })),
     };
     assert.ok(votersOf(next).length >= Math.min(votersOf(view).length, view.wantedVoters), decision.reason);
@@ -111,3 +120,61 @@ test("autopilot maximizes the voters' zones and makes the highest-priority voter
     { numRuns: 3000 },
   );
 });
+
+const temporary = { zone: "", leaderPriority: 0, isTemporary: true };
+const states: Readonly<Record<string, Partial<Observed>>> = {
+  ...conditions,
+  leaving: { healthyMs: null, departedMs: 0, placement: { ...temporary, departure: "permanent" } },
+  restarting: {
+    healthyMs: null,
+    departedMs: 0,
+    placement: { ...temporary, isTemporary: false, departure: "restart" },
+  },
+};
+
+/** Temporary members, numbered from 1, of which the first is the leader. */
+function viewOf(voters: readonly string[], standbys: readonly string[] = []): ClusterView {
+  const observe = (state: string, at: number): Observed => ({
+    ...{
+      id: at + 1,
+      label: `m${at + 1}`,
+      isVoter: at < voters.length,
+      placement: temporary,
+      departedMs: null,
+    },
+    ...{ ...conditions.stable, ...states[state] },
+  });
+  const all = [...voters, ...standbys].map(observe);
+  return { leader: 1, wantedVoters: 3, hasClients: false, timing: autopilotTimingDefault, members: all };
+}
+
+const departures: readonly [string, ClusterView, object | null][] = [
+  [
+    "a standby that has just caught up takes the vote",
+    viewOf(["stable", "stable", "leaving"], ["new"]),
+    { promote: 4, demote: [3] },
+  ],
+  [
+    "a standby that leaves gets no vote",
+    viewOf(["stable", "stable", "leaving"], ["leaving"]),
+    { demote: [3] },
+  ],
+  ["the leadership skips a voter that leaves", viewOf(["leaving", "leaving", "stable"]), { transferTo: 3 }],
+  ["voters that leave together shrink to one", viewOf(["stable", "leaving", "leaving"]), { demote: [2, 3] }],
+  ["a dead voter does not block the rest", viewOf(["stable", "leaving", "silent"]), { demote: [2, 3] }],
+  [
+    "the voters wait for a standby that is catching up",
+    viewOf(["stable", "stable", "leaving"], ["behind"]),
+    null,
+  ],
+  ["a member that will return keeps its vote", viewOf(["stable", "stable", "restarting"]), null],
+  ["the voters never shrink on silence", viewOf(["stable", "stable", "dead"]), null],
+  ["the only voter promotes its successor first", viewOf(["leaving"], ["new"]), { promote: 2 }],
+];
+
+for (const [title, view, expected] of departures) {
+  test(`departure: ${title}`, () => {
+    const decision = decide(view);
+    assert.deepEqual(decision, expected && { ...expected, reason: decision?.reason });
+  });
+}

@@ -43,15 +43,14 @@ export type { StartMachineSettings, StartSettings } from "@quorate/member/node";
 export type { Server, ServerOptions, ServerSettings } from "@quorate/server";
 export type { StoreMember } from "@quorate/store-member";
 export type { StartStoreSettings } from "@quorate/store-member/node";
-export type { JoinErrorCode, JoinedCluster, JoinOptions } from "./join/join.ts";
+export type { ClusterStatus, JoinErrorCode, JoinedCluster, JoinOptions, ReplicaStatus } from "./join/join.ts";
 export { JoinError } from "./join/join-error.ts";
 export type { StartServerSettings };
 
 /**
  * Makes this process a member of a cluster, and returns a client with singletons, schedules, semaphores, maps, counters and rate
  * limits. The member runs in a worker thread, finds the other replicas through `peers`, and keeps the process alive until the client
- * is closed. Resolves when it has caught up with a majority. Without options it is a cluster of its own in a temporary directory,
- * for development and tests.
+ * is closed. Resolves when it has caught up with a majority. Without `dataDir` it is a temporary replica, and without `peers` a cluster of its own.
  * @throws JoinError that names the input and the remedy; ClientError for the client's options. Nothing is running then
  */
 export async function join(options: JoinOptions = {}): Promise<JoinedCluster> {

@@ -3,7 +3,7 @@
  */
 
 import type { MemoryBudget } from "@quorate/foundation";
-import type { MemberTracer, SourcedEvent, StartLimits } from "@quorate/member";
+import type { Member, MemberTracer, ReplicaRole, SourcedEvent, StartLimits } from "@quorate/member";
 import type { RegistryApi, RegistryHost } from "@quorate/registry-server";
 import type { CallReceiver, CallTracer, CallWire, RpcServer } from "@quorate/rpc";
 import type { StoreEvent } from "@quorate/store";
@@ -38,6 +38,10 @@ export type ServerOptions = StartLimits & {
   readonly tracing?: Tracing;
   /** Whether the process prints one line and exits with code 70 when the member fails. Default true; see `failed`. */
   readonly exitOnFailure?: boolean;
+  /** Set by `join()`. @internal */
+  readonly replica?: ReplicaRole | undefined;
+  /** Called as soon as the member runs, which is before the start has found a leader. @internal */
+  readonly onMember?: (member: Member<unknown>) => void;
 };
 
 /** One running server. */
@@ -89,8 +93,13 @@ export class Server {
    * Starts a gRPC call that comes from this process; see `RpcServer.acceptLocalCall`.
    * @internal
    */
-  acceptLocalCall(path: string, rawHeaders: readonly string[], wire: CallWire): CallReceiver | null {
-    return this.deps.rpc.acceptLocalCall(path, rawHeaders, wire);
+  acceptLocalCall(
+    path: string,
+    rawHeaders: readonly string[],
+    wire: CallWire,
+    peer?: string,
+  ): CallReceiver | null {
+    return this.deps.rpc.acceptLocalCall(path, rawHeaders, wire, peer);
   }
 
   /** Reloads the certificates for client connections. On failure it logs the cause, keeps the old ones and returns false. */
@@ -124,7 +133,7 @@ export class Server {
     health.refusal = "the server is stopping";
     // Leadership moves first, so that the next leader can serve the disconnected clients immediately.
     const { member } = this.storeMember;
-    await member.handOverVote();
+    await member.handover?.complete();
     if (member.isLeader) await member.stepDown({ force: true }).catch(() => undefined);
     await rpc.stop(stopGraceMs, etcdError("serverStopped"));
     await teardown.run();

@@ -23,7 +23,7 @@ export type HandedSettings = Required<
 
 /** All settings of one server. Times are in milliseconds and sizes in bytes. */
 export type ServerSettings = HandedSettings &
-  FormingSettings & {
+  Omit<FormingSettings, "replica"> & {
     readonly name: string;
     readonly dataDir: string;
     /** The directory of the write-ahead log; null puts it in the data directory. */

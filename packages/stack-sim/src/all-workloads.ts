@@ -7,6 +7,7 @@ import { damageOperator } from "./operators/damage/damage.ts";
 import { encryptionOperator } from "./operators/encryption/encryption.ts";
 import { maintenanceOperator } from "./operators/maintenance/maintenance.ts";
 import { membershipOperator } from "./operators/membership/membership.ts";
+import { orchestratorOperator } from "./operators/orchestrator/orchestrator.ts";
 import { backupsOperator } from "./operators/recovery/backups.ts";
 import { disasterOperator } from "./operators/recovery/disaster.ts";
 import { writesWorkload } from "./operators/recovery/writes.ts";
@@ -51,6 +52,7 @@ export const allWorkloads: readonly Workload[] = [
   damageOperator,
   writesWorkload,
   overloadWorkload,
+  orchestratorOperator,
 ];
 
 /** Titles by invariant ID. */

@@ -77,4 +77,5 @@ export const runKinds: readonly RunKind[] = [
   { workloads: ["damage", "writes"], weight: 5, activeMs: 1500, members: three },
   { workloads: ["self-forming", "writes"], weight: 7, activeMs: 1500, members: [1, 3, 3, 3] },
   { workloads: ["self-forming", "neighbours"], weight: 4, activeMs: 300, members: three },
+  { workloads: ["orchestrator"], weight: 6, activeMs: 200, members: [1] },
 ];

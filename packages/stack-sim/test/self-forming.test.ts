@@ -19,7 +19,7 @@ scenario("two empty nodes and a new one do not bootstrap beside a survivor", asy
   cluster.publish("adef");
   cluster.start("def");
   await cluster.sleep(8000);
-  assert.ok(cluster.logged(/d: .*the member at .* cannot add this node: its cluster has no quorum/));
+  assert.ok(cluster.logged(/d: .*the cluster has no quorum, and needs 1 of b, c/));
   await cluster.stop("a");
   await cluster.sleep(8000);
   assert.ok(cluster.logged(/d: .*this node has seen a cluster/));
@@ -267,7 +267,7 @@ scenario(
     await cluster.form("abc");
     await cluster.wipe("bc");
     cluster.start("bc");
-    await cluster.until(() => cluster.logged(/b: .*restart a survivor once with --force-new-cluster/));
+    await cluster.until(() => cluster.logged(/b: .*restart one survivor once with --force-new-cluster/));
     await cluster.stop("a", "gracefully");
     cluster.machines("a")[0]?.flags.set("force-new-cluster", "true");
     cluster.start("a");

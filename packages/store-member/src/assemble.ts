@@ -125,7 +125,9 @@ export async function assembleStoreMember(
     const timer = onWork === undefined ? null : { now: () => seams.clock.now(), applied: onWork };
     const machine = new StoreMachine(store, timer);
     const stateMachine = seams.observeMachine?.(machine) ?? machine;
-    member = await assembleMember<Outcome>({ ...settings, stateMachine }, seams);
+    // Revisions are fencing tokens, and must be above those of earlier clusters, of which no data is left.
+    const onTemporaryFounding = (foundedAtUs: number): void => store.leap(foundedAtUs);
+    member = await assembleMember<Outcome>({ ...settings, stateMachine }, { ...seams, onTemporaryFounding });
     seams.onMember?.(member);
     const { electionTicks, electionSpreadTicks } = member.timing;
     storeMember = new StoreMember({

@@ -56,7 +56,7 @@ export { findOwnHost, resolveName } from "./names.ts";
 export { makeNodeClock, type NodeClock, nodeRandom, nodeWallClock } from "./node-seams.ts";
 export { RateLimit } from "./snapshots/rate-limit.ts";
 export { nodeSockets, type Sockets } from "./sockets.ts";
-export { Inquirer, type InquirerOptions, type InquiryResponse } from "./tcp/inquiry.ts";
+export { Inquirer, type InquirerOptions, type InquiryResponse, type Tunnel } from "./tcp/inquiry.ts";
 export { isPortOpen } from "./tcp/port-probe.ts";
 export { TcpTransport, type TcpTransportOptions } from "./tcp/tcp-transport.ts";
 export type {
@@ -76,6 +76,7 @@ export { TransportError, type TransportErrorCode, WireError, type WireFault } fr
 export { ByteReader } from "./wire/byte-reader.ts";
 export {
   autopilotVersion,
+  departuresVersion,
   nativeSnapshotsVersion,
   parseHandshake,
   protocolVersions,

@@ -48,6 +48,8 @@ export type ConnectionOptions = {
   readonly clock: Clock;
   /** Begins to connect. */
   readonly openChannel: (listener: ChannelListener) => Channel;
+  /** For an embedded member: why its cluster is unavailable; empty if it is not. */
+  readonly describeOutage?: () => string;
 };
 
 /** After a failed attempt the library rejects calls at once for about this long. */
@@ -106,7 +108,7 @@ export class ChannelConnection implements Connection {
         response = decode(method.response, new Uint8Array(bytes));
       },
       onStatus: (code, text) =>
-        code === 0 && response !== null ? resolve(response) : reject(statusError(code, text, this.url)),
+        code === 0 && response !== null ? resolve(response) : reject(this.errorOf(code, text)),
     });
     call.send(message);
     call.end();
@@ -127,7 +129,7 @@ export class ChannelConnection implements Connection {
       onMessage: (bytes) => listener.onMessage(decode(method.response, new Uint8Array(bytes))),
       onStatus: (code, text) => {
         this.calls.delete(cancel);
-        listener.onEnd(code === 0 ? null : statusError(code, text, this.url));
+        listener.onEnd(code === 0 ? null : this.errorOf(code, text));
       },
     });
     const cancel = (): void => {
@@ -227,7 +229,7 @@ export class ChannelConnection implements Connection {
         call.setPaused(queue.push(bytes) > 1);
         wake();
       },
-      onStatus: (code, text) => finish(code === 0 ? null : statusError(code, text, this.url)),
+      onStatus: (code, text) => finish(code === 0 ? null : this.errorOf(code, text)),
     });
     const cancel = (error: ClientError | null = null): void => {
       call.cancel();
@@ -274,6 +276,10 @@ export class ChannelConnection implements Connection {
       signal?.removeEventListener("abort", abort);
       this.calls.delete(close);
     };
+  }
+
+  private errorOf(code: number, text: string): ClientError {
+    return statusError(code, text, this.url, this.options.describeOutage?.());
   }
 
   private interrupted(method: string, reason: Interruption): ClientError {

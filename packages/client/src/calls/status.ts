@@ -103,12 +103,24 @@ const notSentTexts = [
 /** Its texts for a broken connection or stream, whose status codes are ambiguous. */
 const brokenStreamTexts = ["Received RST_STREAM", "Call cancelled", "Bandwidth exhausted"];
 
-/** The error of a call that ended with a status other than OK. */
-export function statusError(code: number, text: string, endpoint: string | null): ClientError {
+/**
+ * The error of a call that ended with a status other than OK. An embedded member passes `outage`, which is why its cluster is unavailable,
+ * or else empty. Its errors mention neither etcd nor the endpoint.
+ */
+export function statusError(
+  code: number,
+  text: string,
+  endpoint: string | null,
+  outage?: string,
+): ClientError {
   const { code: name, ...meaning } = meaningOf(code, text);
   const where = endpoint === null ? "" : ` (${endpoint})`;
-  return new ClientError(name, `${text === "" ? `gRPC status ${code}` : text}${where}`, {
+  const shown = text === "" ? `gRPC status ${code}` : text;
+  const isExplained = outage !== undefined && outage !== "" && code === RpcCode.unavailable;
+  const message = outage === undefined ? `${shown}${where}` : shown.replace(/^etcdserver: /, "");
+  return new ClientError(name, isExplained ? `${message}: ${outage}` : message, {
     ...meaning,
+    ...(isExplained && meaning.outcome === "refused" && { remedy: "" }),
     grpcCode: code,
     serverText: text,
     endpoint,

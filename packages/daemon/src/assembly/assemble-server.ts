@@ -195,6 +195,7 @@ async function assemble(
       { ...memberWiring(settings, options, { http, health, keyring }), memory: budget.shares },
     );
     teardown.add(() => storeMember.stop());
+    options.onMember?.(storeMember.member);
     keyring?.attach(storeMember);
     const core = new ServerCore({
       storeMember,
@@ -226,7 +227,10 @@ async function assemble(
       settings: settings.registry ?? registryDefault,
       sockets: seams.simulatedSockets,
       interfaceAddresses: seams.interfaceAddresses,
-      onEvent: options.log === undefined ? () => undefined : logRegistryEvents(log),
+      onEvent:
+        options.log === undefined
+          ? () => undefined
+          : logRegistryEvents(log, (id) => storeMember.member.isLeaving(id)),
       metrics: http.registry,
       log,
     });

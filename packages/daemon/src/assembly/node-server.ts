@@ -49,6 +49,8 @@ export async function startNodeServer(
     onAudit: true,
     tracing: true,
     exitOnFailure: true,
+    replica: true,
+    onMember: true,
     signal: true,
     startTimeoutMs: true,
   });
@@ -77,7 +79,7 @@ export async function startMemberOn(
   host: StoreHost,
   settings: ServerSettings,
   wiring: MemberWiring,
-  { log: target, exitOnFailure = true }: ServerOptions,
+  { log: target, exitOnFailure = true, replica }: ServerOptions,
   tune = (chosen: StartStoreSettings) => chosen,
 ): Promise<StartedMember> {
   const log = loggerFor(target);
@@ -91,7 +93,7 @@ export async function startMemberOn(
   const chosen = await memberSettings(host, settings, onWaiting, wiring.signal);
   const clusterId = chosen.clusterId ?? clusterIdOf(settings.clusterToken);
   log("identity", "cluster identity", { clusterId: clusterId.toString(16) });
-  const storeMember = await startStoreMemberOn(host, { ...tune(chosen), ...wiring, exitOnFailure });
+  const storeMember = await startStoreMemberOn(host, { ...tune(chosen), ...wiring, exitOnFailure, replica });
   const { sizeLimitBytes } = storeMember.store;
   if (sizeLimitBytes !== null) {
     const text = `the address space is limited (by ulimit -v, an emulator or a sandbox), so LMDB's map is smaller than 64 GiB: writes are rejected when the database file reaches ${Math.floor(sizeLimitBytes / 2 ** 20)} MiB`;

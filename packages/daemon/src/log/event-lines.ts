@@ -127,6 +127,8 @@ const memberLines: Table<EventOf<"member">> = {
     if (step === "removed") return ["removed", text, { step }];
     if (step === "other-birth") return ["peer-other-incarnation", text, { step, peer: nameOf(peer) }];
     if (step === "identity-conflict") return [step, `identity conflict: ${message}`, { error: message }];
+    if (step === "handover-failed") return [step, message];
+    if (step === "voters-differ") return ["configuration-warning", message];
     if (step === "moved" || step === "publish")
       return ["membership-conflict", text, { step, error: message }];
     return ["membership-step", text, { step }];

@@ -4,7 +4,7 @@
 
 import { connectionErrorOf } from "@quorate/foundation";
 import type { CodedLine } from "@quorate/foundation/log-events";
-import { LeaderLoss, type LostLeader, type SourcedEvent } from "@quorate/member";
+import { LeaderLoss, type LostLeader, type MemberInfo, type SourcedEvent } from "@quorate/member";
 import { type ConfState, MessageType, Role } from "@quorate/raft";
 import { hostOf, LineLimit, withFields } from "@quorate/server";
 import type { Alarm } from "@quorate/store";
@@ -12,7 +12,10 @@ import { eventLine, type LoggedEvent } from "./event-lines.ts";
 import type { Log, LogFields, LogPosition } from "./log.ts";
 import { OngoingProblems } from "./ongoing-problems.ts";
 
-type Named = { readonly id: number; readonly name: string };
+type Named = Pick<MemberInfo, "id" | "name" | "placement">;
+
+/** Links to removed members last only for a moment. */
+const removedIdsMax = 64;
 
 /** Events that change a member's status. */
 const statusKinds: ReadonlySet<string> = new Set([
@@ -48,6 +51,7 @@ export class EventLog {
   private ownId = 0;
   /** The members of the current configuration, and the changes that are not logged yet. */
   private configured: ReadonlySet<number> = new Set();
+  private learners: readonly number[] = [];
   private changes: { readonly id: number; readonly formerName: string | null }[] = [];
   private isCampaigning = false;
   private role: Role = Role.follower;
@@ -57,6 +61,7 @@ export class EventLog {
   private candidacies = 0;
   private readonly limit: LineLimit;
   private members: () => readonly Named[];
+  private unnamed: string | null = null;
 
   /** `members`: those whose names are known from the start. `now`: monotonic milliseconds; default: the process's. */
   constructor(members: readonly Named[], now = () => performance.now()) {
@@ -83,9 +88,10 @@ export class EventLog {
     this.log = log;
   }
 
-  /** Sets the source of the members' names. */
-  name(members: () => readonly Named[]): void {
+  /** Sets the source of the members' names, and what to call a member without one, in place of its ID. */
+  name(members: () => readonly Named[], unnamed: string | null = null): void {
     this.members = members;
+    this.unnamed = unnamed;
   }
 
   /** Sets the source of the active alarms: a restart or a snapshot changes them without an event. */
@@ -136,9 +142,18 @@ export class EventLog {
     this.isReminding = false;
   }
 
-  /** A member that was removed exits, while the others still keep their links to it for a moment. */
+  /** A member that was removed exits, while the others still keep their links to it for a moment. So does a standby that has said so. */
   private missesRemovedMember({ event }: SourcedEvent): boolean {
-    return (event.kind === "peer-failed" || event.kind === "dial-failed") && this.removedIds.has(event.peer);
+    const isMissing =
+      event.kind === "peer-failed" || event.kind === "dial-failed" || event.kind === "messages-dropped";
+    return isMissing && (this.removedIds.has(event.peer) || this.hasDeparted(event.peer));
+  }
+
+  private hasDeparted(id: number): boolean {
+    return (
+      this.learners.includes(id) &&
+      this.members().find((each) => each.id === id)?.placement?.departure !== undefined
+    );
   }
 
   /** A connection that succeeds, or fails in a way that is not logged, ends the failure that was logged before. */
@@ -151,6 +166,9 @@ export class EventLog {
     const before = this.configured;
     const after = new Set([...voters, ...votersOutgoing, ...learners, ...learnersNext]);
     this.configured = after;
+    this.learners = learners;
+    for (const id of learners) if (this.hasDeparted(id)) this.ongoing.forgetPeer(id);
+    for (const id of this.removedIds) if (this.removedIds.size > removedIdsMax) this.removedIds.delete(id);
     // A member that restarts or joins replays earlier changes, which are not news.
     const isNews = this.hasLeader && before.has(this.ownId);
     this.changes = [];
@@ -262,7 +280,11 @@ export class EventLog {
 
   private readonly nameOf = (id: number): string => {
     const member = this.members().find((each) => each.id === id);
-    return member === undefined || member.name === "" ? id.toString(16) : member.name;
+    const formerName = member?.placement?.formerName;
+    return (
+      member?.name ||
+      (formerName === undefined ? (this.unnamed ?? id.toString(16)) : `the former ${formerName}`)
+    );
   };
 }
 

@@ -63,9 +63,17 @@ export function clusterOf(readings: readonly Reading[], memberCount: number, now
   const distinct = withoutDuplicates(readings);
   const clusterId = mainClusterId(distinct);
   const isForeign = ({ status }: Reading): boolean => (status?.clusterId ?? clusterId) !== clusterId;
-  const own = distinct.filter((reading) => !isForeign(reading));
-  const source = own.filter(({ status }) => status !== null).sort(byAuthority)[0];
-  const listed = source?.members ?? listFromMetrics(source);
+  const related = distinct.filter((reading) => !isForeign(reading));
+  const source = related.filter(({ status }) => status !== null).sort(byAuthority)[0];
+  const everyone = source?.members ?? listFromMetrics(source);
+  // A standby that has stopped in order is not missed.
+  const departed = everyone.filter(
+    ({ id }) => sampleOf(source?.metrics ?? null, "quorate_peer_departed", { peer: id }) === 1,
+  );
+  const listed = everyone.filter((entry) => !departed.includes(entry));
+  const own = related.filter(
+    ({ status, name }) => status !== null || departed.every((entry) => entry.name !== name),
+  );
   const product = readings.some(({ metrics }) => metrics?.has("go_goroutines")) ? "etcd" : "quorate";
   const build = (reading: Reading, entry: ListedMember | undefined): Member =>
     memberOf(reading, entry, { listed, readings: own, nowMs });

@@ -101,6 +101,7 @@ export const examinedMetrics: readonly string[] = [
   "quorate_memory_budget_bytes",
   "quorate_memory_limit_bytes",
   "quorate_peer_clock_offset_seconds",
+  "quorate_peer_departed",
   "quorate_peer_last_contact_seconds",
   "quorate_peer_replication_lag_entries",
   "quorate_peer_round_trip_seconds",

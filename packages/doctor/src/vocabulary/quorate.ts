@@ -103,6 +103,8 @@ const meanings: Meanings = {
   removed: () => as("removed", { detail: "removed" }),
   isolated: () => as("isolated"),
   "new-cluster-forced": routine,
+  "members-needed": routine,
+  "handover-failed": routine,
   // --- storage
   "disk-slow": (field) => as("slow-disk", { ms: number(field("durationMs")) }),
   "disk-stalled": (field) =>

@@ -16,8 +16,23 @@ import { addressKey } from "../loop/address-book.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { requestKind } from "../peer-requests.ts";
-import type { AutopilotState, Candidate, MemberInfo, NewMember } from "../replica/roster.ts";
-import { type ClusterView, type Decision, decide, decideHandover } from "./decide.ts";
+import type {
+  AutopilotState,
+  Candidate,
+  ClientWhen,
+  Departure,
+  MemberInfo,
+  NewMember,
+  Placement,
+} from "../replica/roster.ts";
+import {
+  type ClusterView,
+  type Decision,
+  decide,
+  evictee,
+  expectedVoters,
+  wantsTemporaryMember,
+} from "./decide.ts";
 import { FailureHistory } from "./failure-history.ts";
 
 export type AutopilotDeps = {
@@ -28,14 +43,18 @@ export type AutopilotDeps = {
   readonly timing: AutopilotTiming;
   /** The number of voters for a cluster that has none recorded yet; 0 for as many as it has. */
   readonly voters: number;
+  /** Whether this member is stopping. */
+  readonly isStopping: () => boolean;
 };
 
 /** In the configuration history, the requester of each decision is this, followed by the reason. @internal */
 export const autopilotRequester = "autopilot: ";
 
 const observeEveryMs = 500;
-/** A leader that has just taken over needs a round trip to learn which standbys have caught up. */
-const acquaintanceMs = 200;
+/** Members of earlier releases ask once for their handover, and stop when they get the response. */
+const handoverMs = 2000;
+/** When no client has taken a free place for this long, there are none. */
+const clientsGoneMs = 10_000;
 const probeTimeoutMs = 2000;
 
 export class Autopilot {
@@ -43,6 +62,7 @@ export class Autopilot {
   /** Kept on followers too, so that the times survive a change of leader. */
   private readonly aliveSinceMs = new Map<NodeId, number>();
   private readonly silentSinceMs = new Map<NodeId, number>();
+  private readonly departedSinceMs = new Map<NodeId, number>();
   private readonly failures = new Map<NodeId, FailureHistory>();
   /** The clock of `failures`. It runs only while there is a leader, because nobody can make progress without one. */
   private ledMs = 0;
@@ -50,6 +70,7 @@ export class Autopilot {
   private readonly stopping = new Map<NodeId, number | null>();
   private observeAtMs = 0;
   private isActing = false;
+  private lastFullAtMs = 0;
 
   constructor(deps: AutopilotDeps) {
     this.deps = deps;
@@ -57,23 +78,22 @@ export class Autopilot {
 
   /** Called ten times per second. */
   poll(): void {
-    const { engine, changer } = this.deps;
-    const { node, clock, replica } = engine;
-    if (clock.now() < this.observeAtMs) return;
-    this.observeAtMs = clock.now() + observeEveryMs;
-    if (engine.progress.hasLeader) this.recordFailures();
+    const { clock, progress, node } = this.deps.engine;
+    if (clock.now() >= this.observeAtMs) {
+      this.observeAtMs = clock.now() + observeEveryMs;
+      if (progress.hasLeader) this.recordFailures();
+      this.act();
+    } else if (
+      node.role === Role.leader &&
+      node.config.voters.some((id) => this.departureOf(id) !== undefined)
+    )
+      this.act();
+  }
+
+  /** Whether a replica that acts as a client would be admitted now. */
+  hasRoom(): boolean {
     const view = this.observe();
-    if (node.role !== Role.leader || this.isActing || changer.isBusy || node.isChangePending) return;
-    const state = replica.roster.autopilot;
-    const decision = state === null || state.isPaused ? null : decide(view);
-    if (state !== null && decision === null) return;
-    this.isActing = true;
-    (decision === null ? this.enable() : this.carryOut(decision))
-      .catch((error: unknown) => {
-        // The next observation decides again.
-        if (!(error instanceof MemberError)) engine.fail("the autopilot failed", error);
-      })
-      .finally(() => (this.isActing = false));
+    return wantsTemporaryMember(view) && (view.members.length < membersMax || evictee(view) !== undefined);
   }
 
   /** Serves a request on the leader. @throws MemberError */
@@ -83,11 +103,116 @@ export class Autopilot {
     const state = engine.replica.roster.autopilot;
     if (state === null)
       throw definiteError("refused", "the autopilot starts when all members run this release and respond");
-    if (request.kind === "register") return this.register(request.candidate);
-    if (request.kind === "set-autopilot") return this.set({ ...state, ...request.change }, state, request.by);
-    if (state.isPaused || !engine.node.config.voters.includes(request.id)) return null;
-    const decision = await waitFor(engine, () => decideHandover(this.observe(), request.id), acquaintanceMs);
-    return decision === null ? null : this.carryOut(decision);
+    if (request.kind === "register") return this.register(request.candidate, state, request.asClient);
+    if (request.kind === "set-autopilot") return this.set(request.change, state, request.by);
+    await this.recordDeparture(request.id, request.departure ?? "restart");
+    this.act();
+    if (request.departure === undefined && !state.isPaused)
+      await waitFor(engine, () => (!this.isActing && decide(this.observe()) === null) || null, handoverMs);
+    // Earlier releases, which record nothing, return null.
+    return true;
+  }
+
+  /** Observes, and on the leader starts the next action unless one is in progress. */
+  private act(): void {
+    const { engine, changer } = this.deps;
+    const { node } = engine;
+    const view = this.observe();
+    if (!wantsTemporaryMember(view) || node.role !== Role.leader) this.lastFullAtMs = engine.clock.now();
+    if (
+      !engine.isRunning ||
+      node.role !== Role.leader ||
+      this.isActing ||
+      changer.isBusy ||
+      node.isChangePending
+    )
+      return;
+    const action = this.start(view);
+    if (action === null) return;
+    this.isActing = true;
+    action.then(
+      () => {
+        this.isActing = false;
+        if (this.departedSinceMs.size > 0) this.act();
+      },
+      (error: unknown) => {
+        // The next observation decides again.
+        this.isActing = false;
+        if (!(error instanceof MemberError)) engine.fail("the autopilot failed", error);
+      },
+    );
+  }
+
+  private start(view: ClusterView): Promise<void> | null {
+    const { replica, clock } = this.deps.engine;
+    const state = replica.roster.autopilot;
+    if (state === null) return this.enable();
+    const returned = replica.roster.list().find(({ id }) => this.mayBeBack(id));
+    if (returned !== undefined) return this.endDeparture(returned);
+    if (state.isPaused) return null;
+    const decision = decide(view);
+    if (decision !== null) return this.carryOut(decision);
+    const voters = expectedVoters(view) ?? state.voters;
+    if (voters !== state.voters && !this.isPinned(state))
+      return this.update(
+        { ...state, voters, isPinned: false },
+        `set to ${voters} voters, as all running members expect`,
+      );
+    // The history is limited, so what only it records must move to the state.
+    if (state.isPinned === undefined && this.isPinned(state))
+      return this.update(
+        { ...state, isPinned: true },
+        `keeps ${state.voters} voters, whatever the members expect`,
+      );
+    return state.hasClients === true && clock.now() - this.lastFullAtMs >= clientsGoneMs
+      ? this.update({ ...state, hasClients: false }, "no replica acts as a client any more")
+      : null;
+  }
+
+  /** Earlier releases show an operator's choice only in the history. */
+  private isPinned({ isPinned }: AutopilotState): boolean {
+    const { roster } = this.deps.engine.replica;
+    return (
+      isPinned ??
+      roster.history().some(({ by }) => /^autopilot: (?:set to|started, with) \d+ voters/.test(by))
+    );
+  }
+
+  private departureOf(id: NodeId): Departure | undefined {
+    return this.deps.engine.replica.roster.get(id)?.placement?.departure;
+  }
+
+  private async recordDeparture(id: NodeId, departure: Departure): Promise<void> {
+    const member = this.deps.engine.replica.roster.get(id);
+    if (member?.placement === undefined) return;
+    this.stopping.set(id, this.incarnationOf(id));
+    if (member.placement.departure === departure) return;
+    const entry = { id, addresses: member.addresses, placement: { ...member.placement, departure } };
+    await this.change(
+      [],
+      { members: [entry] },
+      `${labelOf(member)} is ${departure === "restart" ? "stopping" : "leaving"}`,
+    );
+  }
+
+  /** Whether a departed member is running, and not known to be the process that stops. */
+  private mayBeBack(id: NodeId): boolean {
+    const { engine, isStopping } = this.deps;
+    if (this.departureOf(id) === undefined) return false;
+    if (id === engine.id) return !isStopping();
+    return (
+      engine.transport.stats(id)?.connected === true &&
+      engine.conditions.health(id) === "alive" &&
+      this.stopping.get(id) !== this.incarnationOf(id)
+    );
+  }
+
+  /** The leader does this, because a member that returns with an earlier release would not. */
+  private async endDeparture(member: MemberInfo): Promise<void> {
+    const { id, addresses } = member;
+    const { departure: _, ...placement } = member.placement as Placement;
+    if (id !== this.deps.engine.id) await this.confirm(id);
+    await this.change([], { members: [{ id, addresses, placement }] }, `${labelOf(member)} is back`);
   }
 
   private recordFailures(): void {
@@ -112,7 +237,13 @@ export class Autopilot {
       else if (!sinceMs.has(id)) sinceMs.set(id, nowMs);
       return holds ? nowMs - (sinceMs.get(id) as number) : null;
     };
-    for (const byId of [this.aliveSinceMs, this.silentSinceMs, this.failures, this.stopping])
+    for (const byId of [
+      this.aliveSinceMs,
+      this.silentSinceMs,
+      this.departedSinceMs,
+      this.failures,
+      this.stopping,
+    ])
       for (const id of byId.keys()) if (roster.get(id) === undefined) byId.delete(id);
     const members = roster.list().map((member) => {
       const { id, placement = null } = member;
@@ -120,7 +251,8 @@ export class Autopilot {
       const { isFailing = false, failingMs = null } = this.failures.get(id) ?? {};
       if (isFailing) this.aliveSinceMs.delete(id);
       const aliveMs = durationOf(this.aliveSinceMs, id, isAlive);
-      const isStopping = this.stopping.get(id) === this.incarnationOf(id);
+      const isDeparted = placement?.departure !== undefined;
+      const isStopping = isDeparted || this.stopping.get(id) === this.incarnationOf(id);
       const isCaughtUp = isLeader && !isStopping && (id === self || checks.lag(id) <= limits.promotionLagMax);
       const isVoter = node.config.voters.includes(id);
       // An isolated standby is silent on purpose. Without a leader, this member may be the one that is partitioned.
@@ -129,34 +261,39 @@ export class Autopilot {
         ...{ id, label: labelOf(member), isVoter, placement, failingMs },
         healthyMs: isCaughtUp ? aliveMs : null,
         silentMs: durationOf(this.silentSinceMs, id, isSilent),
+        departedMs: durationOf(this.departedSinceMs, id, isDeparted),
       };
     });
-    return { leader: self, wantedVoters: roster.autopilot?.voters ?? 0, members, timing };
+    const { voters: wantedVoters = 0, hasClients = false } = roster.autopilot ?? {};
+    return { leader: self, wantedVoters, hasClients, members, timing };
   }
 
   private incarnationOf(id: NodeId): number | null {
     return this.deps.engine.transport.stats(id)?.incarnation ?? null;
   }
 
-  private async carryOut({ promote, demote, remove, transferTo, reason }: Decision): Promise<void> {
+  private async carryOut({ promote, demote = [], remove, transferTo, reason }: Decision): Promise<void> {
     if (transferTo !== undefined) {
-      await stepDown(this.deps.engine, { to: transferTo });
+      // Other voters that are stopping too are no objection then.
+      const force = this.deps.isStopping();
+      if (force) await this.confirm(transferTo);
+      await stepDown(this.deps.engine, { to: transferTo, force });
       this.deps.engine.emit({ kind: "autopilot", reason });
       return;
     }
     if (promote !== undefined) await this.confirm(promote);
     const changes = [
       { type: ConfChangeType.addNode, nodeId: promote },
-      { type: ConfChangeType.addLearnerNode, nodeId: demote },
+      ...demote.map((nodeId) => ({ type: ConfChangeType.addLearnerNode, nodeId })),
       { type: ConfChangeType.removeNode, nodeId: remove },
     ].flatMap(({ type, nodeId }) => (nodeId === undefined ? [] : [{ type, nodeId }]));
     await this.change(changes, { members: [] }, reason);
   }
 
-  /** Probes a standby before it gets a vote: it may have just died, or be stopping. @throws MemberError */
+  /** Probes a member before the cluster relies on it: it may have just died, or be stopping. @throws MemberError */
   private async confirm(id: NodeId): Promise<void> {
     const { transport, replica, node } = this.deps.engine;
-    const [config, term] = [replica.config, node.term];
+    const [version, term] = [replica.roster.history().at(-1), node.term];
     try {
       await transport.request(id, requestKind.probe, new Uint8Array(0), { timeoutMs: probeTimeoutMs });
     } catch (error) {
@@ -164,7 +301,7 @@ export class Autopilot {
       if (error.code === "refused") this.stopping.set(id, this.incarnationOf(id));
       throw definiteError("unhealthy", `member ${id} cannot take a vote: ${error.message}`);
     }
-    if (replica.config !== config || node.term !== term)
+    if (replica.roster.history().at(-1) !== version || node.term !== term)
       throw definiteError("change-pending", "the configuration has changed since the decision");
   }
 
@@ -175,14 +312,14 @@ export class Autopilot {
       member.id === id || (transport.stats(member.id)?.protocolVersion ?? 0) >= autopilotVersion;
     if (!replica.roster.list().every(isSupported)) return;
     const voters = Math.max(this.deps.voters, node.config.voters.length);
-    await this.change(
-      [],
-      { members: [], autopilot: { voters, isPaused: false } },
+    await this.update(
+      { voters, isPaused: false, isPinned: voters > this.deps.voters },
       `started, with ${voters} voters`,
     );
   }
 
-  private async set({ voters, isPaused }: AutopilotState, before: AutopilotState, by: string): Promise<void> {
+  private async set(change: Partial<AutopilotState>, before: AutopilotState, by: string): Promise<void> {
+    const { voters, isPaused } = { ...before, ...change };
     if (voters !== before.voters && !(Number.isInteger(voters) && voters >= 1 && voters <= votersMax))
       throw definiteError("invalid", `the number of voters must be a whole number from 1 to ${votersMax}`);
     const changes = [
@@ -190,14 +327,19 @@ export class Autopilot {
       ...(isPaused === before.isPaused ? [] : [isPaused ? "paused" : "resumed"]),
     ];
     if (changes.length === 0) return;
-    await this.change(
-      [],
-      { members: [], autopilot: { voters, isPaused } },
-      `${changes.join(" and ")} by ${by}`,
-    );
+    const pin = voters === before.voters ? {} : { isPinned: voters !== expectedVoters(this.observe()) };
+    await this.update({ ...before, voters, isPaused, ...pin }, `${changes.join(" and ")} by ${by}`);
   }
 
-  private async register(candidate: Candidate): Promise<Admitted> {
+  private update(autopilot: AutopilotState, reason: string): Promise<void> {
+    return this.change([], { members: [], autopilot }, reason);
+  }
+
+  private async register(
+    candidate: Candidate,
+    state: AutopilotState,
+    asClient?: ClientWhen,
+  ): Promise<Admitted> {
     const { roster } = this.deps.engine.replica;
     const { id, name, addresses } = candidate;
     if (roster.isRemoved(id)) throw definiteError("refused", "its ID was removed from the cluster");
@@ -206,21 +348,48 @@ export class Autopilot {
       const displaced = roster
         .list()
         .flatMap((other) => (other.id === id ? [] : this.displace(other, candidate)));
-      if (known === undefined && roster.list().length >= membersMax && roster.byName(name) === undefined)
-        throw definiteError(
-          "refused",
-          `the cluster has ${membersMax} members already; remove those that are gone`,
-        );
+      const view = this.observe();
+      const isNew = known === undefined && roster.byName(name) === undefined;
+      const isFull = isNew && view.members.length >= membersMax;
+      const evicted = isFull && !state.isPaused ? evictee(view) : undefined;
+      if (
+        (isNew && asClient === "enough" && !wantsTemporaryMember(view)) ||
+        (isFull && evicted === undefined)
+      )
+        return this.turnAway(state, asClient);
+      const { zone, leaderPriority, expect } = candidate.placement;
       const hasMoved = known !== undefined && known.addresses.join() !== addresses.join();
       const reason =
         known === undefined
           ? `${name} joins as a standby, at ${addresses.join(", ")}`
           : hasMoved
             ? `${name} has moved to ${addresses.join(", ")}`
-            : `${name} has zone ${JSON.stringify(candidate.placement.zone)} and leader priority ${candidate.placement.leaderPriority}`;
-      const changes = known === undefined ? [{ type: ConfChangeType.addLearnerNode, nodeId: id }] : [];
-      await this.change(changes, { members: [...displaced, candidate] }, reason);
+            : `${name} has zone ${JSON.stringify(zone)} and leader priority ${leaderPriority}${expect ? `, and expects ${expect} voters` : ""}`;
+      const changes = [
+        ...(known === undefined ? [{ type: ConfChangeType.addLearnerNode, nodeId: id }] : []),
+        ...(evicted === undefined ? [] : [{ type: ConfChangeType.removeNode, nodeId: evicted.id }]),
+      ];
+      const inPlace = evicted === undefined ? "" : `, in place of ${evicted.label}, which is gone`;
+      await this.change(changes, { members: [...displaced, candidate] }, reason + inPlace);
     }
+    return this.describeMembers();
+  }
+
+  /** That there are clients is on record before any of them is ready, so that the last member waits for them. @throws MemberError */
+  private async turnAway(state: AutopilotState, asClient: ClientWhen | undefined): Promise<Admitted> {
+    if (asClient === undefined)
+      throw definiteError(
+        "refused",
+        `the cluster has ${membersMax} members already; remove those that are gone`,
+      );
+    this.lastFullAtMs = this.deps.engine.clock.now();
+    if (state.hasClients !== true)
+      await this.update({ ...state, hasClients: true }, "further replicas act as clients");
+    return { ...this.describeMembers(), isClient: true };
+  }
+
+  private describeMembers(): Admitted {
+    const { roster } = this.deps.engine.replica;
     return {
       incarnation: roster.incarnation,
       members: roster.list().map((member) => ({ id: member.id, addresses: member.addresses })),
@@ -228,7 +397,8 @@ export class Autopilot {
   }
 
   /**
-   * Takes the candidate's name and addresses from another member. One that had the name is the candidate's former self.
+   * Takes the candidate's name and addresses from another member. One that had the name is the candidate's former self, and
+   * so is a temporary one that had an address.
    * @throws MemberError if that member is running and still uses them
    */
   private displace(other: MemberInfo, { name, addresses }: Candidate): readonly NewMember[] {
@@ -248,7 +418,8 @@ export class Autopilot {
         `${labelOf(other)} is running at ${actual.join(", ")}; give each member its own address`,
       );
     const rest = { id: other.id, addresses: other.addresses.filter((address) => !isTaken(address)) };
-    if (other.name !== name) return other.addresses.some(isTaken) ? [rest] : [];
+    if (other.name !== name && !other.addresses.some(isTaken)) return [];
+    if (other.name !== name && other.placement?.isTemporary !== true) return [rest];
     const placement = { zone: "", leaderPriority: 0, ...other.placement, formerName: name };
     return [{ ...rest, name: "", clientUrls: [], placement }];
   }

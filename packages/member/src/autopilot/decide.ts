@@ -19,11 +19,15 @@ export type Observed = {
   readonly silentMs: number | null;
   /** For how long it has been stalled or failing repeatedly; null if it is neither. */
   readonly failingMs: number | null;
+  /** For how long its departure has been on record; null if there is none. A member that departs does not count as healthy. */
+  readonly departedMs: number | null;
 };
 
 export type ClusterView = {
   readonly leader: NodeId;
   readonly wantedVoters: number;
+  /** Whether there may be replicas that act as clients, and can become members. */
+  readonly hasClients: boolean;
   readonly members: readonly Observed[];
   readonly timing: AutopilotTiming;
 };
@@ -31,17 +35,28 @@ export type ClusterView = {
 /** All parts of a decision take effect in one configuration change. */
 export type Decision = {
   readonly promote?: NodeId;
-  readonly demote?: NodeId;
+  readonly demote?: readonly NodeId[];
   readonly remove?: NodeId;
   readonly transferTo?: NodeId;
   readonly reason: string;
 };
 
-/** The most urgent action; null if there is nothing to do. No action makes the voters fewer than wanted, or demotes the leader. */
+/** A temporary member does not return after a crash, so these take the place of longer configured times. */
+const temporaryTiming = { deadVoterMs: 3000, deadStandbyMs: 60_000 };
+/** How long the voters wait for a member that is catching up, or for a client, before they shrink. */
+const successorWaitMs = 2000;
+/** How long a silent temporary member keeps its place from a client. A new member is silent until it has started. */
+const placeKeptMs = 10_000;
+
+/**
+ * The most urgent action; null if there is nothing to do. No action demotes the leader, and only a permanent departure makes the voters
+ * fewer than wanted.
+ */
 export function decide(view: ClusterView): Decision | null {
   const rules = new Rules(view);
   return (
     rules.replaceFormerSelf() ??
+    rules.completeDeparture() ??
     rules.fillUp() ??
     rules.shed() ??
     rules.replaceDeadVoter() ??
@@ -50,27 +65,38 @@ export function decide(view: ClusterView): Decision | null {
   );
 }
 
-/**
- * The next step that takes the vote from a member that is about to stop; null if there is none. The only voter first needs a second
- * one, to which it can pass the leadership.
- */
-export function decideHandover(view: ClusterView, leaving: NodeId): Decision | null {
-  const rules = new Rules(view);
-  const voters = view.members.filter(({ isVoter }) => isVoter);
-  const voter = voters.find(({ id }) => id === leaving);
-  if (voter === undefined) return null;
-  const cause = `${voter.label} is stopping`;
-  const swap = rules.swap(voter, rules.stable, cause);
-  if (leaving === view.leader)
-    return voters.length === 1 && swap !== null ? { promote: swap.promote, reason: swap.reason } : null;
-  const isSurplus =
-    voters.length > view.wantedVoters && voters.every((one) => one === voter || one.healthyMs !== null);
-  return isSurplus ? { demote: leaving, reason: `${cause}, so it becomes a standby` } : swap;
+/** Whether another temporary replica should hold data: there are as many standbys as voters, and at least two. */
+export function wantsTemporaryMember({ members, wantedVoters }: ClusterView): boolean {
+  const staying = members.filter(
+    (one) =>
+      isTemporary(one) && one.departedMs === null && !isReplaced(one) && (one.silentMs ?? 0) < placeKeptMs,
+  );
+  return staying.length < wantedVoters + Math.max(2, wantedVoters);
+}
+
+/** The standby that makes way for a new member when the member list is full: the one that has been gone the longest. */
+export function evictee({ members }: ClusterView): Observed | undefined {
+  return members
+    .filter(
+      ({ isVoter, placement, silentMs, departedMs }) =>
+        !isVoter && placement !== null && (silentMs ?? -1) >= (departedMs === null ? placeKeptMs : 0),
+    )
+    .toSorted((one, other) => (other.silentMs ?? 0) - (one.silentMs ?? 0))[0];
+}
+
+/** The number of voters that the running members are configured for; null if they differ, or have not all recorded one. */
+export function expectedVoters({ members }: ClusterView): number | null {
+  const running = members.filter(
+    (one) => one.placement !== null && one.silentMs === null && one.departedMs === null,
+  );
+  const numbers = new Set(running.map(({ placement }) => placement?.expect).filter((expect) => expect !== 0));
+  return numbers.size === 1 ? ([...numbers][0] ?? null) : null;
 }
 
 class Rules {
-  /** The standbys that may get a vote. */
-  readonly stable: readonly Observed[];
+  /** The standbys that have caught up, and those of them that may get a vote when there is no hurry. */
+  private readonly ready: readonly Observed[];
+  private readonly stable: readonly Observed[];
   private readonly view: ClusterView;
   private readonly voters: readonly Observed[];
   /** The voters that may lose theirs. */
@@ -83,31 +109,83 @@ class Rules {
     this.voters = members.filter(({ isVoter }) => isVoter);
     this.movable = this.voters.filter(({ id, placement }) => placement !== null && id !== leader);
     this.standbys = members.filter(({ isVoter, placement }) => !isVoter && placement !== null);
-    this.stable = this.standbys.filter((member) => this.isStable(member) && !isReplaced(member));
+    this.ready = this.standbys.filter((member) => member.healthyMs !== null && !isReplaced(member));
+    this.stable = this.ready.filter((member) => this.isStable(member));
   }
 
   /** Its data is known to be lost, so there is nothing to wait for. */
   replaceFormerSelf(): Decision | null {
-    const ready = this.standbys.filter((member) => member.healthyMs !== null && !isReplaced(member));
     for (const former of [...this.movable, ...this.standbys]) {
       if (!isReplaced(former) || former.silentMs === null) continue;
       const reason = `${former.placement?.formerName} came back without its data`;
       if (!former.isVoter) return { remove: former.id, reason: `${reason}, so ${former.label} is removed` };
-      const swap = this.swap(former, this.stable, reason) ?? this.swap(former, ready, reason);
+      const swap = this.swapAtOnce(former, reason);
       if (swap !== null) return { promote: swap.promote, remove: former.id, reason: swap.reason };
     }
     return null;
   }
 
+  /** Takes the leadership and the votes from members that are stopping. A leader that nobody can succeed yet moves the others' first. */
+  completeDeparture(): Decision | null {
+    const { voters, view } = this;
+    const leader = voters.find(({ id, departedMs }) => id === view.leader && departedMs !== null);
+    // A deploy replaces the oldest members first.
+    const [successor] = voters
+      .filter(({ healthyMs }) => healthyMs !== null)
+      .toSorted(
+        (one, other) =>
+          Number(one.failingMs !== null) - Number(other.failingMs !== null) ||
+          priorityOf(other) - priorityOf(one) ||
+          (one.healthyMs ?? 0) - (other.healthyMs ?? 0),
+      );
+    if (leader !== undefined && successor !== undefined)
+      return {
+        transferTo: successor.id,
+        reason: `${leader.label} is stopping, so ${successor.label} becomes the leader`,
+      };
+    const leaving = this.movable.filter(({ departedMs }) => departedMs !== null);
+    const permanent = leaving.filter(({ placement }) => placement?.departure === "permanent");
+    const [first] = [...permanent, ...leaving];
+    if (first !== undefined)
+      return this.shed() ?? this.swapAtOnce(first, `${first.label} is stopping`) ?? this.shrink(permanent);
+    // The only voter needs a second one, to which it can pass the leadership.
+    const swap =
+      leader !== undefined && voters.length === 1
+        ? this.swapAtOnce(leader, `${leader.label} is stopping`)
+        : null;
+    return swap && { promote: swap.promote, reason: swap.reason };
+  }
+
+  /** Demotes voters that leave for good without a successor, and with them as many failed ones as a working majority requires. */
+  private shrink(leaving: readonly Observed[]): Decision | null {
+    const { members, leader, hasClients } = this.view;
+    const isCatchingUp = members.some((one) => (one.healthyMs ?? one.silentMs ?? one.departedMs) === null);
+    const hasWaited = leaving.some(({ departedMs }) => (departedMs ?? 0) >= successorWaitMs);
+    if (leaving.length === 0 || ((hasClients || isCatchingUp) && !hasWaited)) return null;
+    const rest = this.voters.filter((voter) => !leaving.includes(voter));
+    const failed = rest.filter(({ id, healthyMs }) => id !== leader && healthyMs === null);
+    const excess = Math.max(0, 2 * failed.length - rest.length + 1);
+    const dropped = failed.filter((voter) => this.movable.includes(voter)).slice(0, excess);
+    if (dropped.length < excess) return null;
+    const names = (some: readonly Observed[]): string => some.map(({ label }) => label).join(", ");
+    const besides = excess === 0 ? "" : `, without ${names(dropped)}, which would block the rest`;
+    return {
+      demote: [...leaving, ...dropped].map(({ id }) => id),
+      reason: `no standby can take the vote of ${names(leaving)}, which is leaving, so the voters shrink to ${rest.length - excess}${besides}`,
+    };
+  }
+
+  /** One more voter does not raise the quorum of an even number, so a temporary standby need not prove itself first. */
   fillUp(): Decision | null {
     const { voters, view } = this;
-    const best = this.bestOf(this.stable, voters);
+    const harmless = voters.length % 2 === 0 ? this.ready.filter(isTemporary) : [];
+    const best = this.bestOf(this.stable, voters) ?? this.bestOf(harmless, voters);
     if (voters.length >= view.wantedVoters || best === undefined) return null;
     const reason = `the cluster has ${voters.length} of ${view.wantedVoters} voters, so ${best.label} becomes one`;
     return { promote: best.id, reason };
   }
 
-  /** Only an operator causes a surplus. */
+  /** A lower wanted number causes a surplus, and so does the handover of the only voter. */
   shed(): Decision | null {
     const { voters, view } = this;
     if (voters.length <= view.wantedVoters) return null;
@@ -118,13 +196,16 @@ class Rules {
     const healthy = voters.filter((voter) => voter !== worst && voter.healthyMs !== null);
     if (worst === undefined || healthy.length < majoritySize(voters.length - 1)) return null;
     const reason = `the cluster has ${voters.length} voters and ${view.wantedVoters} are wanted, so ${worst.label} becomes a standby`;
-    return { demote: worst.id, reason };
+    return { demote: [worst.id], reason };
   }
 
   replaceDeadVoter(): Decision | null {
     const { deadVoterMs } = this.view.timing;
-    const dead = this.movable.find(({ silentMs }) => (silentMs ?? -1) >= deadVoterMs);
-    if (dead !== undefined) return this.swap(dead, this.stable, describeSilence(dead));
+    const dead = this.movable.find((voter) => this.isSilentFor(voter, "deadVoterMs"));
+    if (dead !== undefined)
+      return isTemporary(dead)
+        ? this.swapAtOnce(dead, describeSilence(dead))
+        : this.swap(dead, this.stable, describeSilence(dead));
     const failing = this.movable.find(({ failingMs }) => (failingMs ?? -1) >= deadVoterMs);
     if (failing === undefined) return null;
     const seconds = Math.round((failing.failingMs ?? 0) / 1000);
@@ -136,7 +217,11 @@ class Rules {
   }
 
   removeDeadStandby(): Decision | null {
-    const dead = this.standbys.find(({ silentMs }) => (silentMs ?? -1) >= this.view.timing.deadStandbyMs);
+    const left = this.standbys.find(
+      ({ placement, silentMs }) => placement?.departure === "permanent" && silentMs !== null,
+    );
+    if (left !== undefined) return { remove: left.id, reason: `${left.label} has left, so it is removed` };
+    const dead = this.standbys.find((standby) => this.isSilentFor(standby, "deadStandbyMs"));
     return dead === undefined
       ? null
       : { remove: dead.id, reason: `${describeSilence(dead)}, so it is removed` };
@@ -171,6 +256,10 @@ class Rules {
     return null;
   }
 
+  private swapAtOnce(voter: Observed, cause: string): ReturnType<Rules["swap"]> {
+    return this.swap(voter, this.stable, cause) ?? this.swap(voter, this.ready, cause);
+  }
+
   /** Promotion and demotion are one joint change, so the quorum never grows in between. */
   swap(
     voter: Observed,
@@ -184,7 +273,7 @@ class Rules {
     if (best === undefined) return null;
     return {
       promote: best.id,
-      demote: voter.id,
+      demote: [voter.id],
       reason: `${cause}, so ${best.label} takes the vote of ${voter.label}`,
     };
   }
@@ -208,6 +297,14 @@ class Rules {
     );
   }
 
+  private isSilentFor(member: Observed, time: keyof typeof temporaryTiming): boolean {
+    const configuredMs = this.view.timing[time];
+    return (
+      (member.silentMs ?? -1) >=
+      (isTemporary(member) ? Math.min(configuredMs, temporaryTiming[time]) : configuredMs)
+    );
+  }
+
   private isStable({ healthyMs, failingMs }: Observed): boolean {
     return failingMs === null && healthyMs !== null && healthyMs >= this.view.timing.stableMs;
   }
@@ -223,6 +320,10 @@ function zoneOf({ placement }: Observed): string {
 
 function priorityOf({ placement }: Observed): number {
   return placement?.leaderPriority ?? 0;
+}
+
+function isTemporary({ placement }: Observed): boolean {
+  return placement?.isTemporary === true;
 }
 
 function isReplaced({ placement }: Observed): boolean {

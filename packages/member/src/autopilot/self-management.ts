@@ -2,29 +2,27 @@
  * Connects a running member to the nodes that look for a cluster and, if it found its own by name, to its autopilot.
  */
 
-import { none, Role } from "@quorate/raft";
+import { none } from "@quorate/raft";
 import type { AutopilotRequest, Management, ManagementDeps } from "../cluster/peer-server.ts";
-import { stepDown } from "../cluster/step-down.ts";
-import { pause } from "../cluster/waiting.ts";
 import type { Discovery } from "../forming/discovery.ts";
 import type { IdentityGuard } from "../forming/identity-guard.ts";
 import { type Admitted, decodeQuestion, encodeMessage } from "../forming/messages.ts";
 import { describeMembership, Presence } from "../forming/presence.ts";
 import type { Forming } from "../forming/settings.ts";
-import { definiteError, MemberError } from "../member-error.ts";
-import type { Candidate } from "../replica/roster.ts";
+import { describeShortage, findShortage, latestShortage } from "../forming/shortage.ts";
+import { definiteError, type MemberError } from "../member-error.ts";
+import type { Candidate, ClientWhen } from "../replica/roster.ts";
 import { Autopilot } from "./autopilot.ts";
+import { Handover } from "./handover.ts";
 
 /** What a member that found its cluster by name keeps using. */
 export type SelfForming = Forming & { readonly self: Candidate; readonly discovery: Discovery };
 
-/** How long a node waits for the leader to register it, or to find a standby for its vote. */
+/** How long a node waits for the leader to register it. */
 const leaderTimeoutMs = 2500;
-/** Enough to sit out an election with the default timing. */
-const handoverAttempts = 10;
 
 export class SelfManagement implements Management {
-  isStopping = false;
+  readonly handover: Handover | null = null;
   private readonly deps: ManagementDeps;
   private readonly guard: IdentityGuard | null;
   private heard = { messages: 0, atMs: 0 };
@@ -46,8 +44,10 @@ export class SelfManagement implements Management {
     if (forming === null || guard === null) return;
     conditions.mayLeadAlone = () => guard.mayLeadAlone(node.lastIndex);
     const { self, discovery, timing, expect } = forming;
+    this.handover = new Handover(deps, self);
+    const isStopping = (): boolean => this.isStopping;
     this.parts = {
-      autopilot: new Autopilot({ ...deps, timing, voters: expect === "all" ? 0 : expect }),
+      autopilot: new Autopilot({ ...deps, timing, isStopping, voters: expect === "all" ? 0 : expect }),
       presence: new Presence({
         engine: deps.engine,
         self,
@@ -58,15 +58,19 @@ export class SelfManagement implements Management {
     };
   }
 
+  get isStopping(): boolean {
+    return this.handover?.hasBegun ?? false;
+  }
+
   poll(nowMs: number): void {
-    if (this.isStopping) return;
     const { engine } = this.deps;
-    if (!engine.conditions.isIsolated)
+    if (!engine.conditions.isIsolated && !engine.conditions.expectsRemoval)
       this.guard
         ?.poll()
         ?.catch((error: unknown) => engine.fail("this member could not check its identity", error));
     this.parts?.autopilot.poll();
-    this.parts?.presence.poll();
+    if (this.isStopping) this.handover?.announce();
+    else this.parts?.presence.poll();
     if (this.parts !== null) this.watchLeader(nowMs);
   }
 
@@ -87,46 +91,32 @@ export class SelfManagement implements Management {
   async answerInquiry(bytes: Uint8Array): Promise<Uint8Array | null> {
     const question = decodeQuestion(bytes);
     if (question === null) return null;
+    this.handover?.noteInquiry(question.ask === "status" ? question.id : question.candidate.id);
     if (question.ask === "status") {
       const status = describeMembership(this.deps.engine, question);
       return encodeMessage(this.guard?.answer(question, status) ?? status);
     }
     if (this.parts === null) throw staticMember("this member");
-    if (this.deps.engine.conditions.hasLostQuorum) {
-      const remedy =
-        "start its voters or, if most of them have lost their data, restart a survivor once with --force-new-cluster";
-      throw definiteError("no-quorum", `its cluster has no quorum; ${remedy}`);
-    }
-    return encodeMessage(await this.register(question.candidate));
+    if (this.deps.engine.conditions.hasLostQuorum)
+      throw definiteError("no-quorum", this.describeOutage() ?? "its cluster has no quorum");
+    return encodeMessage(await this.register(question.candidate, question.asClient));
   }
 
-  async handOverVote(): Promise<void> {
-    const { engine, admin } = this.deps;
-    const { id, node, replica, conditions } = engine;
-    const hasStandby = node.config.learners.some(
-      (other) => replica.roster.get(other)?.placement !== undefined,
-    );
-    if (this.parts === null || this.isStopping) return;
-    this.isStopping = true;
-    if (!hasStandby) return;
-    // Another member that is stopping may be passing the leadership on, even to this one.
-    for (let attempt = 0; attempt < handoverAttempts; attempt++) {
-      if (!engine.isRunning || conditions.hasLostQuorum || !node.config.voters.includes(id)) return;
-      try {
-        if (node.config.voters.length === 1) await admin({ kind: "hand-over", id }, leaderTimeoutMs);
-        if (node.config.voters.length === 1) return;
-        if (node.role === Role.leader) await stepDown(engine, { force: true });
-        await admin({ kind: "hand-over", id }, leaderTimeoutMs);
-        if (node.lead !== id) return;
-      } catch (error) {
-        if (!(error instanceof MemberError && error.definite)) return;
-        await pause(engine, 50);
-      }
-    }
+  hasRoom(): boolean {
+    return this.parts?.autopilot.hasRoom() ?? false;
   }
 
-  private async register(candidate: Candidate): Promise<Admitted> {
-    return (await this.deps.admin({ kind: "register", candidate }, leaderTimeoutMs)) as Admitted;
+  /** This member may have missed the changes that moved the votes, so the most advanced one that responds decides. */
+  describeOutage(): string | null {
+    const { engine } = this.deps;
+    if (!engine.conditions.hasLostQuorum) return null;
+    const own = { commit: engine.node.commit, shortage: findShortage(engine) };
+    const shortage = latestShortage([own, ...(this.guard?.members ?? [])]);
+    return shortage && describeShortage(shortage);
+  }
+
+  private async register(candidate: Candidate, asClient?: ClientWhen): Promise<Admitted> {
+    return (await this.deps.admin({ kind: "register", candidate, asClient }, leaderTimeoutMs)) as Admitted;
   }
 }
 

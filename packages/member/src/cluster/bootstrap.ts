@@ -46,6 +46,19 @@ export function randomIncarnation(random: Pick<Random, "below">): number {
   return 1 + random.below(incarnationMax);
 }
 
+/**
+ * The incarnation of a cluster with a founder that keeps no data: its founding time in microseconds, which is above all random ones. See
+ * {@link foundingTimeOf}.
+ */
+export function datedIncarnation(random: Pick<Random, "below">, wallMs: number): number {
+  return Math.max(incarnationMax + 1, Math.floor(wallMs) * 1000) + random.below(1000);
+}
+
+/** Microseconds since 1970 for a dated incarnation; null for any other. */
+export function foundingTimeOf(incarnation: number): number | null {
+  return incarnation > incarnationMax ? incarnation : null;
+}
+
 /** The incarnation of clusters that started without a number, as all did in earlier versions. */
 export const unnumbered = 0;
 

@@ -151,12 +151,19 @@ export function describeStatus(engine: Engine, name: string): MemberStatus {
   };
 }
 
-/** The links to all peers that are known. */
-export function describeLinks({ transport, clock, id: self }: Engine): readonly LinkStatus[] {
+/** Whether a member is a standby that has announced its stop, and has stopped. Its silence is no problem. */
+export function hasDeparted({ node, replica, conditions, id: self }: Engine, id: NodeId): boolean {
+  const isAnnounced = replica.roster.get(id)?.placement?.departure !== undefined;
+  return isAnnounced && id !== self && node.config.learners.includes(id) && conditions.health(id) !== "alive";
+}
+
+/** The links to all peers that are known, except those that have departed. */
+export function describeLinks(engine: Engine): readonly LinkStatus[] {
+  const { transport, clock, id: self } = engine;
   const nowMs = clock.now();
   const ago = (atMs: number | null): number | null => (atMs === null ? null : nowMs - atMs);
   return transport.peers().flatMap((id) => {
-    const stats = id === self ? null : transport.stats(id);
+    const stats = id === self || hasDeparted(engine, id) ? null : transport.stats(id);
     if (stats === null) return [];
     return [{ id, ...stats, spokeAgoMs: ago(stats.spokeAtMs), answeredAgoMs: ago(stats.answeredAtMs) }];
   });

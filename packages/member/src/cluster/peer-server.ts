@@ -10,7 +10,7 @@ import { decodeText } from "../format.ts";
 import type { Engine } from "../loop/engine.ts";
 import { definiteError, indeterminateError, MemberError, type MemberErrorCode } from "../member-error.ts";
 import { decodeProposals, encodePlacement, requestKind } from "../peer-requests.ts";
-import type { AutopilotState, Candidate } from "../replica/roster.ts";
+import type { AutopilotState, Candidate, ClientWhen, Departure } from "../replica/roster.ts";
 import { encodeTail } from "../tail-survey.ts";
 import { tickMs } from "../timing.ts";
 import { ApplicationRequests } from "./application-requests.ts";
@@ -50,9 +50,9 @@ export type AdminRequest =
 /** A request to the leader's autopilot. */
 export type AutopilotRequest =
   /** Adds a node as a standby, or updates a member's entry. */
-  | { readonly kind: "register"; readonly candidate: Candidate }
-  /** A voter is about to stop. */
-  | { readonly kind: "hand-over"; readonly id: NodeId }
+  | { readonly kind: "register"; readonly candidate: Candidate; readonly asClient?: ClientWhen | undefined }
+  /** A member is about to stop. Earlier releases omit `departure`. */
+  | { readonly kind: "hand-over"; readonly id: NodeId; readonly departure?: Departure }
   | { readonly kind: "set-autopilot"; readonly change: Partial<AutopilotState>; readonly by: string };
 
 /** The part of a member that deals with joining nodes and the autopilot. */
@@ -65,8 +65,16 @@ export type Management = {
   serve(request: AutopilotRequest): Promise<unknown>;
   /** Null for an inquiry of another kind. @throws FormatError, MemberError */
   answerInquiry(bytes: Uint8Array): Promise<Uint8Array | null>;
-  /** Gives this member's vote to a standby before it stops, if there is one. Never rejects. */
-  handOverVote(): Promise<void>;
+  /** This member's departure; see `Handover`. Null for a static member. */
+  readonly handover: {
+    begin(isPermanent?: boolean): void;
+    complete(): Promise<string | null>;
+    leave(): Promise<void>;
+  } | null;
+  /** Whether a replica that acts as a client would be admitted now. */
+  hasRoom(): boolean;
+  /** While the quorum is lost: which members are needed, and the way out. Null if that is not known. */
+  describeOutage(): string | null;
 };
 
 export type ManagementDeps = {

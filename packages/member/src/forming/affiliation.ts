@@ -23,6 +23,20 @@ export function isUnrelated(own: Scope, { scope, contacts, node }: Status): bool
   return shareOf(own.addresses, known) < 0.5 && shareOf(scope.addresses, own.addresses) < 0.5;
 }
 
+/** A list that still names the members that have left for good would make a cluster that has shrunk look unrelated to its next members. */
+export function withoutLeavers(scope: Scope, roster: Roster | undefined): Scope {
+  const left = new Set<string>();
+  for (const { members } of roster?.history().slice(-addressesPolledMax) ?? [])
+    for (const { addresses, placement } of members)
+      for (const address of addresses) {
+        if (placement?.departure === "permanent") left.add(address);
+        else left.delete(address);
+      }
+  // A member that is leaving still belongs to its cluster.
+  for (const { addresses } of roster?.list() ?? []) for (const address of addresses) left.delete(address);
+  return { ...scope, addresses: scope.addresses.filter((address) => !left.has(address)) };
+}
+
 /** Whether two cluster incarnations are both known, and differ. */
 export function isOtherIncarnation(own: number | null, other: number | undefined): boolean {
   return own !== null && other !== undefined && own !== other;
@@ -60,6 +74,8 @@ export type Applicant = {
   readonly addresses: readonly string[];
   readonly scope: Scope;
   readonly mayBootstrap: boolean;
+  /** The replicas that act as clients, by address, each with the addresses of its members. */
+  readonly clients?: ReadonlyMap<string, readonly string[]>;
 };
 
 /**
@@ -103,11 +119,10 @@ function isOwnCluster(self: Applicant, members: readonly FoundMember[]): boolean
   });
 }
 
-function namedShare({ scope }: Applicant, members: readonly FoundMember[]): number {
-  return shareOf(
-    scope.addresses,
-    members.map(({ address }) => address),
-  );
+function namedShare({ scope, clients = new Map() }: Applicant, members: readonly FoundMember[]): number {
+  const addresses = members.map(({ address }) => address);
+  const theirClients = [...clients].filter(([, contacts]) => shareOf(addresses, contacts) > 0);
+  return shareOf(scope.addresses, [...addresses, ...theirClients.map(([address]) => address)]);
 }
 
 /** The fraction of `addresses` that is among `others`; 0 if there are none. */

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from "@quorate/raft";
-import type { InquiryResponse, RefusalCauseName } from "@quorate/transport";
+import type { InquiryResponse, RefusalCauseName, Tunnel } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
 import { FormatError } from "../format.ts";
 import { clusterIdOf } from "../identity.ts";
@@ -27,6 +27,7 @@ export type DiscoveryDeps = {
   readonly self: { readonly id: NodeId; readonly addresses: readonly string[] };
   readonly resolve: ResolveName;
   readonly inquire: (address: string, question: Uint8Array, timeoutMs: number) => Promise<InquiryResponse>;
+  readonly openTunnel: (address: string) => Promise<Tunnel | null>;
   readonly close: () => void;
   readonly clock: MemberClock;
   /** A random number, by which this process recognizes its own responses. */
@@ -60,9 +61,14 @@ export type PollOptions = {
   readonly isForeign?: (own: Scope, status: Status) => boolean;
   /** Receives each response as it arrives. */
   readonly onStatus?: (status: Status) => void;
+  /** Whether a poll of many addresses may end at the first member of its cluster that has a leader. */
+  readonly needsOneMember?: boolean;
 };
 
 const statusTimeoutMs = 1000;
+/** More addresses than this are polled a few at a time: each costs a TLS handshake, and all nodes may poll each other at once. */
+const parallelAddressesMax = 16;
+const turnsInParallel = 4;
 /** Longer than the leader needs for a membership change, and shorter than the time after which a member drops the inquiry. */
 const joinTimeoutMs = 3000;
 const resolveEveryMs = 1000;
@@ -72,9 +78,12 @@ const resolvePatienceMs = 200;
 const forgetAfterMs = 10_000;
 
 export class Discovery {
-  /** The addresses of the nodes that responded to the last poll. */
+  /** The addresses of the nodes that responded to the last poll, members first. */
   contacts: readonly string[] = [];
+  /** See `StatusQuestion`. */
+  memberAt: number | undefined;
   readonly process: number;
+  readonly openTunnel: DiscoveryDeps["openTunnel"];
   private readonly deps: DiscoveryDeps;
   private readonly mentionedAtMs = new Map<string, number>();
   private scope: Scope;
@@ -85,6 +94,7 @@ export class Discovery {
   constructor(deps: DiscoveryDeps) {
     this.deps = deps;
     this.process = deps.process;
+    this.openTunnel = deps.openTunnel;
     this.scope = { names: clusterIdOf(deps.names.toSorted().join()).toString(16), addresses: [] };
   }
 
@@ -110,7 +120,8 @@ export class Discovery {
   }
 
   /** Never rejects. */
-  async poll({ incarnation = null, isForeign = isUnrelated, onStatus }: PollOptions = {}): Promise<Poll> {
+  async poll(options: PollOptions = {}): Promise<Poll> {
+    const { isForeign = isUnrelated } = options;
     const { self } = this.deps;
     await this.resolve();
     this.mention([]);
@@ -123,16 +134,7 @@ export class Discovery {
     const targets = [...new Set([...named, ...this.mentionedAtMs.keys()])].filter(
       (one) => !responders.has(one),
     );
-    const question = this.question(self.addresses, incarnation);
-    const results = await Promise.all(
-      targets.map(async (address) => {
-        const result = await this.ask(address, question, decodeStatus);
-        if ("stage" in result) onStatus?.(result);
-        return result;
-      }),
-    );
-    for (const [at, result] of results.entries()) {
-      const address = targets[at] as string;
+    for (const [address, result] of await this.askAll(targets, options)) {
       if ("cause" in result) {
         if (result.cause !== null || named.includes(address)) failures.push(result);
         continue;
@@ -140,15 +142,20 @@ export class Discovery {
       responders.set(address, result.node.id);
       const member = result.stage === "member" ? result : null;
       if (result.node.id === self.id && (member === null || member.process === this.process)) continue;
-      if (isForeign(scope, result)) {
+      // Where a name stands for a few of many replicas at a time, only clients may lead to the members.
+      const isGuide = result.stage === "newcomer" && result.isClient === true && named.includes(address);
+      if (!isGuide && isForeign(scope, result)) {
         foreign.set(address, result);
         continue;
       }
       statuses.set(address, result);
       this.mention([address, ...result.contacts]);
     }
+    const membersFirst = [...statuses].toSorted(
+      ([, one], [, other]) => Number(other.stage === "member") - Number(one.stage === "member"),
+    );
     this.contacts = [
-      ...new Set([...statuses].map(([address, { node }]) => node.addresses[0] ?? address)),
+      ...new Set(membersFirst.map(([address, { node }]) => node.addresses[0] ?? address)),
     ].slice(0, addressesPolledMax);
     const counted = withoutUnusedFamily(named, (address) => responders.has(address));
     return {
@@ -158,6 +165,39 @@ export class Discovery {
       ),
       named: [...counted.map((address) => responders.get(address) ?? null), ...unresolved.map(() => null)],
     };
+  }
+
+  /** Among many addresses, those that were last known to be members are asked first. */
+  private async askAll(
+    targets: readonly string[],
+    { incarnation = null, isForeign = isUnrelated, onStatus, needsOneMember = false }: PollOptions,
+  ): Promise<readonly (readonly [string, Status | Failure])[]> {
+    const { self, process } = this.deps;
+    const question = this.question(self.addresses, incarnation);
+    const isMany = targets.length > parallelAddressesMax;
+    const first = isMany ? process % targets.length : 0;
+    const queue = [
+      ...this.contacts.slice(0, isMany ? 1 : 0),
+      ...targets.slice(first),
+      ...targets.slice(0, first),
+    ];
+    const results = new Map<string, Status | Failure | null>();
+    const work = async (): Promise<void> => {
+      for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
+        if (results.has(address) || self.addresses.includes(address)) continue;
+        results.set(address, null);
+        const result = await this.ask(address, question, decodeStatus);
+        results.set(address, result);
+        if ("cause" in result) continue;
+        onStatus?.(result);
+        if (!isMany || !needsOneMember || isForeign(this.scope, result)) continue;
+        if (result.stage === "newcomer")
+          queue.unshift(...result.contacts.slice(0, result.hasSeenCluster ? 1 : 0));
+        else if (result.hasLeader === true) queue.length = 0;
+      }
+    };
+    await Promise.all(Array.from({ length: isMany ? turnsInParallel : targets.length }, work));
+    return [...results].flatMap(([address, result]) => (result === null ? [] : [[address, result] as const]));
   }
 
   /** Requests the status at addresses that the names have not led to. Neither side learns a contact from that. Never rejects. */
@@ -199,6 +239,7 @@ export class Discovery {
       from: self.addresses.slice(0, 1),
       process,
       ...(incarnation !== null && { incarnation }),
+      ...(this.memberAt !== undefined && { memberAt: this.memberAt }),
     };
   }
 
@@ -222,14 +263,16 @@ export class Discovery {
       names.map((name) => resolve(name, port).catch((error: unknown) => (error as Error).message)),
     );
     for (const [at, found] of results.entries()) {
-      const fail = (text: string): void =>
-        void failures.push({ address: names[at] as string, text, cause: null });
-      if (typeof found === "string") fail(found);
-      else if (addresses.size + found.length > addressesPolledMax)
-        fail(`the names stand for more than ${addressesPolledMax} addresses`);
+      if (typeof found === "string")
+        failures.push({ address: names[at] as string, text: found, cause: null });
       else for (const address of found) addresses.add(address);
     }
-    this.scope = { ...this.scope, addresses: [...addresses] };
+    // Of too many addresses, all nodes use the same ones, so that any two quorums of founders still share a node.
+    const used =
+      addresses.size > addressesPolledMax
+        ? [...addresses].toSorted().slice(0, addressesPolledMax)
+        : [...addresses];
+    this.scope = { ...this.scope, addresses: used };
     this.unresolved = failures;
     this.resolvedAtMs = clock.now();
   }

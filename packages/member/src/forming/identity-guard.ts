@@ -8,7 +8,14 @@ import { isAddress, type TcpTransport, type TransportEvent } from "@quorate/tran
 import type { MemberClock } from "../clock.ts";
 import type { MemberEvent } from "../event.ts";
 import type { Roster } from "../replica/roster.ts";
-import { type FoundMember, hasDiverged, isOtherIncarnation, isUnrelated, lineageAt } from "./affiliation.ts";
+import {
+  type FoundMember,
+  hasDiverged,
+  isOtherIncarnation,
+  isUnrelated,
+  lineageAt,
+  withoutLeavers,
+} from "./affiliation.ts";
 import { type Discovery, type Failure, membersAmong, type Poll } from "./discovery.ts";
 import { isRemovalProven, moveDelayMs } from "./identity-rules.ts";
 import {
@@ -173,7 +180,7 @@ export class IdentityGuard {
       ...{ claim, hasLeader: hasLeader && !this.isSuspended, process: discovery.process },
       ...(incarnation !== null && { incarnation }),
       ...(state && { lineage: lineageAt(state.applied, state.roster) }),
-      ...(!isStatic && { scope: discovery.refreshedScope() }),
+      ...(!isStatic && { scope: withoutLeavers(discovery.refreshedScope(), state?.roster) }),
       // Peers of any release dial the addresses in a status.
       node: claim === "held" ? status.node : { id, addresses: [] },
     };
@@ -230,6 +237,7 @@ export class IdentityGuard {
     const { id, discovery, transport, clock } = this.deps;
     const { rejection, claim } = this;
     const { incarnation, roster } = readState();
+    discovery.memberAt = roster.get(id) === undefined ? undefined : roster.history().at(-1)?.index;
     // Peers with a link can lead to the others while the names do not.
     for (const peer of transport.peers())
       if (transport.stats(peer)?.connected) discovery.mention(transport.addressesOf(peer).slice(0, 1));

@@ -6,7 +6,7 @@ import { encodeText } from "@quorate/bytes";
 import type { NodeId } from "@quorate/raft";
 import { isAddress } from "@quorate/transport";
 import { decodeText, FormatError } from "../format.ts";
-import type { Candidate } from "../replica/roster.ts";
+import type { Candidate, ClientWhen } from "../replica/roster.ts";
 import type { Ballot, Founding, Vote } from "./agreement.ts";
 
 /** The most members that a cluster admits automatically, and the most addresses that a node polls. */
@@ -15,7 +15,19 @@ export const addressesPolledMax = 128;
 export const votersMax = 9;
 
 /** Earlier releases take an inquiry with a field `addresses` for a look-up, and reject all others. */
-export type Question = StatusQuestion | { readonly ask: "join"; readonly candidate: Candidate };
+export type Question =
+  | StatusQuestion
+  | { readonly ask: "join"; readonly candidate: Candidate; readonly asClient?: ClientWhen };
+
+/** A cluster without a quorum needs this many of these silent voters. */
+export type Shortage = {
+  readonly needed: number;
+  readonly names: readonly string[];
+  /** Whether too few of them have disks. */
+  readonly areTemporary: boolean;
+  /** A member that has a disk, and so can continue alone; empty if there is none. */
+  readonly withDisk: string;
+};
 
 /** Here and in the statuses, earlier releases omit the optional fields. */
 export type StatusQuestion = {
@@ -28,6 +40,8 @@ export type StatusQuestion = {
   /** The requester's cluster incarnation, and the random number of its process. */
   readonly incarnation?: number;
   readonly process?: number;
+  /** The index of the requester's latest configuration, if that includes it. */
+  readonly memberAt?: number;
 };
 
 /** A hash of a node's names to join, and the addresses that they stand for. */
@@ -51,6 +65,8 @@ export type NewcomerStatus = {
   readonly vote: Vote;
   /** Whether a member has responded to it since it started. */
   readonly hasSeenCluster: boolean;
+  /** Whether it acts as a client. Its contacts are then the members. */
+  readonly isClient?: boolean;
   /** Other nodes that it is in contact with. */
   readonly contacts: readonly string[];
   readonly scope?: Scope;
@@ -73,14 +89,16 @@ export type MemberStatusResponse = {
   readonly hasLeader?: boolean;
   readonly commit?: number;
   readonly lineage?: Lineage;
+  readonly shortage?: Shortage | null;
   /** The member with the requester's ID, or else with its address. Only a leader knows the last index that it has `acknowledged`. */
   readonly requester?: Pick<Candidate, "name" | "addresses"> & { readonly acknowledged: number };
 };
 
 export type Status = NewcomerStatus | MemberStatusResponse;
 
-/** The response to a join: the requester is in the member list. */
+/** The response to a join: the requester is in the member list, unless it is to act as a client. */
 export type Admitted = {
+  readonly isClient?: boolean;
   readonly incarnation: number;
   readonly members: readonly Pick<Candidate, "id" | "addresses">[];
 };
@@ -96,7 +114,14 @@ export function encodeMessage(message: Question | Status | Admitted | Promises):
 export function decodeQuestion(bytes: Uint8Array): Question | null {
   const fields = parse(bytes);
   if (fields.ask === undefined) return null;
-  if (fields.ask === "join") return { ask: "join", candidate: candidateOf(fields.candidate) };
+  if (fields.ask === "join") {
+    const { candidate, asClient } = fields;
+    return {
+      ask: "join",
+      candidate: candidateOf(candidate),
+      ...((asClient === "enough" || asClient === "full") && { asClient }),
+    };
+  }
   check(fields.ask === "status", "question");
   return {
     ask: "status",
@@ -104,6 +129,7 @@ export function decodeQuestion(bytes: Uint8Array): Question | null {
     at: addressesOf(fields.at),
     from: addressesOf(fields.from ?? []),
     ...processOf(fields),
+    ...(fields.memberAt !== undefined && { memberAt: wholeOf(fields.memberAt) }),
   };
 }
 
@@ -123,17 +149,28 @@ export function decodeStatus(bytes: Uint8Array): Status {
       hasLeader: hasLeader === true,
       commit: wholeOf(commit),
       ...(lineage !== undefined && { lineage: lineageOf(lineage) }),
+      ...((fields.shortage ?? null) !== null && { shortage: shortageOf(fields.shortage) }),
     };
   }
   check(stage === "newcomer", "stage");
   const state = { expect: wholeOf(expect), vote: voteOf(vote), hasSeenCluster: hasSeenCluster === true };
-  return { ...common, ...state, stage: "newcomer", node: candidateOf(node) };
+  return {
+    ...common,
+    ...state,
+    stage: "newcomer",
+    node: candidateOf(node),
+    ...(fields.isClient === true && { isClient: true }),
+  };
 }
 
 /** @throws FormatError */
 export function decodeAdmitted(bytes: Uint8Array): Admitted {
-  const { incarnation, members } = parse(bytes);
-  return { incarnation: wholeOf(incarnation), members: listOf(members, locationOf) };
+  const { incarnation, members, isClient } = parse(bytes);
+  return {
+    incarnation: wholeOf(incarnation),
+    members: listOf(members, locationOf),
+    ...(isClient === true && { isClient }),
+  };
 }
 
 /** @throws FormatError */
@@ -167,6 +204,17 @@ function lineageOf(value: unknown): Lineage {
       index: wholeOf(index),
       atMs: wholeOf(atMs),
     })),
+  };
+}
+
+function shortageOf(value: unknown): Shortage {
+  const { needed, names, areTemporary, withDisk } = fieldsOf(value);
+  check(typeof withDisk === "string", "member with a disk");
+  return {
+    needed: wholeOf(needed),
+    names: listOf(names, String),
+    areTemporary: areTemporary === true,
+    withDisk,
   };
 }
 
@@ -204,9 +252,18 @@ function foundingOf(value: unknown): Founding {
 
 function candidateOf(value: unknown): Candidate {
   const { name, placement } = fieldsOf(value);
-  const { zone, leaderPriority } = fieldsOf(placement);
+  const { zone, leaderPriority, expect, isTemporary } = fieldsOf(placement);
   check(typeof name === "string" && name !== "" && typeof zone === "string", "name or zone");
-  return { ...locationOf(value), name, placement: { zone, leaderPriority: wholeOf(leaderPriority) } };
+  return {
+    ...locationOf(value),
+    name,
+    placement: {
+      zone,
+      leaderPriority: wholeOf(leaderPriority),
+      ...(expect !== undefined && { expect: Math.min(wholeOf(expect), votersMax) }),
+      ...(isTemporary === true && { isTemporary }),
+    },
+  };
 }
 
 function locationOf(value: unknown): Pick<Candidate, "id" | "addresses"> {

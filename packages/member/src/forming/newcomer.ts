@@ -7,7 +7,7 @@ import type { NodeId, Random } from "@quorate/raft";
 import type { RecordFile } from "@quorate/storage";
 import { isAddress, isLoopback, parseAddress } from "@quorate/transport";
 import type { MemberClock } from "../clock.ts";
-import { randomIncarnation } from "../cluster/bootstrap.ts";
+import { datedIncarnation, randomIncarnation } from "../cluster/bootstrap.ts";
 import { definiteError } from "../member-error.ts";
 import type { Candidate } from "../replica/roster.ts";
 import { throwIfAborted } from "../start-signal.ts";
@@ -23,6 +23,8 @@ import {
   type Question,
   votersMax,
 } from "./messages.ts";
+import type { ReplicaRole } from "./settings.ts";
+import { describeShortage, latestShortage } from "./shortage.ts";
 
 /** How a node became a member. */
 export type Entrance = Founding | Admitted;
@@ -31,6 +33,8 @@ export type NewcomerDeps = {
   readonly self: Candidate;
   /** The number of founders; 0 to join only; `all` for one per address that the names stand for. */
   readonly expect: number | "all";
+  readonly replica: ReplicaRole | undefined;
+  readonly wallNow: () => number;
   readonly discovery: Discovery;
   readonly record: RecordFile;
   readonly clock: MemberClock;
@@ -43,6 +47,8 @@ export type NewcomerDeps = {
 /** The pause between polls per address, while progress is possible and while it is not. */
 const busyPauseMs = 15;
 const idlePauseMs = 500;
+const congestedFailures = 4;
+const congestedPauseMsMax = 5000;
 /**
  * How long a quorum waits for silent addresses, which may belong to a cluster, and how long a node waits after its start: members
  * that its names omit dial its address at least every two seconds if it was one of them.
@@ -60,6 +66,7 @@ export class Newcomer {
   private vote: Vote | null = null;
   private expect = 0;
   private hasSeenCluster = false;
+  private isClient = false;
   /** Since when the responders have been a quorum; null while they are none. */
   private quorumSinceMs: number | null = null;
   private startedAtMs = 0;
@@ -76,7 +83,7 @@ export class Newcomer {
   /** The response to another node; null if this one cannot respond yet. */
   answer(question: Question): NewcomerStatus | null {
     const { vote, expect, hasSeenCluster } = this;
-    const { self, discovery } = this.deps;
+    const { self, discovery, replica } = this.deps;
     if (vote === null || question.ask !== "status") return null;
     discovery.mention(question.at.slice(0, 1));
     return {
@@ -86,6 +93,7 @@ export class Newcomer {
       vote,
       hasSeenCluster,
       contacts: discovery.contacts,
+      ...(this.isClient && { isClient: true, contacts: replica?.knownMembers() ?? [] }),
       scope: discovery.refreshedScope(),
     };
   }
@@ -103,12 +111,19 @@ export class Newcomer {
       this.reported = { reason: "", atMs: clock.now() + firstReportMs - reportEveryMs };
       for (let reason = "no node has responded yet"; ; ) {
         throwIfAborted(signal, reason);
-        const poll = await discovery.poll();
+        const polledAtMs = clock.now();
+        const poll = await discovery.poll({ needsOneMember: true });
         const outcome = (await this.join(poll)) ?? (await this.found(poll));
         if (typeof outcome !== "string") return outcome;
         reason = outcome;
+        throwIfAborted(signal, reason);
         this.report(reason);
-        const pauseMs = this.quorumSinceMs === null ? idlePauseMs : busyPauseMs * (poll.statuses.size + 1);
+        // Nodes that accept connections without responding may be overloaded by polls.
+        const isCongested = poll.failures.filter(({ cause }) => cause !== null).length > congestedFailures;
+        const usualMs = this.quorumSinceMs === null ? idlePauseMs : busyPauseMs * (poll.statuses.size + 1);
+        const pauseMs = isCongested
+          ? Math.ceil(Math.min(clock.now() - polledAtMs + usualMs, congestedPauseMsMax))
+          : usualMs;
         await new Promise<void>((resolve) => clock.setTimer(resolve, pauseMs / 2 + random.below(pauseMs)));
       }
     } finally {
@@ -133,9 +148,14 @@ export class Newcomer {
 
   /** Returns the entrance, the reason for waiting, or null if no member of its cluster has responded. */
   private async join({ statuses, foreign, scope }: Poll): Promise<Entrance | string | null> {
-    const { self, discovery, record, random } = this.deps;
+    const { self, record, random } = this.deps;
     const found = membersAmong([...statuses, ...foreign]);
-    const members = chooseCluster({ ...self, scope, mayBootstrap: this.deps.expect !== 0 }, found);
+    const clients = new Map(
+      [...statuses].flatMap(([address, one]) =>
+        one.stage === "newcomer" && one.isClient ? [[address, one.contacts]] : [],
+      ),
+    );
+    const members = chooseCluster({ ...self, scope, clients, mayBootstrap: this.deps.expect !== 0 }, found);
     if (typeof members === "string") {
       this.quorumSinceMs = null;
       this.conflict = members;
@@ -153,15 +173,37 @@ export class Newcomer {
     }
     const founding = members.find((member) => member.founding !== null)?.founding;
     if (founding) return founding;
+    const leading = members.filter(({ hasLeader }) => hasLeader);
+    const shortage = leading.length === 0 ? latestShortage(members) : null;
+    if (shortage !== null) return describeShortage(shortage);
     // The first one might be partitioned from the leader.
-    const { address } = members[random.below(members.length)] as (typeof members)[number];
-    const response = await discovery.ask(address, { ask: "join", candidate: self }, decodeAdmitted);
-    return "cause" in response ? `the member at ${address} cannot add this node: ${response.text}` : response;
+    const asked = leading.length === 0 ? members : leading;
+    return this.askToJoin((asked[random.below(asked.length)] as (typeof members)[number]).address);
+  }
+
+  /** A replica that is not needed as a member stays here, until a member reports room or none serves it. */
+  private async askToJoin(first: string): Promise<Admitted | string> {
+    const { self, discovery, replica } = this.deps;
+    const question = {
+      ask: "join",
+      candidate: self,
+      ...(replica && { asClient: replica.asClient }),
+    } as const;
+    for (let address: string | null = first; address !== null; ) {
+      const response: Admitted | Failure = await discovery.ask(address, question, decodeAdmitted);
+      if ("cause" in response) return `the member at ${address} cannot add this node: ${response.text}`;
+      if (response.isClient !== true || replica === undefined) return response;
+      const members = response.members.flatMap(({ addresses }) => addresses.slice(0, 1));
+      this.isClient = true;
+      address = await replica.actAsClient([...new Set([address, ...members])], discovery.openTunnel);
+      discovery.mention(replica.knownMembers());
+    }
+    return "no member serves this replica";
   }
 
   /** Takes one step of the agreement. Returns the founding if this node is a founder, or else the reason for waiting. */
   private async found(poll: Poll): Promise<Founding | string> {
-    const { self, clock, random, expect: wanted } = this.deps;
+    const { self, clock, random, wallNow, expect: wanted } = this.deps;
     if (wanted === "all") this.expect = poll.named.length <= votersMax ? poll.named.length : votersMax;
     const peers = new Map<NodeId, NewcomerStatus>();
     for (const status of poll.statuses.values())
@@ -188,22 +230,27 @@ export class Newcomer {
       isQuorum,
       wantsToLead:
         this.quorumSinceMs !== null && ((isFirst && own.promised.round === 0) || nowMs >= this.leadAtMs),
-      propose: (ids) =>
-        objection !== null || isPatient
-          ? null
-          : {
-              founders: this.foundersAmong(ids, peers).slice(0, this.expect),
-              incarnation: randomIncarnation(random),
-            },
+      propose: (ids) => {
+        if (objection !== null || isPatient) return null;
+        const founders = this.foundersAmong(ids, peers).slice(0, this.expect);
+        // A founder of an earlier release, which records no `expect`, would start at another revision.
+        const isDated =
+          founders.some(({ placement }) => placement.isTemporary) &&
+          founders.every(({ placement }) => placement.expect !== undefined);
+        return {
+          founders,
+          incarnation: isDated ? datedIncarnation(random, wallNow()) : randomIncarnation(random),
+        };
+      },
     });
     if (vote !== own) {
       await this.save(vote);
       this.leadAtMs = clock.now() + stallMs + random.below(stallMs);
     }
-    if (chosen === null) return objection ?? this.describeShortage(poll, peers);
+    if (chosen === null) return objection ?? this.describeWait(poll, peers);
     if (chosen.founders.some(({ id }) => id === self.id)) return chosen;
     const names = chosen.founders.map(({ name }) => name).join(", ");
-    return `${names} were chosen as founders and have not started the cluster yet. If their data is lost, empty this node's data directory too`;
+    return `the chosen founders (${names}) have not started the cluster yet. If they never do because their data is lost, ${self.placement.isTemporary ? "restart all replicas" : "empty this node's data directory too"}`;
   }
 
   /** The nodes that can be founders, by rising ID. No two have the same name or address. */
@@ -236,7 +283,7 @@ export class Newcomer {
     return `${other.node.name} expects ${other.expect} founders and this node ${this.expect}; give all the same number`;
   }
 
-  private describeShortage({ named, failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string {
+  private describeWait({ named, failures }: Poll, peers: ReadonlyMap<NodeId, NewcomerStatus>): string {
     const isLocal = (address: string): boolean =>
       !isAddress(address) || isLoopback(parseAddress(address).host);
     const isHidden =

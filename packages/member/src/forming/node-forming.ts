@@ -34,6 +34,7 @@ export type PeerAccess = {
 
 const portDefault = 2380;
 const listenDefault = `0.0.0.0:${portDefault}`;
+const tunnelTimeoutMs = 1000;
 const idMax = 2 ** 52 - 1;
 /** How long a start waits for a member to report whether this one was removed. */
 const removalCheckMs = 1000;
@@ -78,14 +79,17 @@ export function openDiscovery(
   const security = { tls: tls ?? null, secret: secret ?? null, anyHost: true };
   let opening: Promise<Inquirer> | null = null;
   let isClosed = false;
+  const open = (): Promise<Inquirer> => {
+    opening ??= Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
+    return opening;
+  };
   return new Discovery({
     ...{ names, port, clock, process: random.below(idMax) },
     self: { id: memberId, addresses: advertise.filter(isAddress) },
     resolve: host.resolveName ?? resolveName,
     async inquire(address, question, timeoutMs) {
       if (isClosed) return { ok: false, cause: null, text: "the search has ended" };
-      opening ??= Inquirer.open({ clusterId, sockets, clock, wallNow, ...security });
-      return opening.then(
+      return open().then(
         (inquirer) => inquirer.ask(address, question, timeoutMs),
         (error: unknown) => {
           opening = null;
@@ -93,6 +97,13 @@ export function openDiscovery(
         },
       );
     },
+    openTunnel: async (address) =>
+      isClosed
+        ? null
+        : open().then(
+            (inquirer) => inquirer.tunnel(address, tunnelTimeoutMs),
+            () => null,
+          ),
     close() {
       isClosed = true;
       void opening?.then(

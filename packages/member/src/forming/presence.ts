@@ -14,8 +14,11 @@ import {
   type MemberStatusResponse,
   type StatusQuestion,
 } from "./messages.ts";
+import { findShortage } from "./shortage.ts";
 
 const registerEveryMs = 1000;
+/** Members expect different numbers of voters for the length of a deploy. */
+const disagreementMs = 60_000;
 
 export type PresenceDeps = {
   readonly engine: Engine;
@@ -31,6 +34,7 @@ export class Presence {
   private isBusy = false;
   private registerAtMs = 0;
   private reportedConflict = "";
+  private agreedAtMs: number | null = null;
 
   constructor(deps: PresenceDeps) {
     this.deps = deps;
@@ -42,12 +46,31 @@ export class Presence {
     const { node, conditions, clock, replica } = engine;
     const nowMs = clock.now();
     const { roster } = replica;
+    this.compareVoters(nowMs);
     if (this.isBusy || nowMs < this.registerAtMs || conditions.isIsolated || roster.isRemoved(self.id))
       return;
     if (this.deps.guard.isSuspended || roster.isCurrent(self)) return;
     if (node.lead === none ? roster.get(self.id) !== undefined : roster.autopilot === null) return;
     this.registerAtMs = nowMs + registerEveryMs;
     this.occupy(() => (node.lead === none ? this.introduce() : this.register()));
+  }
+
+  /** Warns once if the expected number of voters does not take effect. */
+  private compareVoters(nowMs: number): void {
+    const { engine, self } = this.deps;
+    const { expect = 0 } = self.placement;
+    const { voters = expect, isPinned = false, isPaused = false } = engine.replica.roster.autopilot ?? {};
+    if (this.agreedAtMs === null || expect === 0 || expect === voters || engine.node.lead === none)
+      this.agreedAtMs = nowMs;
+    if (nowMs - this.agreedAtMs < (isPinned ? registerEveryMs : disagreementMs)) return;
+    this.agreedAtMs = Number.POSITIVE_INFINITY;
+    const cause = isPinned
+      ? `an operator has set that; change it with: quorate autopilot voters ${expect}`
+      : isPaused
+        ? "the autopilot is paused"
+        : "other running members expect another number, or run an earlier release";
+    const message = `--bootstrap-expect is ${expect}, but the number of voters stays ${voters}, because ${cause}`;
+    engine.emit({ kind: "membership", step: "voters-differ", message });
   }
 
   private occupy(work: () => Promise<void>): void {
@@ -104,7 +127,8 @@ export function describeMembership(engine: Engine, question: StatusQuestion): Me
     founding: founders.some((founder) => founder.id === question.id)
       ? { founders, incarnation: roster.incarnation }
       : null,
-    isRemoved: roster.isRemoved(question.id),
+    isRemoved: roster.provesRemoval(question.id, question.memberAt),
+    shortage: findShortage(engine),
     contacts: contacts.slice(0, addressesPolledMax),
   };
 }

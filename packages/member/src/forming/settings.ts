@@ -2,9 +2,9 @@
  * The settings of a member that discovers its cluster, and their validation.
  */
 
-import { isAddress } from "@quorate/transport";
+import { isAddress, type Tunnel } from "@quorate/transport";
 import { definiteError } from "../member-error.ts";
-import type { Placement } from "../replica/roster.ts";
+import type { ClientWhen, Placement } from "../replica/roster.ts";
 import { addressesPolledMax, votersMax } from "./messages.ts";
 
 /** The times after which the autopilot acts, in milliseconds. */
@@ -17,6 +17,7 @@ export type AutopilotTiming = {
   readonly deadStandbyMs: number;
 };
 
+/** @internal */
 export const autopilotTimingDefault: AutopilotTiming = {
   stableMs: 10_000,
   deadVoterMs: 30_000,
@@ -26,7 +27,7 @@ export const autopilotTimingDefault: AutopilotTiming = {
 /** The settings of a member that finds its cluster by name. They apply if `join` has names. */
 export type FormingSettings = {
   /**
-   * The number of founders of a new cluster, from 1 to 9, which is also its number of voters. `all` is one for each address that
+   * The number of founders of a new cluster, from 1 to 9, which is also its number of voters, and changes that once all running members agree. `all` is one for each address that
    * `join` stands for. Default 0: this node only joins.
    */
   readonly bootstrapExpect?: number | "all";
@@ -36,6 +37,27 @@ export type FormingSettings = {
   readonly leaderPriority?: number;
   /** The times after which the autopilot acts while this member is the leader. */
   readonly autopilot?: Partial<AutopilotTiming>;
+  /** Set by `join()`. @internal */
+  readonly replica?: ReplicaRole | undefined;
+};
+
+/** What distinguishes a replica of an application from a server. @internal */
+export type ReplicaRole = {
+  /** Whether its data ends with its process. */
+  readonly isTemporary: boolean;
+  readonly asClient: ClientWhen;
+  /** Takes the tunnel of a replica that acts as a client. */
+  serve(tunnel: Tunnel): void;
+  /**
+   * Acts as a client of these members. Resolves to the address of one that has room, or to null if none serves it or the start is
+   * aborted.
+   */
+  actAsClient(
+    members: readonly string[],
+    openTunnel: (address: string) => Promise<Tunnel | null>,
+  ): Promise<string | null>;
+  /** The addresses of the members, as far as it knows them as a client. */
+  knownMembers(): readonly string[];
 };
 
 export type Forming = {
@@ -43,6 +65,7 @@ export type Forming = {
   readonly expect: number | "all";
   readonly placement: Placement;
   readonly timing: AutopilotTiming;
+  readonly replica: ReplicaRole | undefined;
 };
 
 /** With four addresses, these fit into one inquiry. */
@@ -90,7 +113,14 @@ export function readForming(
   for (const [option, ms] of given)
     require(ms > 0, `autopilot.${option} must be a positive number, not ${ms}`);
   const timing = { ...autopilotTimingDefault, ...Object.fromEntries(given) };
-  return { names, expect, placement: { zone, leaderPriority }, timing };
+  const { replica } = settings;
+  const placement = {
+    zone,
+    leaderPriority,
+    expect: expect === "all" ? 0 : expect,
+    ...(replica?.isTemporary === true && { isTemporary: true }),
+  };
+  return { names, expect, placement, timing, replica };
 }
 
 /** Whether a text is a host, with or without a port. @internal */

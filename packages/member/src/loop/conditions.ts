@@ -37,6 +37,8 @@ export class Conditions {
   /** Parts of the member that are polled too. */
   readonly polled: { poll(nowMs: number): void }[] = [];
   readonly addressBook: AddressBook;
+  /** Set when this member has asked for its own removal, which is then no warning. */
+  expectsRemoval = false;
   private readonly loop: LoopContext;
   private readonly requests: RequestSource;
   private readonly detector: FailureDetector;
@@ -93,6 +95,7 @@ export class Conditions {
     this.removed = true;
     if (this.isRemovalTold) return;
     this.isRemovalTold = true;
+    if (this.expectsRemoval) return;
     const { id, replica } = this.loop;
     const name = describeMember(replica.roster.get(id) ?? { id, name: "" });
     const remedy = this.loop.followsMoves
@@ -158,6 +161,8 @@ export class Conditions {
 
   keepPeers(present: ReadonlySet<NodeId>): void {
     this.detector.keep(present);
+    this.loop.linkErrors.keep(present);
+    for (const id of this.announced) if (id !== this.loop.id && !present.has(id)) this.announced.delete(id);
     this.peersDueAtMs = 0;
     for (const peer of this.clocksOff) if (!present.has(peer)) this.clocksOff.delete(peer);
   }
@@ -241,14 +246,15 @@ export class Conditions {
     return stats?.connected === true && this.detector.isCurrent(stats, nowMs);
   }
 
-  /** The live voter with the longest log. */
+  /** The live voter with the longest log, of those that are not leaving. */
   bestSuccessor(isAlive = (id: NodeId): boolean => this.health(id) === "alive"): NodeId {
     const { config, progress } = this.loop.node.status();
     let best = none;
     let bestMatch = -1;
     for (const id of config.voters) {
       const match = progress.get(id)?.match ?? 0;
-      if (id === this.loop.id || !isAlive(id) || match <= bestMatch) continue;
+      const isLeaving = this.loop.replica.roster.get(id)?.placement?.departure !== undefined;
+      if (id === this.loop.id || isLeaving || !isAlive(id) || match <= bestMatch) continue;
       best = id;
       bestMatch = match;
     }

@@ -35,6 +35,11 @@ export class LinkErrors {
     }
   }
 
+  /** Forgets peers that are not in `present`. */
+  keep(present: ReadonlySet<NodeId>): void {
+    for (const peer of this.byPeer.keys()) if (!present.has(peer)) this.byPeer.delete(peer);
+  }
+
   /** Why a peer is unreachable; null if it is reachable or was never tried. */
   of(peer: NodeId): string | null {
     return this.byPeer.get(peer) ?? null;

@@ -47,6 +47,7 @@ export class PeerLinks {
         this.leaving.add(removed);
       }
     }
+    for (const former of this.gone) if (!replica.roster.isRemoved(former)) this.gone.delete(former);
     this.linked = peers;
     transport.setPeers(peers);
     this.conditions.keepPeers(new Set(peers.keys()));

@@ -12,14 +12,23 @@ import { decodeText, FormatError } from "../format.ts";
 import { voterListId } from "../identity.ts";
 import { definiteError, type MemberError } from "../member-error.ts";
 
-/** What the autopilot knows of a member that it manages. */
+/** What the autopilot knows of a member that it manages. Every release stores the fields that it does not know unchanged. */
 export type Placement = {
   /** Empty if it has none. */
   readonly zone: string;
   readonly leaderPriority: number;
   /** The name that this member had until a node without data joined under it. */
   readonly formerName?: string;
+  /** The number of voters that the member is configured for; 0 for any. Absent for members of earlier releases. */
+  readonly expect?: number;
+  /** Set if the member's data ends with its process. */
+  readonly isTemporary?: boolean;
+  /** Set from when the member announces that it stops, until it is back. */
+  readonly departure?: Departure;
 };
+
+/** Whether a member that stops will return with its data. */
+export type Departure = "restart" | "permanent";
 
 /** The autopilot's replicated settings. */
 export type AutopilotState = {
@@ -27,6 +36,10 @@ export type AutopilotState = {
   readonly voters: number;
   /** While it is paused, nodes still join and move, but no member gains or loses a vote, or is removed. */
   readonly isPaused: boolean;
+  /** Whether `voters` stays as it is when the members expect another number, because an operator has set it. */
+  readonly isPinned?: boolean;
+  /** Whether there may be replicas that act as clients, and can become members. */
+  readonly hasClients?: boolean;
 };
 
 /** A member's data. */
@@ -55,6 +68,9 @@ export type Candidate = {
   readonly addresses: readonly string[];
   readonly placement: Placement;
 };
+
+/** When a node would rather act as a client: if the cluster has enough temporary members, or only if its member list is full. */
+export type ClientWhen = "enough" | "full";
 
 /** Formats a member for a message. */
 export function describeMember({ id, name }: Pick<MemberInfo, "id" | "name">): string {
@@ -107,6 +123,10 @@ type RosterState = {
 };
 
 const versionsKeptMax = 1000;
+/** Temporary members change with every deploy. */
+const versionsKeptWithTemporaries = 200;
+/** With an autopilot, older removed IDs are forgotten; see {@link Roster.provesRemoval}. */
+const removedKeptMax = 256;
 
 /** Encodes a change's context. */
 export function encodeChangeContext(context: ChangeContext): Uint8Array {
@@ -184,6 +204,11 @@ export class Roster {
       this.members.delete(id);
       this.removedIds.add(id);
     }
+    for (const id of this.removedIds) {
+      if (this.autopilot === null || this.removedIds.size <= removedKeptMax) break;
+      this.removedIds.delete(id);
+      this.activeIds.delete(id);
+    }
     const previous = this.versions.at(-1);
     this.versions.push({
       version: (previous?.version ?? 0) + 1,
@@ -194,7 +219,11 @@ export class Roster {
       by: context?.by ?? "leader",
       proposedAtMs: context?.atMs ?? 0,
     });
-    if (this.versions.length > versionsKeptMax) this.versions.shift();
+    const hasTemporaries = this.list().some(({ placement }) => placement?.isTemporary === true);
+    this.versions.splice(
+      0,
+      this.versions.length - (hasTemporaries ? versionsKeptWithTemporaries : versionsKeptMax),
+    );
   }
 
   /**
@@ -235,6 +264,8 @@ export class Roster {
       known.addresses.join() === addresses.join() &&
       known.placement?.zone === placement?.zone &&
       known.placement?.leaderPriority === placement?.leaderPriority &&
+      known.placement?.expect === placement?.expect &&
+      known.placement?.isTemporary === placement?.isTemporary &&
       known.placement?.formerName === undefined
     );
   }
@@ -295,6 +326,12 @@ export class Roster {
 
   isRemoved(id: NodeId): boolean {
     return this.removedIds.has(id);
+  }
+
+  /** Whether a member was removed, even if its ID is forgotten. `memberAt`: the index of a configuration that includes it, if known. */
+  provesRemoval(id: NodeId, memberAt = Number.POSITIVE_INFINITY): boolean {
+    const mayBeForgotten = this.removedIds.size >= removedKeptMax && !this.members.has(id);
+    return this.isRemoved(id) || (mayBeForgotten && memberAt < (this.versions.at(-1)?.index ?? 0));
   }
 
   /** Configurations, oldest first; the last is in force. */

@@ -4,10 +4,10 @@
 
 import type { FailureReason } from "@quorate/foundation/log-events";
 
-/** `timeout` and `aborted` end a start. `crashed`: the member's thread has died. The rest are the reasons in docs/logs.md. */
-export type JoinErrorCode = FailureReason | "timeout" | "aborted" | "crashed";
+/** `timeout` and `aborted` end a start. `crashed`: the member's thread has died. `handover`: it has closed with its vote. The rest are the reasons in docs/logs.md. */
+export type JoinErrorCode = FailureReason | "timeout" | "aborted" | "crashed" | "handover";
 
-/** An embedded member could not start, or has failed. Nothing of it is left running. */
+/** An embedded member could not start, has failed, or could not hand over. Nothing of it is left running. */
 export class JoinError extends Error {
   readonly code: JoinErrorCode;
 

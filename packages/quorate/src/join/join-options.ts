@@ -2,12 +2,14 @@
  * The options of `join`, and the server settings that they stand for.
  */
 
+import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
+import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
 
 type GivenClientOptions = Pick<
@@ -22,9 +24,12 @@ export type JoinOptions = GivenClientOptions & {
    * or SRV records, and may include this replica. Default: none, which makes this member a cluster of its own.
    */
   readonly peers?: string | readonly string[] | undefined;
-  /** The number of replicas that bootstrap the cluster and vote; usually 3. Without it a replica only joins an existing cluster. */
+  /** The number of replicas that bootstrap the cluster and vote; usually 3. A new value takes effect when all running replicas have it. Without it a replica only joins an existing cluster. */
   readonly expect?: number | undefined;
-  /** This replica's own directory. Required with `peers`; without them the default is a temporary one, removed at the close. */
+  /**
+   * This replica's directory, with which it stays a member across restarts. Processes that name the same one share its member. Without
+   * it the replica is temporary: it leaves at the close, and its data is removed.
+   */
   readonly dataDir?: string | undefined;
   /** A random text of at least 16 characters that authenticates and encrypts the links between replicas. Required beyond loopback. */
   readonly secret?: string | undefined;
@@ -32,7 +37,7 @@ export type JoinOptions = GivenClientOptions & {
   readonly port?: number | undefined;
   /** The address on which `port` is opened. Default: all IPv4 interfaces with `peers` and a secret, otherwise 127.0.0.1. */
   readonly host?: string | undefined;
-  /** This member's name, unique in the cluster. Default: the host name, followed by `port` if that is given. */
+  /** This member's name, unique in the cluster. Default: the host name, followed by `port` if that is given, and by a random suffix for a temporary replica. */
   readonly name?: string | undefined;
   /** A failure domain, such as an availability zone. Voters are spread over zones. Default: none. */
   readonly zone?: string | undefined;
@@ -50,6 +55,8 @@ export type JoinOptions = GivenClientOptions & {
    * signals are aborted. Default: the error is thrown as an uncaught exception, so that a supervisor restarts the process.
    */
   readonly onError?: ((error: JoinError) => void) | undefined;
+  /** Called after the start whenever the result of `status()` changes. */
+  readonly onStatus?: ((status: ClusterStatus) => void) | undefined;
   /** Cancels the start. */
   readonly signal?: AbortSignal | undefined;
   /** How long the start may wait for a majority. Default: no limit. */
@@ -74,6 +81,7 @@ const optionNames: OptionNames<JoinOptions> = {
     clientHost: true,
     log: true,
     onError: true,
+    onStatus: true,
     signal: true,
     startTimeoutMs: true,
     server: true,
@@ -83,10 +91,12 @@ const optionNames: OptionNames<JoinOptions> = {
 
 /** The history that a member keeps by default. */
 export const keptRevisions = 10_000;
+/** The start of the names of temporary data directories. */
+export const temporaryPrefix = "quorate-temporary-";
 const secretLengthMin = 16;
 
 /** The member's settings. `dataDir` is missing if it should be temporary. Throws JoinError `bad-configuration`. */
-export function serverSettingsOf(options: JoinOptions): StartServerSettings {
+export function serverSettingsOf(options: JoinOptions): StartServerSettings & { readonly name: string } {
   checkNames(options);
   checkTypes(options);
   checkObjects(options);
@@ -102,9 +112,9 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
   const peerUrls = [urlOf(hasTls, host, port ?? (peers === null ? 0 : 2380))];
   const clientUrls =
     clientPort === undefined ? [] : [urlOf((server.clientTls ?? null) !== null, clientHost, clientPort)];
-  const ownName = peers === null ? "local" : port === undefined ? hostname() : `${hostname()}-${port}`;
+  const parts = [hostname(), port, dataDir === undefined ? randomBytes(3).toString("hex") : undefined];
+  const ownName = peers === null ? "local" : parts.filter((part) => part !== undefined).join("-");
   return {
-    name: options.name ?? ownName,
     ...(dataDir === undefined ? {} : { dataDir: resolve(dataDir) }),
     ...(peers === null ? {} : { join: peers, bootstrapExpect: expect ?? 0, zone: zone ?? "" }),
     ...(secret === undefined ? {} : { peerSecret: secret.trim() }),
@@ -114,6 +124,7 @@ export function serverSettingsOf(options: JoinOptions): StartServerSettings {
     autoCompaction: { mode: "revision", retention: keptRevisions, onQuota: true },
     promptLeaseExpiry: true,
     ...server,
+    name: server.name ?? options.name ?? ownName,
     corsOrigins: server.corsOrigins ?? [],
     hostWhitelist: server.hostWhitelist ?? acceptedHosts(clientHost, server),
   };
@@ -142,7 +153,7 @@ function isLoopback(place: string): boolean {
   return /^(?:127\.|localhost\b|\[?::1\b)/.test(place);
 }
 
-function readPeers({ peers, expect, dataDir, secret }: JoinOptions): readonly string[] | null {
+function readPeers({ peers, expect, secret }: JoinOptions): readonly string[] | null {
   if (peers === undefined) {
     // An unset environment variable must not turn every replica into a cluster of its own.
     if (expect !== undefined && expect > 1)
@@ -165,8 +176,6 @@ function readPeers({ peers, expect, dataDir, secret }: JoinOptions): readonly st
     if (port !== undefined && !(/^\d+$/.test(port) && Number(port) >= 1 && Number(port) <= 65_535))
       reject(`the port of ${JSON.stringify(name)} in peers must be an integer from 1 to 65535`);
   }
-  if (dataDir === undefined)
-    reject("dataDir is missing: a replica with peers needs a directory that survives its restart");
   return names;
 }
 
@@ -212,7 +221,7 @@ function checkObjects(options: JoinOptions): void {
     reject("log must be an object with a method write(level, message, fields)");
   if (signal !== undefined && typeof signal?.addEventListener !== "function")
     reject("signal must be an AbortSignal, such as controller.signal");
-  for (const name of ["onError", "onEvent"] as const)
+  for (const name of ["onError", "onEvent", "onStatus"] as const)
     if (options[name] !== undefined && typeof options[name] !== "function")
       reject(`${name} must be a function`);
   for (const name of ["server", "coordination", "credentials"] as const)

@@ -2,41 +2,52 @@
  * Embeds a member in a worker thread, where a busy application cannot delay its heartbeats, and connects a client to it.
  */
 
+import nodeCluster from "node:cluster";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
 import type { Client } from "@quorate/client";
+import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
-import { type JoinOptions, keptRevisions, serverSettingsOf } from "./join-options.ts";
+import { type JoinOptions, keptRevisions, serverSettingsOf, temporaryPrefix } from "./join-options.ts";
 import { MemberHandle } from "./member-handle.ts";
-import type { ThreadChannel } from "./thread-channel.ts";
 
+export type { ClusterStatus, ReplicaStatus } from "./cluster-status.ts";
 export type { JoinErrorCode } from "./join-error.ts";
 export type { JoinOptions } from "./join-options.ts";
 
 /** A client of the member that runs in this process. Closing it also stops the member. */
 export type JoinedCluster = Client & {
+  /** The health of the cluster, as last seen. It needs no quorum. */
+  status(): ClusterStatus;
+  /**
+   * Stops singletons and schedules, hands this member's vote and leadership over, and stops it. A temporary replica leaves the cluster,
+   * and with `leave` so does one with a `dataDir`.
+   * @throws JoinError `handover` if it has left with its vote, so that the others may have no quorum. It is closed all the same
+   */
+  close(options?: { readonly leave?: boolean }): Promise<void>;
   /** The URLs of the dashboard and of etcd's API; empty without `clientPort`. */
   readonly urls: readonly string[];
 };
+
+/** The directories to remove when the process exits. */
+const temporaryDirectories = new Set<string>();
 
 /** Implements `join` of the package's root entry, which documents it. */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
   const settings = serverSettingsOf(options);
   if (options.signal?.aborted) throw abortedError(options.signal);
-  const dataDir = settings.dataDir ?? mkdtempSync(joinPath(tmpdir(), "quorate-"));
-  const removeData = (): void => {
-    process.off("exit", removeData);
-    if (settings.dataDir === undefined) rmSync(dataDir, { recursive: true, force: true, maxRetries: 3 });
-  };
-  if (settings.dataDir === undefined) process.on("exit", removeData);
-  const member = new MemberHandle({ settings: { ...settings, dataDir } }, options.log);
-  const stopMember = (): Promise<void> => member.stop().then(removeData);
+  const isTemporary = settings.dataDir === undefined;
+  if (isTemporary && settings.join === undefined) warnInClusterWorker();
+  const dataDir = settings.dataDir ?? makeTemporaryDirectory();
+  const member = new MemberHandle({ settings: { ...settings, dataDir }, isTemporary }, options.log);
+  const stopMember = (): Promise<void> => member.stop().then(() => removeIfTemporary(dataDir));
   let client: Client;
   let urls: readonly string[];
   try {
     // The client's code loads while the member starts.
-    [client, urls] = await Promise.all([createClient(member.channel, options), untilReady(member, options)]);
+    [client, urls] = await Promise.all([createClient(member, options), untilReady(member, options)]);
     await client.ready();
   } catch (error) {
     await stopMember();
@@ -49,9 +60,36 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
     await stopMember();
     process.nextTick(options.onError ?? rethrow, error);
   });
+  let isLeaving: boolean | undefined;
+  member.onStatus = () => options.onStatus?.(member.status);
   return Object.assign(client, {
     urls,
-    close: () => close().then(stopMember),
+    status: () => member.status,
+    async close(closeOptions: { readonly leave?: boolean } = {}): Promise<void> {
+      // It may be the listener of a signal, and get that one's name.
+      const given = typeof closeOptions === "object" && closeOptions !== null ? closeOptions : {};
+      const { leave = false } = given;
+      warnOfUnknownOptions<typeof closeOptions>("close", given, { leave: true });
+      if (typeof leave !== "boolean" || typeof closeOptions === "boolean")
+        throw new JoinError(
+          "bad-configuration",
+          "close takes { leave: true } or { leave: false }; nothing is closed",
+        );
+      isLeaving ??= leave;
+      member.depart(leave);
+      await close();
+      await stopMember();
+      const { handoverFailure } = member;
+      member.handoverFailure = null;
+      // A member that returns with its data has only logged a warning.
+      if (handoverFailure !== null && (isTemporary || leave))
+        throw new JoinError("handover", handoverFailure);
+      if (leave && !isLeaving && !isTemporary)
+        throw new JoinError(
+          "handover",
+          "an earlier close() has stopped the replica, which is still a member; join again with the same dataDir, and then leave",
+        );
+    },
     destroy(cause?: Error): void {
       destroy(cause);
       void stopMember();
@@ -59,21 +97,49 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   });
 }
 
-async function createClient(channel: ThreadChannel, options: JoinOptions): Promise<Client> {
+function makeTemporaryDirectory(): string {
+  const path = mkdtempSync(joinPath(tmpdir(), temporaryPrefix));
+  if (temporaryDirectories.add(path).size === 1) process.on("exit", removeAllTemporary);
+  return path;
+}
+
+function removeIfTemporary(path: string): void {
+  if (!temporaryDirectories.delete(path)) return;
+  if (temporaryDirectories.size === 0) process.off("exit", removeAllTemporary);
+  rmSync(path, { recursive: true, force: true, maxRetries: 3 });
+}
+
+function removeAllTemporary(): void {
+  for (const path of temporaryDirectories) removeIfTemporary(path);
+}
+
+function warnInClusterWorker(): void {
+  if (!nodeCluster.isWorker) return;
+  process.emitWarning(
+    "join() without options gives each worker a store of its own, so every worker runs every singleton and schedule. Give all the same dataDir to share one",
+    { code: "QUORATE_PRIVATE_STORE" },
+  );
+}
+
+async function createClient(member: MemberHandle, options: JoinOptions): Promise<Client> {
   const { createEmbeddedClient } = await import("@quorate/client/embedded");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
   const mayCompact = server?.autoCompaction === undefined && credentials === undefined;
-  return createEmbeddedClient(channel, {
-    ...(credentials === undefined ? {} : { credentials }),
-    ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
-    ...(onEvent === undefined ? {} : { onEvent }),
-    coordination: {
-      ...(name === undefined ? {} : { replica: name }),
-      ...(mayCompact ? { keepRevisions: keptRevisions } : {}),
-      ...coordination,
+  return createEmbeddedClient(
+    member.channel,
+    {
+      ...(credentials === undefined ? {} : { credentials }),
+      ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
+      ...(onEvent === undefined ? {} : { onEvent }),
+      coordination: {
+        ...(name === undefined ? {} : { replica: name }),
+        ...(mayCompact ? { keepRevisions: keptRevisions } : {}),
+        ...coordination,
+      },
     },
-  });
+    () => (member.status.state === "unavailable" ? member.status.message : ""),
+  );
 }
 
 async function untilReady(

@@ -4,18 +4,22 @@
 
 import { Worker } from "node:worker_threads";
 import type { ServerLog } from "@quorate/server";
+import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
+import { inJoinTerms } from "./join-terms.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
 
-/** A graceful stop takes a few seconds at most, unless the disk hangs. */
-const stopTimeoutMs = 20_000;
+/** A graceful stop takes less, even if its handover times out, unless the disk hangs. */
+const stopTimeoutMs = 25_000;
 
 /** The remedies in terms of `join`'s options. */
 const remedies: Partial<Record<JoinErrorCode, string>> = {
-  "address-in-use": "Each replica on a machine needs its own port and clientPort",
-  "data-locked": "Each replica needs its own dataDir",
+  "address-in-use":
+    "Each replica on a machine needs its own port and clientPort, unless the processes share one dataDir",
+  "data-locked":
+    "Processes share a member only if they run this release with the same name and port; a separate replica needs its own dataDir",
 };
 
 /** A member in a worker thread. The thread keeps the process alive until it is stopped. */
@@ -27,6 +31,11 @@ export class MemberHandle {
   readonly failed: Promise<JoinError>;
   /** The latest warning, or line that says what a start is waiting for. */
   lastWarning = "";
+  status: ClusterStatus = withoutMember("this replica is starting");
+  /** Called after each change of `status`. */
+  onStatus = (): void => undefined;
+  /** Set at the stop: why the member has kept its vote. */
+  handoverFailure: string | null = null;
   private readonly worker: Worker;
   private readonly outbox: Outbox<ToThread>;
   private readonly exited: Promise<unknown>;
@@ -53,6 +62,8 @@ export class MemberHandle {
         if (message.kind === "ready") ready.resolve(message.urls);
         else if (message.kind === "failed") failed.resolve(failure(message.reason, message.message));
         else if (message.kind === "log") this.write(log, message);
+        else if (message.kind === "health") this.noteStatus(message.status);
+        else if (message.kind === "kept-vote") this.handoverFailure = message.message;
         else this.channel.receive(message);
       }
     });
@@ -67,6 +78,11 @@ export class MemberHandle {
     });
   }
 
+  /** Begins to hand over. The member serves calls until {@link stop}. */
+  depart(isPermanent: boolean): void {
+    this.outbox.send({ kind: "depart", isPermanent });
+  }
+
   /** Stops the member gracefully, and resolves when its thread has ended. */
   stop(): Promise<void> {
     this.stopping ??= this.stopOnce();
@@ -78,12 +94,23 @@ export class MemberHandle {
     const timer = setTimeout(() => void this.worker.terminate(), stopTimeoutMs);
     await this.exited;
     clearTimeout(timer);
+    this.status = withoutMember("this replica is closed");
+  }
+
+  private noteStatus(status: ClusterStatus): void {
+    if (JSON.stringify(status) === JSON.stringify(this.status)) return;
+    this.status = status;
+    if (status.state === "unavailable" && status.members.length > 0) this.lastWarning = status.message;
+    // A listener that throws must not lose the responses behind this message.
+    queueMicrotask(this.onStatus);
   }
 
   private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {
     // Every retry with a wrong secret fails a handshake, and that line does not name the cause.
     const isVague = fields["event"] === "handshake-failed" && this.lastWarning !== "";
-    if (isWaiting(fields) || (level === "warn" && !isVague)) this.lastWarning = message;
+    // An outage says more than the warnings that it causes.
+    const isExplained = this.status.state === "unavailable" && this.status.members.length > 0;
+    if (isWaiting(fields) || (level === "warn" && !isVague && !isExplained)) this.lastWarning = message;
     try {
       log.write(level, message, fields);
     } catch {
@@ -92,7 +119,8 @@ export class MemberHandle {
   }
 }
 
-function failure(code: JoinErrorCode, message: string): JoinError {
+function failure(code: JoinErrorCode, text: string): JoinError {
+  const message = inJoinTerms(text);
   const remedy = remedies[code];
   return new JoinError(code, remedy === undefined ? message : `${message.replace(/\.$/, "")}. ${remedy}`);
 }

@@ -6,13 +6,23 @@ import type { MessagePort, Worker } from "node:worker_threads";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import type { LogLevel } from "@quorate/server";
+import type { ClusterStatus } from "./cluster-status.ts";
 
 /** What the thread is started with. */
-export type ThreadData = { readonly settings: StartServerSettings & { readonly dataDir: string } };
+export type ThreadData = {
+  readonly settings: StartServerSettings & { readonly dataDir: string; readonly name: string };
+  /** Whether `dataDir` is a temporary directory. */
+  readonly isTemporary: boolean;
+};
 
-/** The application's part of a call. `consumed` returns flow-control credit for responses. */
+/** The application's part of a call. `consumed` returns flow-control credit for responses. `peer` is the origin of a relayed call. */
 export type CallRequest = { readonly id: number } & (
-  | { readonly kind: "start"; readonly path: string; readonly headers: readonly string[] }
+  | {
+      readonly kind: "start";
+      readonly path: string;
+      readonly headers: readonly string[];
+      readonly peer?: string | undefined;
+    }
   | { readonly kind: "message"; readonly frame: Uint8Array }
   | { readonly kind: "consumed"; readonly bytes: number }
   | { readonly kind: "end" | "cancel" }
@@ -29,7 +39,11 @@ export type CallResponse = { readonly id: number } & (
     }
 );
 
-export type ToThread = CallRequest | { readonly kind: "stop" };
+/** `depart` begins the handover, and `stop` follows when the application has made its last call. */
+export type ToThread =
+  | CallRequest
+  | { readonly kind: "depart"; readonly isPermanent: boolean }
+  | { readonly kind: "stop" };
 
 export type FromThread =
   | CallResponse
@@ -40,6 +54,8 @@ export type FromThread =
       readonly fields: Readonly<Record<string, unknown>>;
     }
   | { readonly kind: "ready"; readonly urls: readonly string[] }
+  | { readonly kind: "health"; readonly status: ClusterStatus }
+  | { readonly kind: "kept-vote"; readonly message: string }
   | { readonly kind: "failed"; readonly reason: FailureReason; readonly message: string };
 
 /** Bytes before a gRPC message: a compression flag and the length. */

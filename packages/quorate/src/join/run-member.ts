@@ -1,154 +1,119 @@
 /**
- * The program of an embedded member's thread. It runs a server until the application stops it, and starts it again
- * after damage, which a start repairs, and after its removal from the cluster.
+ * The program of `join`'s thread. It is a guest of the data directory's owner until it can be the owner. Only then does it load the server.
  */
 
-import { join } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
-import {
-  EventLog,
-  failureReasonOf,
-  prepareDirectories,
-  RecentLines,
-  RemovalWatch,
-  startEmbeddedServer,
-  untilCurrent,
-} from "@quorate/daemon/embedded";
-import { errorMessage } from "@quorate/foundation";
-import { clusterIdOf, memberLimitsDefault } from "@quorate/member";
-import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
-import { defaultMemoryBudgetBytes, loggerFor, type Server, type ServerLog } from "@quorate/server";
+import { errorMessage, pause } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
+import type { CallLink, Note } from "./call-link.ts";
+import { CallRouter } from "./call-router.ts";
+import { withoutMember } from "./cluster-status.ts";
 import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
-import { ThreadCalls } from "./thread-calls.ts";
+import type { OwnerContext } from "./run-owner.ts";
+import { SharedDirectory } from "./shared-directory.ts";
+import { Upstream } from "./upstream.ts";
 
-/** Marks the data of a member that was started without peers. It is part of the stored format. */
-const standaloneToken = "quorate-standalone";
-const remindEveryMs = 1000;
+/** An owner has no socket at the start and at the end of its life. One in another network or on another machine never has one here. */
+const unreachableMsMax = 30_000;
+const retryMs = 20;
+const pingEveryMs = 1000;
+const silentPingsMax = 3;
 
 if (parentPort === null) throw new Error("this file runs only as the thread of join()");
-const { settings: given } = workerData as ThreadData;
-// The application needs most of the memory.
-const memoryBudgetBytes =
-  given.memoryBudgetBytes ||
-  defaultMemoryBudgetBytes(1 / 4, given.requestBytesMax ?? memberLimitsDefault.commandBytesMax);
-const settings = { ...given, memoryBudgetBytes };
-const isStandalone = settings.join === undefined;
+const data = workerData as ThreadData;
+const { dataDir, name } = data.settings;
 const outbox = new Outbox<FromThread>(parentPort);
-const calls = new ThreadCalls((response) => outbox.send(response));
+const router = new CallRouter(systemClock);
+const application = router.connect((response) => outbox.send(response));
+const directory = new SharedDirectory(dataDir);
 const stopping = new AbortController();
-const stopRequested = new Promise<null>((resolve) =>
-  stopping.signal.addEventListener("abort", () => resolve(null)),
-);
-const events = new EventLog([]);
-const recent = new RecentLines();
-let lineCount = 0;
-
-const log: ServerLog = {
-  write(level, message, fields = {}) {
-    if (level === "debug") return;
-    lineCount++;
-    const head = {
-      level,
-      time: new Date().toISOString(),
-      service: "quorate",
-      node: settings.name,
-      ...events.position,
-    };
-    recent.write(
-      JSON.stringify({ ...head, ...fields, msg: message }, (_, value: unknown) =>
-        typeof value === "bigint" ? String(value) : value,
-      ),
-    );
-    outbox.send({ kind: "log", level, message, fields });
-  },
+const departure = Promise.withResolvers<boolean>();
+const context: OwnerContext = {
+  ...data,
+  outbox,
+  router,
+  directory,
+  departure: departure.promise,
+  signal: stopping.signal,
 };
+const loadOwner = () => import("./run-owner.ts");
 
 parentPort.on("message", (requests: readonly ToThread[]) => {
   for (const request of requests) {
-    if (request.kind === "stop") stopping.abort();
-    else calls.receive(request);
+    // The replica must see a departure before the stop that follows it.
+    if (request.kind === "stop") queueMicrotask(() => stopping.abort());
+    else if (request.kind === "depart") departure.resolve(request.isPermanent);
+    else application.receive(request);
   }
 });
-events.open({
-  write: loggerFor(log),
-  forServer: log,
-  isEnabled: (level) => level !== "debug",
-  lineCount: () => lineCount,
-  // The application owns the log's destination.
-  reopen: () => undefined,
-  drain: () => Promise.resolve(),
-  flushNow: () => outbox.flush(),
-});
-setInterval(() => events.remind(), remindEveryMs);
 
 try {
-  await checkDataDirectory();
-  while ((await runServer()) && !stopping.signal.aborted) events.forgetServer();
+  if (!directory.exists) await (await loadOwner()).prepare(context);
+  if (await untilOwner()) await (await loadOwner()).runOwner(context);
 } catch (error) {
-  const message = errorMessage(error);
-  outbox.send({ kind: "failed", reason: failureReasonOf(events.failureCause ?? error), message });
+  outbox.send({ kind: "failed", reason: (await loadOwner()).reasonOf(error), message: errorMessage(error) });
 }
+await directory.release();
 outbox.flush();
 // This ends only the thread.
 process.exit();
 
-/** Replicas that each continued their own one-member cluster would all run every job. */
-async function checkDataDirectory(): Promise<void> {
-  const { dataDir, walDir } = settings;
-  await prepareDirectories(dataDir, walDir ?? null, ["dataDir", "walDir"]);
-  // Damage is for the start to report or repair.
-  const known = await readMemberIdentityOn(makeNodeHost().disk, walDir ?? join(dataDir, "log")).catch(
-    () => null,
-  );
-  if (known === null || (known.clusterId === clusterIdOf(standaloneToken)) === isStandalone) return;
-  throw new Error(
-    isStandalone
-      ? `${dataDir} belongs to a member of a cluster; set peers, or choose another dataDir`
-      : `${dataDir} was created by join() without peers, and would stay a cluster of its own; choose an empty dataDir, and copy keys with "quorate export" if you need them`,
-  );
+/** Resolves to false if the application has stopped the thread first. */
+async function untilOwner(): Promise<boolean> {
+  const { signal } = stopping;
+  for (let servedAtMs = systemClock.now(); !signal.aborted; await pause(systemClock, retryMs, signal)) {
+    if (await directory.tryToOwn()) return true;
+    if (await visit()) servedAtMs = systemClock.now();
+    else if (systemClock.now() - servedAtMs > unreachableMsMax)
+      throw inUse("a process that cannot be reached through the socket in its folder share");
+  }
+  return false;
 }
 
-/** Resolves to whether another start should follow. Throws the error of a failed start or a failed member. */
-async function runServer(): Promise<boolean> {
-  const { signal } = stopping;
-  const removal = new RemovalWatch();
-  let needsRepair = false;
-  let server: Server;
-  try {
-    server = await startEmbeddedServer(
-      isStandalone ? { ...settings, clusterToken: standaloneToken } : settings,
-      {
-        log,
-        recentLog: () => recent.lines(),
-        onEvent: (event) => {
-          if (event.event.kind === "repair-needed") needsRepair = true;
-          else if (event.event.kind === "repair-started") needsRepair = false;
-          events.take(event);
-          removal.take(event);
-        },
-        onStoreEvent: (event) => events.take({ source: "store", event }),
-        exitOnFailure: false,
-        signal,
-      },
-    );
-  } catch (error) {
-    if (signal.aborted || needsRepair) return true;
-    throw error;
+/** Uses the owner's member until one of the two processes stops. Resolves to whether the owner has responded. */
+async function visit(): Promise<boolean> {
+  const socket = await directory.connect();
+  if (socket === null) return false;
+  let owner = null as string | null;
+  let status = withoutMember("this replica is starting");
+  const upstream: Upstream = new Upstream(socket, router, (note: Note) => {
+    owner = note.name ?? owner;
+    if (owner !== name) return upstream.end();
+    status = note.status ?? status;
+    outbox.send({ kind: "health", status });
+    if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls });
+  });
+  const leave = (): void => upstream.link.close();
+  stopping.signal.addEventListener("abort", leave);
+  if (stopping.signal.aborted) leave();
+  const cancelPings = watchOwner(upstream.link);
+  await upstream.link.closed;
+  cancelPings();
+  stopping.signal.removeEventListener("abort", leave);
+  // Different names show that separate members were meant.
+  if (owner !== null && owner !== name) throw inUse(`the member ${owner}, and this one is ${name}`);
+  if (owner !== null && !stopping.signal.aborted) {
+    const moving = withoutMember("the member is moving to another process");
+    outbox.send({ kind: "health", status: { ...moving, state: "degraded" } });
   }
-  const { storeMember } = server;
-  events.name(() => storeMember.member.members());
-  events.watchAlarms(() => storeMember.store.alarms);
-  removal.identify(storeMember.member.id);
-  calls.open(server);
-  const over = new AbortController();
-  const ending = Promise.race([server.failed, removal.removed, stopRequested]);
-  if ((await Promise.race([ending, untilCurrent(storeMember, over.signal)])) === undefined)
-    outbox.send({ kind: "ready", urls: server.urls });
-  const failure = await ending;
-  over.abort();
-  calls.close();
-  // A failed member releases its files and ports even if its database takes no last commit.
-  await (failure === null ? server.stop() : server.stop().catch(() => undefined));
-  if (failure !== null && !needsRepair) throw failure;
-  return true;
+  return owner !== null;
+}
+
+/** Reports an owner that is paused. It keeps its lock, so no other process can take over. Returns a function that stops this. */
+function watchOwner(link: CallLink): () => void {
+  let silentPings = 0;
+  const timer = setInterval(() => {
+    silentPings = link.hasHeard ? 0 : silentPings + 1;
+    link.hasHeard = false;
+    link.note({});
+    if (silentPings !== silentPingsMax) return;
+    const message = `the process that owns ${dataDir} does not respond; resume it, or end it so that this one takes over`;
+    outbox.send({ kind: "log", level: "warn", message, fields: { event: "members-needed" } });
+    outbox.send({ kind: "health", status: withoutMember(message) });
+  }, pingEveryMs);
+  return () => clearInterval(timer);
+}
+
+function inUse(user: string): Error {
+  return Object.assign(new Error(`${dataDir} is in use by ${user}`), { code: "locked" });
 }

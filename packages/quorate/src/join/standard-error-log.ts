@@ -30,12 +30,14 @@ export function standardErrorLog(): ServerLog {
   };
 }
 
-/** The fields as `name=value`, without the error text if the message has it already. */
+/** The fields as `name=value`, without IDs, and without the error text if the message has it already. */
 function detailsOf(message: string, fields: LogFields): string[] {
   return Object.entries(fields)
     .filter(
       ([name, value]) =>
-        value !== undefined && !(name === "error" && typeof value === "string" && message.includes(value)),
+        value !== undefined &&
+        !name.endsWith("Id") &&
+        !(name === "error" && typeof value === "string" && message.includes(value)),
     )
     .map(([name, value]) => `${name}=${valueText(value)}`);
 }

@@ -223,13 +223,24 @@ export class RpcServer {
 
   /**
    * Starts a gRPC call that comes from this process. `rawHeaders` alternates names and values. Returns null if the call was
-   * rejected and its status has been sent.
+   * rejected and its status has been sent. `peer` is the origin of a call that this process relays.
    * @internal
    */
-  acceptLocalCall(path: string, rawHeaders: readonly string[], wire: CallWire): CallReceiver | null {
+  acceptLocalCall(
+    path: string,
+    rawHeaders: readonly string[],
+    wire: CallWire,
+    peer?: string,
+  ): CallReceiver | null {
     const timeout = rawHeaders.find((_, at) => at % 2 === 1 && rawHeaders[at - 1] === "grpc-timeout") ?? null;
     const head = { path, timeout, encoding: null, rawHeaders };
-    return acceptCall(this.environment, this.options.router, head, localConnection, wire);
+    return acceptCall(
+      this.environment,
+      this.options.router,
+      head,
+      peer === undefined ? localConnection : { ...localConnection, peer },
+      wire,
+    );
   }
 
   /** Ends all streams with `status`, except those whose method path `goesOn` accepts. */

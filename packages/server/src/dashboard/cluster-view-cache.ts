@@ -68,6 +68,7 @@ export class ClusterViewCache {
         .filter((voters) => voters.length > 0)
         .map((voters) => voters.map(idText)),
       members: peers
+        .filter(({ id }) => !member.hasDeparted(id))
         .toSorted((one, other) => byName.compare(one.name, other.name) || one.id - other.id)
         .map(({ id, name, addresses, clientUrls, role, awaitsVote, isIsolated }): KnownMember => {
           const report = this.reports.get(id);

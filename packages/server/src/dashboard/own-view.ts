@@ -73,7 +73,7 @@ function linksOf(member: Member<unknown>): readonly LinkView[] {
   const links = new Map(member.links().map((link) => [link.id, link]));
   const { peers, lastIndex } = member.status();
   return peers.flatMap(({ id, health, isHealthy, match, trouble, clockOffsetMs, isClockOff }) => {
-    if (health === "self") return [];
+    if (health === "self" || member.hasDeparted(id)) return [];
     const link = links.get(id);
     return [
       {

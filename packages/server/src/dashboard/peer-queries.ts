@@ -66,7 +66,7 @@ export class PeerQueries {
     questionFor: (member: number) => Query<Kind>,
   ): Promise<ReadonlyMap<number, QueryOutcome<QueryResponses[Kind]>>> {
     const { member } = this.storeMember;
-    const ids = member.members().map(({ id }) => id);
+    const ids = member.members().flatMap(({ id }) => (member.hasDeparted(id) ? [] : id));
     const results = new Map(
       await Promise.all(
         ids.map(async (id) => [id, await this.queryOne<Kind>(id, id, questionFor(id))] as const),

@@ -60,7 +60,7 @@ class PeerCounts {
 }
 
 /** The part of a member that these metrics read. */
-type LinkedMember = Pick<Member<unknown>, "id" | "links" | "status" | "members">;
+type LinkedMember = Pick<Member<unknown>, "id" | "links" | "status" | "members" | "hasDeparted">;
 
 /** Counts for the links of one member. */
 export class PeerMetrics {
@@ -127,7 +127,12 @@ export class PeerMetrics {
   }
 
   private sample(): void {
-    for (const { id, connected, roundTripMs } of this.member?.links() ?? [])
+    const links = this.member?.links() ?? [];
+    if (this.counts.size > links.length) {
+      const present = new Set([...links, ...(this.member?.members() ?? [])].map(({ id }) => id));
+      for (const id of this.counts.keys()) if (!present.has(id)) this.counts.delete(id);
+    }
+    for (const { id, connected, roundTripMs } of links)
       if (connected && roundTripMs !== null) this.of(id).roundTrips.observe(roundTripMs / 1000);
   }
 
@@ -226,6 +231,11 @@ export class PeerMetrics {
       "How far a member's clock is ahead of this member's.",
       (peer) => (peer.clockOffsetMs === null ? null : peer.clockOffsetMs / 1000),
     );
+    this.metricSet.gauge("quorate_peer_departed", "1 for each standby that has stopped in order.", () =>
+      (this.member?.members() ?? []).flatMap(({ id }) =>
+        this.member?.hasDeparted(id) ? [[{ peer: hexOf(id) }, 1] as const] : [],
+      ),
+    );
     perPeer("quorate_peer_round_trip_seconds", "Smoothed round-trip time to a member.", (peer) =>
       peer.roundTripMs === null ? null : peer.roundTripMs / 1000,
     );
@@ -244,7 +254,7 @@ export class PeerMetrics {
   ): Series<number> {
     const peers = this.member?.status().peers ?? [];
     return peers.flatMap((peer) => {
-      const made = peer.health === "self" ? null : line(peer);
+      const made = peer.health === "self" || this.member?.hasDeparted(peer.id) ? null : line(peer);
       return made === null ? [] : [made];
     });
   }

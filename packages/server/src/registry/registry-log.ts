@@ -6,8 +6,15 @@ import type { RegistryEvent, RegistryEventSink } from "@quorate/registry";
 import type { Logger, ServerLine } from "../server-log.ts";
 
 /** Makes a sink that writes lines. */
-export function logRegistryEvents(log: Logger): RegistryEventSink {
-  return (event) => log(...lineOf(event));
+export function logRegistryEvents(
+  log: Logger,
+  isLeaving = (_member: number): boolean => false,
+): RegistryEventSink {
+  return (event) => {
+    const isExpected =
+      (event.kind === "member-lost" || event.kind === "exchange-failed") && isLeaving(event.member);
+    if (!isExpected) log(...lineOf(event));
+  };
 }
 
 function lineOf(event: RegistryEvent): ServerLine {

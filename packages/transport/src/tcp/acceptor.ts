@@ -36,6 +36,8 @@ export type AcceptorHandlers = {
   readonly onInquiry: ((bytes: Uint8Array) => Promise<Uint8Array>) | null;
   /** The same while this member is isolated. */
   readonly onIsolatedInquiry: ((bytes: Uint8Array) => Promise<Uint8Array>) | null;
+  /** Takes over the socket of a tunnel; null if tunnels are not served. */
+  readonly onTunnel: ((socket: Socket) => void) | null;
 };
 
 /** A listening socket. */
@@ -252,6 +254,8 @@ class PendingConnection {
         this.decide(socket, parsed.handshake);
       } else if (parsed.handshake.kind === "inquiry") {
         this.answer(socket, parsed.handshake);
+      } else if (parsed.handshake.kind === "tunnel") {
+        this.openTunnel(socket, parsed.handshake);
       } else {
         this.drop("garbage", "a handshake that does not begin with a hello or an inquiry");
       }
@@ -322,6 +326,29 @@ class PendingConnection {
       .then((outcome) => this.endInquiry(socket, outcome));
   }
 
+  private openTunnel(socket: Socket, request: Inquiry): void {
+    const { onTunnel } = this.handlers;
+    const admission = admitInquiry(request, this.policy(socket));
+    this.settled = true;
+    if (!admission.admitted) this.endInquiry(socket, { ok: false, ...admission });
+    else if (onTunnel === null)
+      this.endInquiry(socket, { ok: false, cause: "notNow", detail: "this member serves no tunnels" });
+    else {
+      this.release(socket);
+      socket.write(encodeHandshake({ kind: "reply", bytes: new Uint8Array(0) }));
+      onTunnel(socket);
+    }
+  }
+
+  /** Ends the limits of a pending connection. */
+  private release(socket: Socket): void {
+    this.cancelTimer();
+    this.onGone();
+    socket.removeAllListeners("data");
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, this.environment.limits.keepAliveMs);
+  }
+
   private endInquiry(socket: Socket, outcome: InquiryOutcome): void {
     if (this.raw.destroyed) return;
     const address = this.address;
@@ -337,11 +364,7 @@ class PendingConnection {
 
   private welcome(socket: Socket, hello: Hello, version: number): void {
     const { self, incarnation, limits, clock, emit } = this.environment;
-    this.cancelTimer();
-    this.onGone();
-    socket.removeAllListeners("data");
-    socket.setNoDelay(true);
-    socket.setKeepAlive(true, limits.keepAliveMs);
+    this.release(socket);
     socket.write(encodeHandshake({ kind: "welcome", from: self, version, incarnation }));
     const identity = {
       peer: hello.from,

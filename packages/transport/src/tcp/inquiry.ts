@@ -17,12 +17,16 @@ import { nodeSockets, type Sockets } from "../sockets.ts";
 import { WireError } from "../transport-error.ts";
 import {
   encodeHandshake,
+  type Inquiry,
   inquiryBytesMax,
   parseHandshake,
   protocolVersions,
   type Refused,
   replyBytesMax,
 } from "../wire/handshake.ts";
+
+/** An authenticated connection to a member's peer port that carries another protocol. */
+export type Tunnel = Socket;
 
 /** What an inquirer needs. */
 export type InquirerOptions = {
@@ -81,17 +85,36 @@ export class Inquirer {
   ): Promise<InquiryResponse> {
     if (bytes.length > inquiryBytesMax)
       throw new RangeError(`an inquiry of ${bytes.length} bytes is too long`);
-    return this.exchange(address, bytes, timeoutMs).catch((error: unknown) => ({
+    return this.exchange("inquiry", address, bytes, timeoutMs).catch((error: unknown) => ({
       ok: false,
       cause: null,
       text: (error as Error).message,
     }));
   }
 
-  /** @throws if the address is invalid or cannot be resolved */
-  private async exchange(address: string, bytes: Uint8Array, timeoutMs: number): Promise<InquiryResponse> {
+  /**
+   * Opens an authenticated connection whose bytes the transport does not interpret. The caller must speak first, and close it. Null if
+   * that fails; never rejects. @internal
+   */
+  async tunnel(address: string, timeoutMs: number): Promise<Tunnel | null> {
+    let tunnel: Socket | null = null;
+    const keep = (socket: Socket): void => {
+      tunnel = socket.removeAllListeners("data").setNoDelay(true);
+    };
+    await this.exchange("tunnel", address, new Uint8Array(0), timeoutMs, keep).catch(() => undefined);
+    return tunnel;
+  }
+
+  /** `keep` takes the socket after a reply; otherwise it is closed. @throws if the address is invalid or cannot be resolved */
+  private async exchange(
+    kind: Inquiry["kind"],
+    address: string,
+    bytes: Uint8Array,
+    timeoutMs: number,
+    keep?: (socket: Socket) => void,
+  ): Promise<InquiryResponse> {
     const { clusterId, clock, sockets = nodeSockets, anyHost = false } = this.options;
-    const question = encodeHandshake({ kind: "inquiry", clusterId, versions: protocolVersions, bytes });
+    const question = encodeHandshake({ kind, clusterId, versions: protocolVersions, bytes });
     const to = await lookUpHost(sockets, clock, parseAddress(address));
     const { promise, resolve } = Promise.withResolvers<InquiryResponse>();
     const socket = openSocket(sockets, to, this.tls, () => socket.write(question), anyHost ? null : to.host);
@@ -105,10 +128,11 @@ export class Inquirer {
     listen(socket, (response) =>
       response.ok || response.cause !== null ? resolve(response) : fail(response.text, "rejected"),
     );
-    return promise.finally(() => {
-      cancel();
-      socket.destroy();
-    });
+    const response = await promise;
+    cancel();
+    if (response.ok && keep !== undefined) keep(socket);
+    else socket.destroy();
+    return response;
   }
 
   /** Stops watching the certificate files. */

@@ -2,6 +2,7 @@
  * The Transport seam over TCP or TLS.
  */
 
+import type { Socket } from "node:net";
 import type { CancelTimer, Clock, WallClock } from "@quorate/foundation";
 import { type Message, MessageType, type NodeId, type Random } from "@quorate/raft";
 import { formatAddress, isAddress, parseAddress, withPort } from "../address.ts";
@@ -58,6 +59,8 @@ export type TcpTransportOptions = {
   readonly followsMoves?: boolean;
   /** Decides on a hello from an unknown ID, or from a known one at new addresses. Default: all are admitted. @internal */
   readonly isExpected?: (peer: NodeId, addresses: readonly string[]) => boolean;
+  /** Takes the socket of each tunnel; see `Inquirer.tunnel`. The transport destroys it when it closes. @internal */
+  readonly onTunnel?: ((socket: Socket) => void) | undefined;
   /** Members that were removed, ever. */
   readonly tombstones?: Iterable<NodeId>;
   readonly limits?: Partial<TcpLimits>;
@@ -68,6 +71,8 @@ export type TcpTransportOptions = {
 
 /** How much later than due a heartbeat timer may be before this process counts as having been paused. */
 const latenessHeartbeats = 2;
+/** Beyond this many, the oldest tombstone is dropped. */
+const tombstonesMax = 4096;
 
 /** The transport between members over TCP, optionally with TLS. */
 export class TcpTransport implements Transport {
@@ -80,6 +85,8 @@ export class TcpTransport implements Transport {
   private readonly followsMoves: boolean;
   private readonly isExpected: NonNullable<TcpTransportOptions["isExpected"]>;
   private readonly owner: PeerOwner;
+  private readonly onTunnel: TcpTransportOptions["onTunnel"];
+  private readonly tunnels = new Set<Socket>();
   private handlers: TransportHandlers | null = null;
   private receivers: SnapshotReceivers | null = null;
   /** Peers to report as unreachable once the current call is over. */
@@ -97,6 +104,7 @@ export class TcpTransport implements Transport {
     this.tombstones = new Set(options.tombstones);
     this.followsMoves = options.followsMoves ?? false;
     this.isExpected = options.isExpected ?? (() => true);
+    this.onTunnel = options.onTunnel;
     this.requests = new RequestTable(environment.clock, environment.limits.requestsPendingMax);
     this.owner = {
       requests: this.requests,
@@ -182,6 +190,7 @@ export class TcpTransport implements Transport {
       onInquiry: handlers.onInquiry === undefined ? null : (bytes) => this.answerInquiry(bytes),
       onIsolatedInquiry:
         handlers.onIsolatedInquiry === undefined ? null : (bytes) => this.answerInquiry(bytes),
+      onTunnel: this.onTunnel === undefined ? null : (socket) => this.keepTunnel(socket),
     });
     this.scheduleTick();
   }
@@ -236,7 +245,9 @@ export class TcpTransport implements Transport {
   }
 
   tombstone(id: NodeId): void {
-    this.tombstones.add(id);
+    const [oldest = id] = this.tombstones;
+    if (this.tombstones.add(id).size > tombstonesMax) this.tombstones.delete(oldest);
+    this.environment.timeoutFactors.delete(id);
     const peer = this.peersById.get(id);
     if (peer !== undefined) this.removePeer(peer, "the member was removed from the cluster");
   }
@@ -308,7 +319,14 @@ export class TcpTransport implements Transport {
     this.environment.tls?.close();
     this.requests.failAll("the transport was closed");
     for (const peer of this.peersById.values()) this.removePeer(peer, "the transport is closing");
+    for (const socket of this.tunnels) socket.destroy();
     await Promise.all([...this.sending, this.receivers?.close(), this.acceptor.close()]);
+  }
+
+  private keepTunnel(socket: Socket): void {
+    this.tunnels.add(socket);
+    socket.once("close", () => this.tunnels.delete(socket));
+    this.onTunnel?.(socket);
   }
 
   private async answerInquiry(bytes: Uint8Array): Promise<Uint8Array> {

@@ -1,11 +1,12 @@
 /**
  * The handshake that opens a connection: the dialer sends a hello, and the acceptor a welcome or a refusal. A process
- * without a member identity sends an inquiry instead, receives a reply or a refusal, and the connection closes.
+ * without a member identity sends an inquiry instead, receives a reply or a refusal, and the connection closes. A tunnel begins
+ * like an inquiry, and stays open after the reply.
  *
  * | part | bytes |
  * |---|---|
  * | magic | 4: `QRM1` |
- * | kind | 1: hello, welcome, refusal, inquiry, reply |
+ * | kind | 1: hello, welcome, refusal, inquiry, reply, tunnel |
  * | zero | 1 |
  * | body length | 2, little endian |
  * | body | its length; what a later version appends is skipped |
@@ -23,13 +24,15 @@ import type { Lane } from "./lane.ts";
 export type VersionRange = { readonly min: number; readonly max: number };
 
 /** The protocol versions that this release supports. */
-export const protocolVersions: VersionRange = { min: 1, max: 4 };
+export const protocolVersions: VersionRange = { min: 1, max: 5 };
 /** The first version with notes. */
 export const notesVersion = 2;
 /** The first version whose members read the store's native snapshots. Frames and messages are those of version 2. */
 export const nativeSnapshotsVersion = 3;
 /** The first version whose members keep the autopilot's state. Frames and messages are those of version 2. */
 export const autopilotVersion = 4;
+/** The first version whose leaders record departures, and give a vote to any standby that has caught up. Frames and messages are those of version 2. */
+export const departuresVersion = 5;
 
 /** The dialer introduces itself. */
 export type Hello = {
@@ -65,7 +68,7 @@ export type Refused = {
 
 /** A request from a process without a member identity. The transport does not interpret its bytes. */
 export type Inquiry = {
-  readonly kind: "inquiry";
+  readonly kind: "inquiry" | "tunnel";
   readonly clusterId: bigint;
   readonly versions: VersionRange;
   readonly bytes: Uint8Array;
@@ -79,7 +82,7 @@ export type Handshake = Hello | Welcome | Refused | Inquiry | Reply;
 const magic = Uint8Array.of(0x51, 0x52, 0x4d, 0x31);
 const headBytes = 8;
 const checksumBytes = 4;
-const kinds = ["hello", "welcome", "refusal", "inquiry", "reply"] as const;
+const kinds = ["hello", "welcome", "refusal", "inquiry", "reply", "tunnel"] as const;
 /** The longest body of all kinds but a reply. */
 const bodyBytesMax = 1000;
 /** The longest reply body that the length field can express. */
@@ -108,22 +111,22 @@ export function encodeHandshake(handshake: Handshake): Uint8Array<ArrayBuffer> {
     writer.varint(handshake.from);
     writer.u16(handshake.version);
     writer.varint(handshake.incarnation);
-  } else if (handshake.kind === "inquiry") {
-    writer.u64(handshake.clusterId);
-    writer.u16(handshake.versions.min);
-    writer.u16(handshake.versions.max);
-    writer.u16(handshake.bytes.length);
-    writer.raw(handshake.bytes);
   } else if (handshake.kind === "reply") {
     writer.u16(handshake.bytes.length);
     writer.raw(handshake.bytes);
-  } else {
+  } else if (handshake.kind === "refusal") {
     writer.u8(handshake.cause);
     writer.text(
       Buffer.from(handshake.detail)
         .subarray(0, detailBytesMax - 3)
         .toString(),
     );
+  } else {
+    writer.u64(handshake.clusterId);
+    writer.u16(handshake.versions.min);
+    writer.u16(handshake.versions.max);
+    writer.u16(handshake.bytes.length);
+    writer.raw(handshake.bytes);
   }
   const bodyBytes = writer.length - headBytes;
   if (bodyBytes > longestBody(handshake.kind))

@@ -1,5 +1,5 @@
 /**
- * The member's side of calls from its application. They pass the same admission, limits and metrics as calls from a socket.
+ * The member's side of calls from its application, and from the processes that it serves. They pass the same admission, limits and metrics as calls from a socket.
  */
 
 import { type CallReceiver, type CallWire, RpcCode } from "@quorate/rpc";
@@ -10,24 +10,14 @@ import { acknowledgedBytesMin, type CallRequest, type CallResponse } from "./mes
 const windowBytes = 1024 * 1024;
 
 /** The calls in progress. */
-export class ThreadCalls {
+export class LocalCalls {
   private readonly send: (response: CallResponse) => void;
-  private readonly wires = new Map<number, ThreadWire>();
-  private server: Server | null = null;
+  private readonly wires = new Map<number, LocalWire>();
+  private readonly server: Server;
 
-  constructor(send: (response: CallResponse) => void) {
-    this.send = send;
-  }
-
-  open(server: Server): void {
+  constructor(server: Server, send: (response: CallResponse) => void) {
     this.server = server;
-  }
-
-  /** Ends all calls with an unknown outcome, and rejects new ones until the next `open`. */
-  close(): void {
-    this.server = null;
-    for (const wire of [...this.wires.values()])
-      wire.end(null, RpcCode.unavailable, "etcdserver: server stopped");
+    this.send = send;
   }
 
   receive(request: CallRequest): void {
@@ -36,14 +26,13 @@ export class ThreadCalls {
       this.wires.get(id)?.receive(request);
       return;
     }
-    const wire = new ThreadWire(id, this.send, () => this.wires.delete(id));
+    const wire = new LocalWire(id, this.send, () => this.wires.delete(id));
     this.wires.set(id, wire);
-    if (this.server === null) wire.end(null, RpcCode.unavailable, "etcdserver: server is starting");
-    else wire.receiver = this.server.acceptLocalCall(request.path, request.headers, wire);
+    wire.receiver = this.server.acceptLocalCall(request.path, request.headers, wire, request.peer);
   }
 }
 
-class ThreadWire implements CallWire {
+class LocalWire implements CallWire {
   receiver: CallReceiver | null = null;
   bufferedBytes = 0;
   private readonly id: number;

@@ -1,0 +1,221 @@
+/**
+ * A member's side of its departure: it has the leader record that it stops, and then waits until the cluster no longer needs it. See
+ * "Departures" in the README.
+ */
+
+import { majoritySize, type NodeId, none, Role } from "@quorate/raft";
+import type { ManagementDeps } from "../cluster/peer-server.ts";
+import { pause, waitFor } from "../cluster/waiting.ts";
+import { definiteError, MemberError } from "../member-error.ts";
+import type { Candidate, Departure, MemberInfo } from "../replica/roster.ts";
+
+/** How long a handover may take from its beginning. */
+const timeoutsMs: Readonly<Record<Departure, number>> = { restart: 5000, permanent: 10_000 };
+/** How long it may take at least once the member is otherwise ready to stop; also the time for one request, and for the removal. */
+const stepMs = 2500;
+/** How long the last member waits for a node that has polled it, or may be a client, to ask for admission. */
+const newcomerMs = 3500;
+/** The last member does not wait for a standby that has been silent for this long. */
+const goneMs = 10_000;
+
+export class Handover {
+  private readonly deps: ManagementDeps;
+  private readonly self: Candidate;
+  private departure: Departure | null = null;
+  private beganAtMs = 0;
+  private isAsking = false;
+  /** The leader, if it has responded without recording the departure, as earlier releases do. */
+  private oldLeader: NodeId = none;
+  /** When there was last a reason to expect a new member. */
+  private newcomerAtMs = Number.NEGATIVE_INFINITY;
+  private outcome: Promise<string | null> | null = null;
+  /** Whether the cluster ends with this member. */
+  private isLast = false;
+
+  constructor(deps: ManagementDeps, self: Candidate) {
+    this.deps = deps;
+    this.self = self;
+  }
+
+  get hasBegun(): boolean {
+    return this.departure !== null;
+  }
+
+  /** Announces that this member stops, which cannot be undone. It keeps serving. A temporary member always leaves for good. */
+  begin(isPermanent = false): void {
+    if (this.departure !== null) return;
+    this.departure = isPermanent || this.self.placement.isTemporary === true ? "permanent" : "restart";
+    this.beganAtMs = this.deps.engine.clock.now();
+    this.announce();
+  }
+
+  /** Resolves to null when the cluster can do without this member, or else to why it cannot yet. Never rejects. */
+  complete(): Promise<string | null> {
+    this.begin();
+    this.outcome ??= this.wait();
+    return this.outcome;
+  }
+
+  /** Removes a standby that leaves for good. If that fails, a leader does it once the member is silent. Never rejects. */
+  async leave(): Promise<void> {
+    const { engine, admin } = this.deps;
+    const { id, node, clock, conditions, replica } = engine;
+    const request = { kind: "remove", id } as const;
+    const mayLeave = (): boolean =>
+      engine.isRunning &&
+      !conditions.isRemoved &&
+      node.config.learners.includes(id) &&
+      replica.roster.autopilot?.isPaused === false &&
+      this.hasMajority();
+    for (
+      const endMs = clock.now() + stepMs;
+      this.departure === "permanent" && mayLeave() && clock.now() < endMs;
+    ) {
+      conditions.expectsRemoval = true;
+      try {
+        await admin(
+          { kind: "membership", request, by: `${this.self.name}, which leaves`, timeoutMs: stepMs },
+          stepMs,
+        );
+        return;
+      } catch (error) {
+        if (!(error instanceof MemberError) || error.code === "member-not-found") return;
+        await pause(engine, 50);
+      }
+    }
+  }
+
+  /** Asks the leader to record the departure, unless it has. Called ten times per second. */
+  announce(): void {
+    const { engine, admin } = this.deps;
+    const { departure } = this;
+    const { id, node, conditions } = engine;
+    if (
+      departure === null ||
+      this.isAsking ||
+      this.isRecorded ||
+      node.lead === none ||
+      conditions.expectsRemoval
+    )
+      return;
+    const { lead } = node;
+    this.isAsking = true;
+    admin({ kind: "hand-over", id, departure }, stepMs)
+      .then((isRecorded) => (this.oldLeader = isRecorded === true ? none : lead))
+      .catch((error: unknown) => {
+        if (!(error instanceof MemberError))
+          engine.fail("this member could not announce its departure", error);
+      })
+      .finally(() => (this.isAsking = false));
+  }
+
+  /** Call for each poll and each request to join. A node that has seen a cluster never founds one, so the last member hides. @throws MemberError */
+  noteInquiry(from: NodeId): void {
+    const { replica, clock } = this.deps.engine;
+    if (this.isLast) throw definiteError("stopped", "the last member of its cluster is stopping");
+    if (replica.roster.get(from) === undefined && !replica.roster.isRemoved(from))
+      this.newcomerAtMs = clock.now();
+  }
+
+  private get isRecorded(): boolean {
+    return this.deps.engine.replica.roster.get(this.self.id)?.placement?.departure === this.departure;
+  }
+
+  private get isVoter(): boolean {
+    const { voters, votersOutgoing } = this.deps.engine.node.config;
+    return [...voters, ...votersOutgoing].includes(this.self.id);
+  }
+
+  private get others(): readonly MemberInfo[] {
+    return this.deps.engine.replica.roster.list().filter(({ id }) => id !== this.self.id);
+  }
+
+  private async wait(): Promise<string | null> {
+    const { engine } = this.deps;
+    const { clock, conditions, replica } = engine;
+    if (replica.roster.autopilot?.hasClients === true) this.newcomerAtMs = clock.now();
+    const leftMs = this.beganAtMs + timeoutsMs[this.departure ?? "restart"] - clock.now();
+    const isOver = (): true | null =>
+      conditions.isRemoved || conditions.isIsolated || !this.mayProgress() || null;
+    await waitFor(engine, isOver, Math.max(leftMs, stepMs));
+    if (!engine.isRunning || conditions.isRemoved || !this.isVoter) return null;
+    this.isLast = this.departure === "permanent" && !this.others.some((other) => this.needsCluster(other));
+    if (this.departure === "permanent" ? this.isLast : !(this.hasMajority() && this.mayPassVote()))
+      return null;
+    const message = `${this.self.name} stops with its vote, because ${this.describeObstacle()}`;
+    engine.emit({ kind: "membership", step: "handover-failed", message });
+    return message;
+  }
+
+  /** Whether there is anything to wait for. */
+  private mayProgress(): boolean {
+    const { node, replica, conditions, clock } = this.deps.engine;
+    const { autopilot } = replica.roster;
+    const own = replica.roster.get(this.self.id);
+    const mustPassVote = this.departure === "permanent" && this.isVoter;
+    const isUnmanaged = own !== undefined && own.placement === undefined;
+    if (autopilot === null || isUnmanaged || (!mustPassVote && !this.hasMajority())) return false;
+    if (!this.isRecorded && (this.oldLeader === none || this.oldLeader !== node.lead)) return true;
+    if (!this.isVoter || autopilot.isPaused) return false;
+    if (node.config.votersOutgoing.length > 0) return true;
+    if (!mustPassVote)
+      return this.mayPassVote() || (node.role === Role.leader && conditions.bestSuccessor() !== none);
+    // The last member also serves the others until they have stopped.
+    const isAwaited = (other: MemberInfo): boolean => this.needsCluster(other) || this.isRunning(other.id);
+    return this.others.some(isAwaited) || clock.now() - this.newcomerAtMs < newcomerMs;
+  }
+
+  /** Whether a member stays, or will return as a voter. */
+  private needsCluster({ id, placement }: MemberInfo): boolean {
+    const departure = placement?.departure;
+    return this.deps.engine.node.config.voters.includes(id)
+      ? departure !== "permanent"
+      : departure === undefined && !this.wasGone(id);
+  }
+
+  /** Whether a member is silent, and had been for long when the handover began. A new one is silent until it has started. */
+  private wasGone(id: NodeId): boolean {
+    const { engine, wallNow } = this.deps;
+    const added = engine.replica.roster.history().find(({ members }) => members.some((one) => one.id === id));
+    const addedAtMs = engine.clock.now() - (wallNow() - (added?.proposedAtMs ?? 0));
+    const heardAtMs = engine.transport.stats(id)?.lastHeardAtMs ?? addedAtMs;
+    return !this.isRunning(id) && this.beganAtMs - heardAtMs >= goneMs;
+  }
+
+  /** Whether a member that will return can expect to lose its vote: to a standby, or because there are too many voters. */
+  private mayPassVote(): boolean {
+    const { node, replica } = this.deps.engine;
+    const { voters, learners } = node.config;
+    const { voters: wanted = 0, isPaused = true } = replica.roster.autopilot ?? {};
+    const takers = this.others.filter(
+      ({ id, placement }) =>
+        placement !== undefined && placement.departure === undefined && this.isRunning(id),
+    );
+    return !isPaused && takers.some(({ id }) => voters.length > wanted || learners.includes(id));
+  }
+
+  private hasMajority(): boolean {
+    const { node, conditions } = this.deps.engine;
+    const { voters } = node.config;
+    const running = voters.filter((id) => id === this.self.id || this.isRunning(id));
+    return !conditions.hasLostQuorum && running.length >= majoritySize(voters.length);
+  }
+
+  /** A member that has announced its stop is gone as soon as its link is. */
+  private isRunning(id: NodeId): boolean {
+    const { transport, conditions, replica } = this.deps.engine;
+    if (replica.roster.get(id)?.placement?.departure !== undefined)
+      return transport.stats(id)?.connected === true;
+    return conditions.health(id) === "alive" || transport.stats(id)?.connected === true;
+  }
+
+  private describeObstacle(): string {
+    const { replica, conditions } = this.deps.engine;
+    if (conditions.isIsolated) return "an operator has isolated it";
+    if (replica.roster.autopilot?.isPaused === true) return "the autopilot is paused";
+    if (!this.hasMajority()) return "it cannot reach a majority of the voters";
+    if (!this.isRecorded)
+      return this.oldLeader === none ? "the leader has not responded" : "the leader runs an earlier release";
+    return "no other member has caught up in time";
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Which members a cluster without a quorum is waiting for.
+ */
+
+import { majoritySize } from "@quorate/raft";
+import type { Engine } from "../loop/engine.ts";
+import type { Shortage } from "./messages.ts";
+
+/** Null unless this member has lost its quorum, and too few of the voters that it knows respond. */
+export function findShortage({ id: self, node, conditions, replica }: Engine): Shortage | null {
+  if (!conditions.hasLostQuorum) return null;
+  for (const voters of [node.config.voters, node.config.votersOutgoing]) {
+    const silent = replica.roster
+      .list()
+      .filter(({ id }) => voters.includes(id) && id !== self && conditions.health(id) !== "alive");
+    const needed = majoritySize(voters.length) - (voters.length - silent.length);
+    if (silent.length === 0 || needed <= 0) continue;
+    const names = silent.map(
+      ({ name, placement }) => name || `the former ${placement?.formerName ?? "member"}`,
+    );
+    const withDisks = silent.filter(({ placement }) => placement?.isTemporary !== true);
+    const keepers = replica.roster.list().filter(({ placement }) => placement?.isTemporary !== true);
+    const withDisk = (keepers.find(({ id }) => id === self) ?? keepers[0])?.name ?? "";
+    return { needed, names: names.toSorted(), areTemporary: withDisks.length < needed, withDisk };
+  }
+  return null;
+}
+
+/** The shortage according to the member with the highest commit index that reports one. */
+export function latestShortage(
+  members: readonly { readonly commit?: number; readonly shortage?: Shortage | null }[],
+): Shortage | null {
+  const byCommit = members.toSorted((one, other) => (other.commit ?? 0) - (one.commit ?? 0));
+  return byCommit.find(({ shortage }) => shortage)?.shortage ?? null;
+}
+
+export function describeShortage({ needed, names, areTemporary, withDisk }: Shortage): string {
+  const who = needed === names.length ? names.join(" and ") : `${needed} of ${names.join(", ")}`;
+  const restart =
+    withDisk === ""
+      ? "stop all replicas and then start them, with an empty store"
+      : `restart ${withDisk} once with --force-new-cluster, which continues from its data`;
+  const remedy = areTemporary
+    ? `Temporary replicas never return, even under the same name: unless they are only cut off, ${restart}`
+    : "Start what is missing with its data; if that is lost, restart one survivor once with --force-new-cluster";
+  return `the cluster has no quorum, and needs ${who}. ${remedy}`;
+}

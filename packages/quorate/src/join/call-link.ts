@@ -1,0 +1,158 @@
+/**
+ * The messages of `messages.ts` on a socket, between a member and a process that has none. Both ends are trusted like members.
+ *
+ * ```
+ * length of the rest (4 bytes, big endian) · kind (1 byte) · call ID (varint) · the kind's fields
+ * ```
+ *
+ * The caller begins with a note. Unknown kinds, and unknown fields of a note, are ignored, so that releases can be mixed.
+ */
+
+import type { Socket } from "node:net";
+import {
+  ByteReader,
+  ByteWriter,
+  decodeText,
+  encodeText,
+  noBytes,
+  readU32be,
+  writeU32be,
+} from "@quorate/bytes";
+import type { ClusterStatus } from "./cluster-status.ts";
+import type { CallRequest, CallResponse } from "./messages.ts";
+
+/** What the ends tell each other besides calls. A caller sends only empty notes, each of which gets one in return. */
+export type Note = {
+  /** The member's name. */
+  readonly name?: string;
+  /** The member's client URLs, once it is ready. */
+  readonly urls?: readonly string[];
+  readonly status?: ClusterStatus;
+  /** The peer addresses of the members, in the order in which to try them. */
+  readonly members?: readonly string[];
+  /** The cluster has room for another member. */
+  readonly isInvited?: boolean;
+  /** The member stops. The caller should finish its calls, and close the link. */
+  readonly isDismissed?: boolean;
+};
+
+export type LinkMessage =
+  | CallRequest
+  | CallResponse
+  | { readonly kind: "note"; readonly id: 0; readonly note: Note };
+
+const kinds = ["note", "start", "message", "consumed", "end", "cancel", "status"] as const;
+const lengthBytes = 4;
+/** Above the largest response that any memory budget allows. */
+const messageBytesMax = 2 ** 31;
+
+export class CallLink {
+  /** Resolves when the socket has closed, for any reason. */
+  readonly closed: Promise<void>;
+  /** Set whenever bytes arrive. */
+  hasHeard = false;
+  private readonly socket: Socket;
+  private readonly onMessage: (message: LinkMessage) => void;
+  private outgoing: Uint8Array[] = [];
+  private incoming: Buffer[] = [];
+  private incomingBytes = 0;
+  private neededBytes = lengthBytes;
+
+  constructor(socket: Socket, onMessage: (message: LinkMessage) => void) {
+    this.socket = socket;
+    this.onMessage = onMessage;
+    this.closed = socket.destroyed
+      ? Promise.resolve()
+      : new Promise((resolve) => socket.once("close", () => resolve()));
+    socket.on("error", () => undefined);
+    socket.on("end", () => this.close());
+    socket.on("data", (bytes: Buffer) => this.read(bytes));
+  }
+
+  /** The messages of one task leave in one write. */
+  send(message: LinkMessage): void {
+    if (this.outgoing.push(encodeMessage(message)) > 1) return;
+    queueMicrotask(() => {
+      if (this.socket.writable) this.socket.write(Buffer.concat(this.outgoing));
+      this.outgoing = [];
+    });
+  }
+
+  note(note: Note): void {
+    this.send({ kind: "note", id: 0, note });
+  }
+
+  close(): void {
+    this.socket.destroy();
+  }
+
+  private read(chunk: Buffer): void {
+    this.hasHeard = true;
+    this.incoming.push(chunk);
+    this.incomingBytes += chunk.length;
+    if (this.incomingBytes < this.neededBytes) return;
+    let bytes = Buffer.concat(this.incoming);
+    while (!this.socket.destroyed) {
+      this.neededBytes = lengthBytes + (bytes.length < lengthBytes ? 0 : readU32be(bytes, 0));
+      if (this.neededBytes > messageBytesMax) this.close();
+      if (bytes.length < this.neededBytes) break;
+      const message = this.decode(bytes.subarray(lengthBytes, this.neededBytes));
+      bytes = bytes.subarray(this.neededBytes);
+      if (message !== null) this.onMessage(message);
+    }
+    this.incoming = [bytes];
+    this.incomingBytes = bytes.length;
+  }
+
+  private decode(bytes: Uint8Array): LinkMessage | null {
+    try {
+      return decodeMessage(bytes);
+    } catch {
+      this.close();
+      return null;
+    }
+  }
+}
+
+function encodeMessage(message: LinkMessage): Uint8Array {
+  const writer = new ByteWriter().u32be(0).u8(kinds.indexOf(message.kind)).varint(message.id);
+  if (message.kind === "note") writer.raw(encodeText(JSON.stringify(message.note)));
+  else if (message.kind === "start") for (const text of [message.path, ...message.headers]) writer.text(text);
+  else if (message.kind === "message") writer.raw(message.frame);
+  else if (message.kind === "consumed") writer.varint(message.bytes);
+  else if (message.kind === "status")
+    writer
+      .varint(message.code)
+      .text(message.text)
+      .raw(message.frame ?? noBytes);
+  writeU32be(writer.bytes, 0, writer.length - lengthBytes);
+  return writer.view();
+}
+
+/** Frames are copied, because a view would be posted to another thread with all the memory behind it. */
+function decodeMessage(bytes: Uint8Array): LinkMessage | null {
+  const reader = new ByteReader((text) => new RangeError(text), bytes);
+  const [kind, id] = [kinds[reader.u8()], reader.varint()];
+  switch (kind) {
+    case "note":
+      return { kind, id: 0, note: { ...(JSON.parse(decodeText(reader.rest()) ?? "") as Note) } };
+    case "start": {
+      const [path, headers] = [reader.exactText(), [] as string[]];
+      while (reader.remaining > 0) headers.push(reader.exactText());
+      return { kind, id, path, headers };
+    }
+    case "message":
+      return { kind, id, frame: new Uint8Array(reader.rest()) };
+    case "consumed":
+      return { kind, id, bytes: reader.varint() };
+    case "status": {
+      const [code, text] = [reader.varint(), reader.exactText()];
+      return { kind, id, code, text, frame: reader.remaining === 0 ? null : new Uint8Array(reader.rest()) };
+    }
+    case "end":
+    case "cancel":
+      return { kind, id };
+    default:
+      return null;
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * A replica that holds no data. It keeps a tunnel to one member, and moves on when that one stops, is silent or has no quorum.
+ */
+
+import type { Socket } from "node:net";
+import { type Clock, pause } from "@quorate/foundation";
+import type { Note } from "./call-link.ts";
+import type { CallRouter } from "./call-router.ts";
+import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
+import { Upstream } from "./upstream.ts";
+
+type OpenTunnel = (address: string) => Promise<Socket | null>;
+
+const pingEveryMs = 1000;
+/** A member is given up after this many pings during which it was silent or had no quorum. */
+const badPingsMax = 3;
+const retryMs = 200;
+
+export class ClientRole {
+  /** Peer addresses, in the order in which they are tried. */
+  members: readonly string[] = [];
+  /** Cleared when the replica is about to stop. */
+  acceptsInvitations = true;
+  private readonly router: CallRouter;
+  private readonly clock: Clock;
+  private readonly onStatus: (status: ClusterStatus) => void;
+  private readonly ending = new AbortController();
+  private upstream: Upstream | null = null;
+  private isRunning = false;
+  private wake: (inviter: string | null) => void = () => undefined;
+
+  constructor(router: CallRouter, clock: Clock, onStatus: (status: ClusterStatus) => void) {
+    this.router = router;
+    this.clock = clock;
+    this.onStatus = onStatus;
+  }
+
+  /** See `ReplicaRole.actAsClient`. Calls keep going through a member until {@link end}. */
+  act(members: readonly string[], openTunnel: OpenTunnel): Promise<string | null> {
+    if (this.ending.signal.aborted) return Promise.resolve(null);
+    this.members = members;
+    if (!this.isRunning) void this.run(openTunnel);
+    return new Promise((resolve) => (this.wake = resolve));
+  }
+
+  end(): void {
+    this.ending.abort();
+    this.upstream?.end();
+    this.wake(null);
+  }
+
+  private async run(openTunnel: OpenTunnel): Promise<void> {
+    const { signal } = this.ending;
+    this.isRunning = true;
+    while (!signal.aborted) {
+      let wasServed = false;
+      for (const address of this.members) {
+        const socket = await openTunnel(address);
+        if (signal.aborted) return void socket?.destroy();
+        wasServed = socket !== null && (await this.follow(socket, address));
+        if (!wasServed) continue;
+        this.members = [...this.members.filter((other) => other !== address), address];
+        break;
+      }
+      if (wasServed || signal.aborted) continue;
+      this.onStatus(
+        withoutMember(
+          "this replica holds no data, and no member responds. Unless they are only cut off, stop all replicas and then start them",
+        ),
+      );
+      this.wake(null);
+      await pause(this.clock, retryMs, signal);
+    }
+  }
+
+  /** Resolves when the tunnel has ended, to whether the member has accepted it. */
+  private async follow(socket: Socket, address: string): Promise<boolean> {
+    let status = null as ClusterStatus | null;
+    let wasAccepted = false;
+    const onNote = (note: Note): void => {
+      wasAccepted ||= note.isDismissed !== true;
+      this.members = note.members ?? this.members;
+      if (note.isInvited === true && this.acceptsInvitations) this.wake(address);
+      if (note.status === undefined) return;
+      status = note.status;
+      this.onStatus({ ...status, role: "client" });
+    };
+    const upstream = new Upstream(socket, this.router, onNote);
+    const over = new AbortController();
+    this.upstream = upstream;
+    void upstream.ended.then(() => over.abort());
+    // Pings are counted instead of time, because this process may be the one that was paused.
+    for (let badPings = 0; !over.signal.aborted; upstream.link.note({})) {
+      if (badPings === badPingsMax) upstream.end();
+      upstream.link.hasHeard = false;
+      await pause(this.clock, pingEveryMs, over.signal);
+      badPings = upstream.link.hasHeard && status?.state !== "unavailable" ? 0 : badPings + 1;
+    }
+    return wasAccepted;
+  }
+}

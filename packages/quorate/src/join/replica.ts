@@ -1,0 +1,226 @@
+/**
+ * The life of the replica that owns a data directory. It runs a server until it is stopped, and starts it again after damage, which a
+ * start repairs, and after its removal from the cluster. While the cluster needs no further member, the start waits, and calls go
+ * through another replica. Time and servers are passed in, so that the simulator runs this too.
+ */
+
+import { RemovalWatch, untilCurrent } from "@quorate/daemon/embedded";
+import { type Clock, pause } from "@quorate/foundation";
+import type { Member, PeerStatus, ReplicaRole, SourcedEvent } from "@quorate/member";
+import type { Server, ServerOptions } from "@quorate/server";
+import { departuresVersion } from "@quorate/transport";
+import type { CallRouter } from "./call-router.ts";
+import { ClientRole } from "./client-role.ts";
+import { type ClusterStatus, stateOf, statusOf, withoutMember } from "./cluster-status.ts";
+import { LocalCalls } from "./local-calls.ts";
+import { ServedLinks } from "./served-links.ts";
+
+export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
+  readonly name: string;
+  readonly clock: Clock;
+  readonly router: CallRouter;
+  /** The autopilot's stable time, in milliseconds. */
+  readonly stableMs: number;
+  /** Starts a server that does not exit on failure. */
+  readonly start: (
+    options: Required<Pick<ServerOptions, "signal" | "onEvent" | "onMember" | "replica">>,
+  ) => Promise<Server>;
+  /** Called once, with the client URLs, when calls are served. */
+  readonly onReady: (urls: readonly string[]) => void;
+  /** Called with every change. */
+  readonly onStatus: (status: ClusterStatus) => void;
+};
+
+const refreshEveryMs = 1000;
+/** What a leader may take beyond the stable time to notice that a standby is stable. */
+const noticeMs = 2000;
+
+export class Replica {
+  readonly links: ServedLinks;
+  private readonly deps: ReplicaDeps;
+  private readonly stopping = new AbortController();
+  private readonly stopped = new Promise<null>((resolve) =>
+    this.stopping.signal.addEventListener("abort", () => resolve(null)),
+  );
+  /** The member while it serves this process. */
+  private member: Member<unknown> | null = null;
+  /** Whether that member has caught up. */
+  private isCurrent = false;
+  private isReady = false;
+  /** Null until the replica is about to stop; then whether it leaves for good. */
+  private isLeaving: boolean | null = null;
+  private client: ClientRole | null = null;
+  private published = "";
+  private cancelRefresh = (): void => undefined;
+  private isRefreshDue = false;
+  private handoverFailure: string | null = null;
+
+  constructor(deps: ReplicaDeps) {
+    this.deps = deps;
+    this.links = new ServedLinks(deps.router, deps.clock);
+    this.links.publish({ name: deps.name });
+  }
+
+  /** Runs until {@link stop}. Resolves to null, or to why the member has kept its vote. Rejects if a start or the member fails. */
+  async run(): Promise<string | null> {
+    while (!this.stopping.signal.aborted) await this.runServer();
+    await this.links.dismiss();
+    return this.handoverFailure;
+  }
+
+  /** Begins the handover, while calls are still served. A member that other processes share does not leave. */
+  depart(isPermanent: boolean): void {
+    this.isLeaving ??= isPermanent && !this.links.has("guest");
+    if (this.client !== null) this.client.acceptsInvitations = false;
+    this.member?.handover?.begin(this.isLeaving);
+  }
+
+  stop(): void {
+    this.depart(false);
+    this.stopping.abort();
+    this.client?.end();
+  }
+
+  private async runServer(): Promise<void> {
+    const { clock, router, isTemporary, asClient } = this.deps;
+    const { signal } = this.stopping;
+    const removal = new RemovalWatch();
+    const client = new ClientRole(router, clock, (status) => this.followMember(status));
+    const replica: ReplicaRole = {
+      ...{ isTemporary, asClient },
+      serve: (tunnel) => (this.isCurrent ? this.links.accept(tunnel, "client") : void tunnel.destroy()),
+      actAsClient: (members, openTunnel) => client.act(members, openTunnel),
+      knownMembers: () => client.members,
+    };
+    let needsRepair = false;
+    const onEvent = (sourced: SourcedEvent): void => {
+      const { kind } = sourced.event;
+      if (kind === "repair-needed" || kind === "repair-started") needsRepair = kind === "repair-needed";
+      if (sourced.source === "member" && /^(?:membership|leader-changed|peer-|quorum-|isolated)/.test(kind))
+        this.refreshSoon();
+      removal.take(sourced);
+    };
+    this.client = client;
+    const started = new AbortController();
+    const onMember = (member: Member<unknown>): void => void this.watchStart(member, started.signal);
+    let server: Server;
+    try {
+      server = await this.deps.start({ signal, onEvent, onMember, replica });
+    } catch (error) {
+      client.end();
+      if (signal.aborted || needsRepair) return;
+      throw error;
+    } finally {
+      started.abort();
+    }
+    removal.identify(server.storeMember.member.id);
+    const failure = await this.serve(server, client, removal.removed);
+    // A failed member releases its files and ports even if its database takes no last commit.
+    await (failure === null ? server.stop() : server.stop().catch(() => undefined));
+    if (failure !== null && !needsRepair) throw failure;
+  }
+
+  /** A start waits for a leader for several elections. Meanwhile, this reports which members it needs. */
+  private async watchStart(member: Member<unknown>, signal: AbortSignal): Promise<void> {
+    for (; !signal.aborted; await pause(this.deps.clock, refreshEveryMs, signal))
+      if (member.describeOutage() !== null) this.publish(statusOf(member), []);
+  }
+
+  /** Serves calls until the member fails, is removed, or has handed over for a stop. Resolves to its failure. */
+  private async serve(server: Server, client: ClientRole, removed: Promise<null>): Promise<Error | null> {
+    const { clock, router } = this.deps;
+    const { storeMember } = server;
+    const { member } = storeMember;
+    const { signal } = this.stopping;
+    const calls = new LocalCalls(server, (response) => router.respond(response));
+    const over = new AbortController();
+    const ending = Promise.race([server.failed, removed, this.stopped]);
+    this.member = member;
+    if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
+    router.route(calls);
+    client.end();
+    this.refresh();
+    if ((await Promise.race([ending, untilCurrent(storeMember, over.signal, clock)])) === undefined) {
+      this.isCurrent = true;
+      this.refresh();
+      if ((await Promise.race([ending, this.untilEligible(member, over.signal)])) === undefined)
+        this.reportReady(server.urls);
+    }
+    const failure = await ending;
+    over.abort();
+    if (signal.aborted) {
+      this.handoverFailure = (await member.handover?.complete()) ?? null;
+      await this.links.dismiss();
+    } else this.publish(withoutMember("this replica's member is restarting"), []);
+    this.member = null;
+    this.isCurrent = false;
+    this.cancelRefresh();
+    router.drop(calls);
+    return failure;
+  }
+
+  /** A ready replica must be able to take a vote, and a leader of an earlier release gives one only to a stable standby. */
+  private async untilEligible(member: Member<unknown>, signal: AbortSignal): Promise<void> {
+    const { clock, stableMs } = this.deps;
+    const mustWait = (): boolean => {
+      const voters = member.status().peers.filter(({ role }) => role === "voter");
+      // A member that was rolled back keeps the placement that it recorded.
+      const isOld = ({ placement, protocolVersion }: PeerStatus): boolean =>
+        placement !== undefined &&
+        (placement.expect === undefined || (protocolVersion ?? departuresVersion) < departuresVersion);
+      return voters.some(isOld) && voters.every(({ id }) => id !== member.id);
+    };
+    for (
+      const endMs = clock.now() + stableMs + noticeMs;
+      !signal.aborted && clock.now() < endMs && mustWait();
+    )
+      await pause(clock, 100, signal);
+  }
+
+  private followMember(status: ClusterStatus): void {
+    if (this.member !== null) return;
+    this.publish(status, []);
+    if (status.state !== "unavailable") this.reportReady([]);
+  }
+
+  private reportReady(urls: readonly string[]): void {
+    if (this.isReady) return;
+    this.isReady = true;
+    this.links.publish({ urls });
+    this.deps.onReady(urls);
+  }
+
+  /** An event's listener must not call the member. */
+  private refreshSoon(): void {
+    if (this.isRefreshDue || this.member === null) return;
+    this.isRefreshDue = true;
+    this.cancelRefresh();
+    this.cancelRefresh = this.deps.clock.setTimer(() => this.refresh(), 0);
+  }
+
+  private refresh(): void {
+    const { member, links } = this;
+    this.cancelRefresh();
+    this.isRefreshDue = false;
+    if (member === null) return;
+    this.cancelRefresh = this.deps.clock.setTimer(() => this.refresh(), refreshEveryMs);
+    const order = ["running", "stopping", "unreachable"];
+    const peers = member.status().peers.filter((peer) => order.includes(stateOf(peer)));
+    const byState = peers.toSorted(
+      (one, other) => order.indexOf(stateOf(one)) - order.indexOf(stateOf(other)),
+    );
+    this.publish(
+      statusOf(member),
+      byState.flatMap(({ addresses }) => addresses.slice(0, 1)),
+    );
+    if (links.has("client") && member.hasRoom()) links.invite();
+  }
+
+  private publish(status: ClusterStatus, members: readonly string[]): void {
+    const text = JSON.stringify([status, members]);
+    if (text === this.published) return;
+    this.published = text;
+    this.links.publish(members.length === 0 ? { status } : { status, members });
+    this.deps.onStatus(status);
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * The part of `join`'s thread that only the owner of the data directory loads: the replica on a real server, and its log.
+ */
+
+import { join } from "node:path";
+import {
+  EventLog,
+  failureReasonOf,
+  prepareDirectories,
+  RecentLines,
+  startEmbeddedServer,
+} from "@quorate/daemon/embedded";
+import type { FailureReason } from "@quorate/foundation/log-events";
+import { systemClock } from "@quorate/foundation/system-clock";
+import { autopilotTimingDefault, clusterIdOf, memberLimitsDefault } from "@quorate/member";
+import { makeNodeHost, readMemberIdentityOn } from "@quorate/member/node";
+import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/server";
+import type { CallRouter } from "./call-router.ts";
+import type { ReplicaStatus } from "./cluster-status.ts";
+import { inJoinTerms } from "./join-terms.ts";
+import type { FromThread, Outbox, ThreadData } from "./messages.ts";
+import { Replica, type ReplicaDeps } from "./replica.ts";
+import type { SharedDirectory } from "./shared-directory.ts";
+
+export type OwnerContext = ThreadData & {
+  readonly outbox: Outbox<FromThread>;
+  readonly router: CallRouter;
+  readonly directory: SharedDirectory;
+  /** Resolves when the application begins to close, to whether the member leaves for good. */
+  readonly departure: Promise<boolean>;
+  /** Aborted when the application needs the member no more. */
+  readonly signal: AbortSignal;
+};
+
+/** Marks the data of a member that was started without peers. It is part of the stored format. */
+const standaloneToken = "quorate-standalone";
+const remindEveryMs = 1000;
+
+const events = new EventLog([]);
+const recent = new RecentLines();
+
+/** Creates the directories. @throws Error that names the directory and the remedy */
+export function prepare({ settings }: OwnerContext): Promise<void> {
+  return prepareDirectories(settings.dataDir, settings.walDir ?? null, ["dataDir", "walDir"]);
+}
+
+export function reasonOf(error: unknown): FailureReason {
+  return failureReasonOf(events.failureCause ?? error);
+}
+
+/** Runs the replica until the application stops it. Throws the error of a failed start or a failed member. */
+export async function runOwner(context: OwnerContext): Promise<void> {
+  const { settings, isTemporary, outbox, router, directory, signal } = context;
+  const log = openLog(context);
+  const write = loggerFor(log);
+  await prepare(context);
+  await checkDataDirectory(context);
+  let isReady = false;
+  let outage = "";
+  const replica = new Replica({
+    ...{ name: settings.name, isTemporary, clock: systemClock, router },
+    // Only a member can serve a client port.
+    asClient: isTemporary && settings.listenClientUrls?.length === 0 ? "enough" : "full",
+    stableMs: settings.autopilot?.stableMs ?? autopilotTimingDefault.stableMs,
+    start: (options) => startServer(context, log, options),
+    onReady(urls) {
+      isReady = true;
+      outbox.send({ kind: "ready", urls });
+    },
+    onStatus(status) {
+      const message = status.state === "unavailable" && status.members.some(isDown) ? status.message : "";
+      if (message !== "" && message !== outage)
+        write(isReady ? "members-needed" : "join-waiting", message, { error: message });
+      outage = message;
+      outbox.send({ kind: "health", status });
+    },
+  });
+  if (isTemporary) void directory.removeAbandoned();
+  else {
+    const error = await directory.listen((socket) => replica.links.accept(socket, "guest"));
+    if (error !== null)
+      write("configuration-note", `other processes cannot share this member: ${error.message}`);
+  }
+  void context.departure.then((isPermanent) => replica.depart(isPermanent));
+  signal.addEventListener("abort", () => replica.stop());
+  if (signal.aborted) return;
+  const message = await replica.run();
+  if (message !== null) outbox.send({ kind: "kept-vote", message });
+}
+
+function isDown({ state }: ReplicaStatus): boolean {
+  return state === "stopped" || state === "unreachable";
+}
+
+async function startServer(
+  { settings }: OwnerContext,
+  log: ServerLog,
+  options: Parameters<ReplicaDeps["start"]>[0],
+): ReturnType<ReplicaDeps["start"]> {
+  // The application needs most of the memory.
+  const memoryBudgetBytes =
+    settings.memoryBudgetBytes ||
+    defaultMemoryBudgetBytes(1 / 4, settings.requestBytesMax ?? memberLimitsDefault.commandBytesMax);
+  events.forgetServer();
+  const server = await startEmbeddedServer(
+    { ...settings, memoryBudgetBytes, ...(settings.join === undefined && { clusterToken: standaloneToken }) },
+    {
+      ...{ ...options, log, exitOnFailure: false },
+      recentLog: () => recent.lines(),
+      onEvent: (event) => {
+        events.take(event);
+        options.onEvent(event);
+      },
+      onMember(member) {
+        events.name(() => member.members(), "another member");
+        options.onMember(member);
+      },
+      onStoreEvent: (event) => events.take({ source: "store", event }),
+    },
+  );
+  events.watchAlarms(() => server.storeMember.store.alarms);
+  return server;
+}
+
+function openLog({ settings, outbox }: OwnerContext): ServerLog {
+  let lineCount = 0;
+  const log: ServerLog = {
+    write(level, text, given = {}) {
+      if (level === "debug") return;
+      const message = inJoinTerms(text);
+      const fields =
+        typeof given["error"] === "string" ? { ...given, error: inJoinTerms(given["error"]) } : given;
+      const head = {
+        level,
+        time: new Date().toISOString(),
+        service: "quorate",
+        node: settings.name,
+        ...events.position,
+      };
+      lineCount++;
+      recent.write(
+        JSON.stringify({ ...head, ...fields, msg: message }, (_, value: unknown) =>
+          typeof value === "bigint" ? String(value) : value,
+        ),
+      );
+      outbox.send({ kind: "log", level, message, fields });
+    },
+  };
+  events.open({
+    write: loggerFor(log),
+    forServer: log,
+    isEnabled: (level) => level !== "debug",
+    lineCount: () => lineCount,
+    // The application owns the log's destination.
+    reopen: () => undefined,
+    drain: () => Promise.resolve(),
+    flushNow: () => outbox.flush(),
+  });
+  setInterval(() => events.remind(), remindEveryMs);
+  return log;
+}
+
+/** Replicas that each continued their own one-member cluster would all run every job. */
+async function checkDataDirectory({ settings }: OwnerContext): Promise<void> {
+  const { dataDir, walDir } = settings;
+  const isStandalone = settings.join === undefined;
+  // Damage is for the start to report or repair.
+  const known = await readMemberIdentityOn(makeNodeHost().disk, walDir ?? join(dataDir, "log")).catch(
+    () => null,
+  );
+  if (known === null || (known.clusterId === clusterIdOf(standaloneToken)) === isStandalone) return;
+  throw new Error(
+    isStandalone
+      ? `${dataDir} belongs to a member of a cluster; set peers, or choose another dataDir`
+      : `${dataDir} was created by join() without peers, and would stay a cluster of its own; choose an empty dataDir, and copy keys with "quorate export" if you need them`,
+  );
+}

@@ -1,0 +1,82 @@
+/**
+ * The processes that use this one's member: others with the same data directory, and replicas that act as clients.
+ */
+
+import type { Socket } from "node:net";
+import { type Clock, pause } from "@quorate/foundation";
+import { CallLink, type Note } from "./call-link.ts";
+import { type CallRouter, retirementMs } from "./call-router.ts";
+
+/** A guest is a process with the same data directory. */
+export type LinkKind = "guest" | "client";
+
+export class ServedLinks {
+  private readonly router: CallRouter;
+  private readonly clock: Clock;
+  /** The links whose callers have spoken, in the order in which they are invited. */
+  private readonly links = new Map<CallLink, LinkKind>();
+  private readonly all = new Set<CallLink>();
+  private state: Note = {};
+  private isDismissing = false;
+  private count = 0;
+
+  constructor(router: CallRouter, clock: Clock) {
+    this.router = router;
+    this.clock = clock;
+  }
+
+  has(kind: LinkKind): boolean {
+    return [...this.links.values()].includes(kind);
+  }
+
+  accept(socket: Socket, kind: LinkKind): void {
+    const peer = `${socket.remoteAddress ?? "same-directory"}:${socket.remotePort ?? ++this.count}`;
+    const caller = this.router.connect((response) => link.send(response), peer);
+    const link = new CallLink(socket, (message) => {
+      if (message.kind === "note") {
+        link.note(this.links.has(link) ? {} : this.greeting());
+        this.links.set(link, kind);
+      } else if (message.kind !== "status") caller.receive(message);
+    });
+    this.all.add(link);
+    if (this.isDismissing) link.close();
+    void link.closed.then(() => {
+      this.links.delete(link);
+      this.all.delete(link);
+      caller.close();
+    });
+  }
+
+  /** Tells all callers, and those that come later. */
+  publish(change: Note): void {
+    this.state = { ...this.state, ...change };
+    for (const link of this.links.keys()) link.note(this.greeting());
+  }
+
+  /** Invites the clients in turn to become a member. */
+  invite(): void {
+    const [link] = [...this.links].find(([, kind]) => kind === "client") ?? [];
+    if (link === undefined) return;
+    link.note({ isInvited: true });
+    this.links.delete(link);
+    this.links.set(link, "client");
+  }
+
+  /** Resolves when the callers have finished their calls and left. */
+  async dismiss(): Promise<void> {
+    this.isDismissing = true;
+    this.publish({ isDismissed: true });
+    const left = new AbortController();
+    void Promise.all([...this.all].map(({ closed }) => closed)).then(() => left.abort());
+    await pause(this.clock, 1.5 * retirementMs, left.signal);
+    for (const link of this.all) link.close();
+  }
+
+  /** Each caller gets the first two members in another order, so that they do not all move to the same one. */
+  private greeting(): Note {
+    const { members = [] } = this.state;
+    const [first, second, ...rest] = members;
+    const isSwapped = first !== undefined && second !== undefined && ++this.count % 2 === 0;
+    return isSwapped && rest.length > 0 ? { ...this.state, members: [second, first, ...rest] } : this.state;
+  }
+}

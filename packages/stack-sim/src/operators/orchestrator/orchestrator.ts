@@ -1,0 +1,130 @@
+/**
+ * An orchestrator that deploys and scales an application of temporary replicas, with the autopilot's default times. Its pods form a
+ * cluster of their own, so it starts when the faults of the plan are over, and causes its own.
+ */
+
+import type { Workload } from "../../run/round.ts";
+import { Deployment } from "./deployment.ts";
+
+/** Each step begins with ready pods only. All but `recreate` leave a ready pod running at every moment. */
+export const steps: Readonly<Record<string, (deployment: Deployment) => Promise<void>>> = {
+  async surge(deployment) {
+    const stops: Promise<void>[] = [];
+    for (const old of deployment.serving) {
+      await deployment.start(1);
+      // Kubernetes does not wait for a terminating pod.
+      stops.push(deployment.stop([old]));
+      if (deployment.round.random.chance(500_000)) await Promise.all(stops);
+    }
+    await Promise.all(stops);
+  },
+  async "max-unavailable"(deployment) {
+    const { random } = deployment.round;
+    if (deployment.serving.length === 1) await deployment.start(1);
+    for (const old = deployment.serving; old.length > 0; ) {
+      const batch = old.splice(0, random.between(1, deployment.serving.length - 1));
+      const stopping = deployment.stop(batch);
+      if (random.chance(500_000)) await stopping;
+      await Promise.all([stopping, deployment.start(batch.length)]);
+    }
+  },
+  async "blue/green"(deployment) {
+    const old = deployment.serving;
+    await deployment.start(old.length);
+    await deployment.stop(old);
+  },
+  async recreate(deployment) {
+    await deployment.untilHeld();
+    await deployment.stopAll();
+    await deployment.start(deployment.expect);
+    await deployment.untilHeld();
+  },
+  async "scale down"(deployment) {
+    const { serving, round } = deployment;
+    await deployment.stop(
+      round.random.sample(serving, Math.max(0, serving.length - round.random.between(1, 2))),
+    );
+  },
+  async "scale up and down to clients"(deployment) {
+    const { round, expect } = deployment;
+    await deployment.start(Math.max(0, expect + Math.max(2, expect) + 2 - deployment.pods.length));
+    const clients = deployment.serving.filter(({ status }) => status?.role === "client");
+    if (clients.length === 0) round.fail("XO3", `all ${deployment.pods.length} pods are members`);
+    const kept = new Set(clients.slice(0, round.random.between(1, 2)));
+    await deployment.stop(deployment.serving.filter((pod) => !kept.has(pod)));
+  },
+  async rollback(deployment) {
+    const { round } = deployment;
+    const bad = deployment.launch();
+    await round.sleep(round.random.below(round.random.pick([50, 500, 2000])));
+    if (round.random.chance(500_000)) await deployment.stop([bad]);
+    else deployment.kill(bad);
+  },
+  async "kill after the grace period"(deployment) {
+    const { random } = deployment.round;
+    await deployment.start(1);
+    if (!deployment.toleratesCrash) return;
+    await deployment.stop([random.pick(deployment.serving)], random.below(random.pick([5, 50, 300])));
+    await deployment.settle();
+  },
+  async crash(deployment) {
+    if (!deployment.toleratesCrash) return;
+    const { random } = deployment.round;
+    deployment.kill(random.pick(deployment.serving));
+    // A departure beside a dead voter must not leave that one in the way.
+    if (random.chance(500_000)) {
+      await deployment.round.sleep(1500);
+      await deployment.stop([random.pick(deployment.serving)]);
+    }
+    await deployment.start(1);
+    if (deployment.pods.length >= deployment.expect) await deployment.settle();
+    else await deployment.start(1).then(() => deployment.settle());
+  },
+  async "deploy during a disturbance"(deployment) {
+    const { round } = deployment;
+    const [old, disturbed] = [round.random.pick(deployment.serving), round.random.pick(deployment.serving)];
+    await deployment.start(1);
+    const disturbance = round
+      .sleep(round.random.below(100))
+      .then(() => deployment.disturb(disturbed, round.random.below(2000)));
+    await Promise.all([disturbance, deployment.stop([old])]);
+  },
+  async "change expect"(deployment) {
+    deployment.expect = deployment.expect === 3 ? 1 : 3;
+    const old = deployment.serving;
+    await deployment.start(3);
+    await deployment.stop(old);
+    await deployment.settle();
+  },
+};
+
+export const orchestratorOperator: Workload = {
+  name: "orchestrator",
+  percent: 0,
+  needsInfrastructure: true,
+  invariants: {
+    XO1: "orderly steps that leave a ready replica running fail no write, and lose none",
+    XO2: "a closing replica completes its handover",
+    XO3: "the members and the voters follow the replicas",
+    XO4: "one replica runs the singleton, and its fencing token rises, also after all have stopped",
+  },
+  async run(round) {
+    const { random } = round;
+    await round.healed;
+    const deployment = new Deployment(round, random.pick([1, 1, 3, 3, 3, 3, 3, 5]));
+    deployment.dnsLagMs = random.pick([0, 0, 300, 3000]);
+    await deployment.start(deployment.expect);
+    for (const [name, step] of [
+      round.nextOf("step", Object.entries(steps)),
+      random.pick(Object.entries(steps)),
+    ]) {
+      round.note(`step: ${name}`);
+      await step(deployment);
+      await deployment.verify();
+      round.mark(name);
+    }
+    await deployment.untilHeld();
+    if (random.chance(200_000)) await deployment.settle();
+    for (const pod of deployment.pods) pod.isClosing = true;
+  },
+};

@@ -1,0 +1,104 @@
+/**
+ * One temporary replica of an application: what `join()` runs, without the thread.
+ */
+
+import type { Client } from "@quorate/client";
+import { createEmbeddedClient } from "@quorate/client/embedded";
+import { startSimulatedServer } from "@quorate/daemon/assembly";
+import { completeSettings } from "@quorate/daemon/embedded";
+import { autopilotTimingDefault, type Member } from "@quorate/member";
+import {
+  CallRouter,
+  type ClusterStatus,
+  Replica,
+  serverSettingsOf,
+  ThreadChannel,
+} from "@quorate/quorate/simulation";
+import type { Application } from "@quorate/testkit/testbed";
+import type { Round } from "../../run/round.ts";
+
+/** The DNS name that stands for all pods. */
+export const serviceName = "app";
+
+export class Pod {
+  readonly name: string;
+  readonly application: Application;
+  readonly address: string;
+  readonly client: Client;
+  isReady = false;
+  isClosing = false;
+  status: ClusterStatus | null = null;
+  /** Null while it starts or acts as a client. */
+  member: Member<unknown> | null = null;
+  private readonly replica: Replica;
+  private readonly running: Promise<string | null>;
+
+  constructor(round: Round, name: string, expect: number) {
+    const application = round.startApplication(name);
+    const { host, clock, ip } = application;
+    this.name = name;
+    this.application = application;
+    this.address = `${ip}:2380`;
+    // Simulated links have no TLS.
+    const { peerSecret: _, ...given } = serverSettingsOf({
+      peers: serviceName,
+      expect,
+      name,
+      host: ip,
+      secret: "-".repeat(16),
+    });
+    const settings = completeSettings({ ...given, dataDir: application.directory });
+    const log = {
+      write(level: string, text: string): void {
+        if (application.isAlive() && (level === "warn" || /^(?:autopilot|waiting|the leader)/.test(text)))
+          round.note(`${name}: ${text}`);
+      },
+    };
+    const router = new CallRouter(clock);
+    const caller = router.connect((response) => host.clock.defer(() => channel.receive(response)));
+    const channel = new ThreadChannel((request) => host.clock.defer(() => caller.receive(request)));
+    const { dial: __, ...seams } = application.clientSeams({});
+    const options = { ...seams, coordination: { replica: name }, onEvent: () => undefined };
+    this.client = createEmbeddedClient(channel, options, () => "");
+    this.replica = new Replica({
+      ...{
+        name,
+        clock,
+        router,
+        isTemporary: true,
+        asClient: "enough",
+        stableMs: autopilotTimingDefault.stableMs,
+      },
+      start: async (own) => {
+        const onEvent: typeof own.onEvent = (sourced) => {
+          const { event } = sourced;
+          if (event.kind === "autopilot" || event.kind === "join-waiting") log.write("warn", event.reason);
+          own.onEvent(sourced);
+        };
+        const server = await startSimulatedServer(host, settings, {
+          ...own,
+          onEvent,
+          log,
+          exitOnFailure: false,
+        });
+        this.member = server.storeMember.member;
+        return server;
+      },
+      onReady: () => (this.isReady = true),
+      onStatus: (status) => (this.status = status),
+    });
+    this.running = this.replica.run();
+    this.running.catch((error: unknown) => {
+      if (application.isAlive()) round.fail("X4", `${name} failed: ${(error as Error).stack}`);
+    });
+  }
+
+  /** Like `close()`. Resolves to null, or to why the handover has failed. */
+  async close(): Promise<string | null> {
+    this.isClosing = true;
+    this.replica.depart(false);
+    await this.client.close();
+    this.replica.stop();
+    return this.running;
+  }
+}

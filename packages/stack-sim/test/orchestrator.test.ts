@@ -1,0 +1,67 @@
+/** A long life of deploys, in virtual time. Default campaigns cover the kinds of deploys and their faults. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Deployment } from "../src/operators/orchestrator/deployment.ts";
+import { featuresOf, stackPlan } from "../src/plan.ts";
+import { type Recorder, Round, RoundState } from "../src/run/round.ts";
+import { SimulatedTestbed } from "../src/simulated/simulated-testbed.ts";
+
+const skip = process.env["QUORATE_LONG_TESTS"] === undefined && "takes minutes: npm run test:drills";
+const ignore = (): void => undefined;
+
+async function simulate(run: (deployment: Deployment) => Promise<void>): Promise<void> {
+  const plan = { ...stackPlan(1, { members: 1, workloads: [], hasFaults: false }), settings: {} };
+  const violations: string[] = [];
+  const recorder: Recorder = {
+    violation: (invariant, text) => void violations.push(`${invariant}: ${text}`),
+    ...{ note: ignore, mark: ignore, call: ignore },
+  };
+  const testbed = new SimulatedTestbed(plan, recorder, null, null);
+  const { time, streams } = testbed.world;
+  const context = { testbed, recorder, features: featuresOf(plan), streams, memory: new Map() };
+  let isOver = false;
+  const done = run(new Deployment(new Round(context, new RoundState(), "orchestrator", 1, 0), 3));
+  done.catch(ignore).finally(() => (isOver = true));
+  await time.run(86_400_000_000, () => isOver || violations.length > 0);
+  time.end();
+  testbed.tcp.end();
+  assert.deepEqual(violations, []);
+  await done;
+}
+
+/** What the leader keeps. */
+async function measure({ pods, round }: Deployment) {
+  const { member, client } = pods.find((pod) => pod.member?.isLeader) ?? assert.fail("no leader");
+  const { roster } = member?.["engine"].replica ?? assert.fail();
+  return {
+    members: roster.list().length,
+    configurations: roster.history().length,
+    removedIds: roster.removed().length,
+    kibibytes: Math.round(roster.encode().length / 1024),
+    keys: (await round.insist(() => client.getAll(""))).filter((one) => !one.keyText().startsWith("k/"))
+      .length,
+    leases: (await round.insist(() => client.leaseIds())).length,
+  };
+}
+
+test("the state after 1,000 replacements is as large as after 500", { skip, timeout: 1_800_000 }, (context) =>
+  simulate(async (deployment) => {
+    await deployment.start(3);
+    const sizes = [];
+    for (let count = 1; count <= 1000; count++) {
+      await deployment.start(1);
+      await deployment.stop(deployment.serving.slice(0, 1));
+      if (count % 20 === 0) await deployment.verify();
+      if (count % 500 !== 0) continue;
+      await deployment.settle();
+      await deployment.untilHeld();
+      sizes.push(await measure(deployment));
+    }
+    context.diagnostic(JSON.stringify({ sizes, longestWriteMs: deployment.longestWriteMs }));
+    const [half = assert.fail(), end = assert.fail()] = sizes;
+    assert.deepEqual(end, { ...half, members: 3, kibibytes: end.kibibytes });
+    // Names and indexes gain a digit.
+    assert.ok(end.kibibytes <= 1.02 * half.kibibytes);
+  }),
+);

@@ -1,0 +1,126 @@
+/**
+ * Processes, and calls of `join()` in one process, that name the same data directory.
+ */
+
+import assert from "node:assert/strict";
+import { readdirSync, statSync, writeFileSync } from "node:fs";
+import { join as joinPath, resolve } from "node:path";
+import { suite, test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { join } from "@quorate/quorate";
+import { Subprocess, scratch, until } from "@quorate/testkit";
+import { appPath, DeployEvents } from "../support/deploy-events.ts";
+
+const entry = resolve(import.meta.dirname, "../../packages/quorate/src/index.ts");
+
+/** Writes a program that runs `script` in workers of `node:cluster`. */
+function writePrimary(folder: string, script: string, workers: number): string {
+  const path = joinPath(folder, "primary.mjs");
+  writeFileSync(
+    path,
+    `import cluster from "node:cluster";
+    cluster.setupPrimary({ exec: ${JSON.stringify(script)} });
+    for (let count = 0; count < ${workers}; count++) cluster.fork();`,
+  );
+  return path;
+}
+
+suite("one data directory", { timeout: 180_000 }, () => {
+  test("is shared by calls in one process, whatever the length of its path, and outlasts its first owner", async (context) => {
+    const dataDir = joinPath(scratch(context), "long".repeat(30));
+    await using owner = await join({ dataDir, clientPort: 0 });
+    await using guest = await join({ dataDir, clientPort: 0 });
+    assert.deepEqual(guest.urls, owner.urls);
+    assert.equal(statSync(joinPath(dataDir, "share")).mode & 0o077, 0);
+    await owner.put("key", "first");
+    const events = guest.watch({ prefix: "key" }).events();
+    const lock = await guest.lock("lock");
+    await assert.rejects(owner.lock("lock", { waitMs: 100 }), { code: "lock-timeout" });
+
+    let isClosed = false;
+    const closing = owner.close().then(() => (isClosed = true));
+    let count = 0;
+    for (; !isClosed; count++) await guest.counter("writes").add();
+    await closing;
+    await guest.put("key", "second");
+    assert.equal((await events.next()).value?.keyValue.text(), "second");
+    assert.deepEqual([await guest.counter("writes").get(), lock.isHeld()], [count, true]);
+  });
+
+  test("is not shared by members with different names", async (context) => {
+    const dataDir = scratch(context);
+    await using _ = await join({ dataDir, name: "a" });
+    await assert.rejects(join({ dataDir, name: "b" }), {
+      code: "data-locked",
+      message: /in use by the member a, and this one is b\. .* needs its own dataDir/,
+    });
+  });
+
+  test("reports an owner that is paused, and recovers when it resumes", async (context) => {
+    const folder = scratch(context);
+    const [events, dataDir] = [new DeployEvents(folder), joinPath(folder, "data")];
+    const owner = new Subprocess([process.execPath, appPath], {
+      env: events.env(entry, { dataDir }),
+      test: context,
+    });
+    await until(() => events.of("ready").length === 1);
+    await using guest = await join({ dataDir, log: { write: () => undefined } });
+    process.kill(owner.pid ?? assert.fail(), "SIGSTOP");
+    await until(() => guest.status().state === "unavailable");
+    assert.match(guest.status().message, /the process that owns .* does not respond/);
+    process.kill(owner.pid ?? assert.fail(), "SIGCONT");
+    await until(() => guest.status().state === "healthy");
+  });
+
+  test("lets four workers of node:cluster run one singleton, while they are killed or stopped in turn", async (context) => {
+    const folder = scratch(context);
+    const events = new DeployEvents(folder);
+    const env = events.env(entry, { dataDir: joinPath(folder, "data"), coordination: { ttlSeconds: 3 } });
+    const primary = new Subprocess([process.execPath, writePrimary(folder, appPath, 4)], {
+      env,
+      detached: true,
+      test: context,
+    });
+    const workers = await until(
+      () => events.of("ready").length === 4 && events.of("ready").map(({ pid }) => pid),
+      () => primary.output,
+    );
+    const last = workers.pop() ?? 0;
+    for (const [at, pid] of workers.entries()) {
+      await events.next("slot");
+      if (at % 2 === 0) events.kill(pid);
+      else process.kill(pid, "SIGTERM");
+    }
+    await until(
+      () => events.of("singleton-started").at(-1)?.pid === last && events.of("slot").at(-1)?.pid === last,
+    );
+    await events.check(last);
+  });
+});
+
+test("a bare join() warns in a worker of node:cluster, and removes what killed predecessors left", {
+  timeout: 120_000,
+}, async (context) => {
+  const [folder, temporary] = [scratch(context), scratch(context)];
+  const script = joinPath(folder, "bare.mjs");
+  writeFileSync(script, `await (await import("${pathToFileURL(entry).href}")).join(); console.log("ready");`);
+  const start = async (path: string): Promise<Subprocess> => {
+    const child = new Subprocess([process.execPath, path], {
+      env: { ...process.env, TMPDIR: temporary },
+      detached: true,
+      test: context,
+    });
+    await child.line("ready");
+    return child;
+  };
+  const dataDirs = (): string[] => readdirSync(temporary).filter((name) => name.startsWith("quorate-"));
+  const running = await start(script);
+  const inUse = dataDirs();
+  await (await start(script)).stop("SIGKILL");
+  const abandoned = dataDirs().find((name) => !inUse.includes(name)) ?? "";
+
+  const worker = await start(writePrimary(folder, script, 1));
+  await worker.line(/QUORATE_PRIVATE_STORE.*the same dataDir/);
+  await until(() => !dataDirs().includes(abandoned));
+  assert.deepEqual([dataDirs().length, dataDirs().includes(inUse[0] ?? ""), running.stderr], [2, true, []]);
+});
