@@ -91,4 +91,18 @@ describe("a host-bound instance", () => {
       [1, "a", 0],
     );
   });
+
+  test("is not probed by the member that has adopted it, when its heartbeats stop", async () => {
+    const ids = ["a", "b", "c"];
+    const { cluster, probers } = await withBound(...ids.map((id) => reporting(id)));
+    cluster.member(1).kill();
+    const beats = ids.map(
+      (id) => ({ key: keyOf(bare(id)), fence: null, check: null, status: "passing", output: null }) as const,
+    );
+    await cluster.clock.run(cluster.node(2).report(beats));
+    const instance = () => cluster.node(2).instance("default", "c");
+    while (instance()?.protection === null) await cluster.clock.advance(500);
+    await cluster.clock.advance(2000);
+    assert.deepEqual([instance()?.isAdopted, [...probers]], [true, []]);
+  });
 });

@@ -301,7 +301,8 @@ export class Protector {
   private async verify(instance: Instance, silence: Silence): Promise<void> {
     const { recordStore, probe, isSilentElsewhere } = this.deps;
     const key = keyOf(instance);
-    const result = await probe(instance);
+    // From here, the address of an adopted instance may lead to the wrong host.
+    const result = await (instance.isAdopted === true ? null : probe(instance));
     if (this.silences.get(key) !== silence) return;
     silence.isRefused = result !== null && isRefusal(result);
     this.review(key);
