@@ -138,6 +138,16 @@ describe("an open watch", () => {
     assert.equal((await takeEvents(kit, stream, 1)).length, 1);
   });
 
+  it("is created after authentication was disabled, on a stream that had one denied", async () => {
+    const kit = await authKit();
+    const server = kit.server();
+    const stream = server.stream(watch, await loginAs(server, "nora")).send(create(ab));
+    assert.equal(await reasonOf(kit, stream), denied);
+    await server.call(auth.authDisable, {}, await loginAs(server, "root"));
+    const [created] = await kit.take(stream.send(create(ab)));
+    assert.deepEqual([created?.created, created?.canceled], [true, false]);
+  });
+
   it("is denied without closing its stream", async () => {
     const kit = await authKit();
     const server = kit.server();

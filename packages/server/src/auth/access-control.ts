@@ -63,6 +63,8 @@ export class AccessControl {
     const { connectionLimit } = this.deps;
     if (connectionLimit !== null && !connectionLimit.take(bucketOf(context.peer, context)))
       throw etcdError("tooManyRequests");
+    // That of a stream's previous message.
+    context.refusal = null;
     if (this.view.enabled) return this.admitUser(accessRule(path), request, context);
     if (!changesCluster(path) || this.deps.role() !== "follower") return;
     // Authentication may have just been enabled.
@@ -209,7 +211,6 @@ export class AccessControl {
 
   /** Admits every watch message. As in etcd, errors are reported on the stream. */
   private async admitWatch(rule: AccessRule, request: object, context: CallContext): Promise<void> {
-    context.refusal = null;
     const bound = context.identity;
     try {
       await this.admitKnown(rule, request, context, await this.identify(rule, context), bound);
