@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { until } from "@quorate/testkit";
 import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
@@ -70,6 +71,23 @@ onBothServers("coordination under faults", { concurrency: true, timeout: 60_000 
       code: "permission-denied",
       message: /^map "sums" .*coordination\.prefix/,
     });
+  });
+
+  test("a run that holds up later slots for a minute is reported", async (context) => {
+    await using cluster = await start();
+    // Only the timer of the report is shortened.
+    const setTimer = (callback: () => void, delayMs: number) =>
+      systemClock.setTimer(callback, delayMs === 60_000 ? 0 : delayMs);
+    const client = await clientFor(context, {
+      endpoints: cluster.endpoints,
+      clock: { ...systemClock, setTimer },
+    });
+    const { promise, resolve: onError } = Promise.withResolvers<Error>();
+    client.schedule("hung", "* * * * * *", () => new Promise(() => undefined), { onError });
+    assert.match(
+      (await promise).message,
+      /^the run of schedule "hung" .* is still running; .* set timeoutMs/,
+    );
   });
 
   test("a map follows a cluster that has replaced the first one, without polling", async (context) => {

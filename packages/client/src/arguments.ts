@@ -2,6 +2,8 @@
  * Checks of arguments, for callers without a type checker.
  */
 
+import { isUint8Array } from "node:util/types";
+import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import { ClientError } from "./client-error.ts";
 
 /** Throws ClientError `invalid` unless the value is an integer in `[least, most]`. */
@@ -54,8 +56,37 @@ export function checkSignal(value: AbortSignal | undefined): void {
   throw new ClientError("invalid", `signal must be an AbortSignal, not ${describe(value)}`, { remedy });
 }
 
+/** Throws ClientError `invalid` unless the value is a string or bytes. */
+export function checkBytes(name: string, value: unknown): void {
+  if (typeof value === "string" || isUint8Array(value)) return;
+  const remedy = "convert it with String() or JSON.stringify()";
+  throw new ClientError("invalid", `${name} must be a string or a Uint8Array, not ${describe(value)}`, {
+    remedy,
+  });
+}
+
+const warningsMax = 100;
+const warned = new Set<string>();
+
+/** Warns once of each unknown option. Throws ClientError `invalid` unless the options are an object. */
+export function checkOptions<Options extends object>(
+  method: string,
+  options: Partial<Options>,
+  names: OptionNames<Options>,
+): void {
+  if (typeof options !== "object" || options === null)
+    throw new ClientError("invalid", `the options of ${method} must be an object, not ${describe(options)}`);
+  for (const text of describeUnknownOptions(options, names)) {
+    const warning = `${method} ignores the unknown option ${text}`;
+    if (warned.size >= warningsMax || warned.has(warning)) continue;
+    warned.add(warning);
+    process.emitWarning(warning, { code: "QUORATE_UNKNOWN_OPTION" });
+  }
+}
+
 function describe(value: unknown): string {
   if (typeof value === "string") return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
   if (typeof value === "bigint") return `${value}n`;
+  if (Array.isArray(value)) return "an array";
   return typeof value === "object" && value !== null ? "an object" : String(value);
 }

@@ -31,7 +31,6 @@ import { type IterateOptions, iterate } from "./keys/kv.ts";
 import type {
   DeleteOptions,
   DeleteResult,
-  PutOptions,
   PutResult,
   RangeOptions,
   RangeResult,
@@ -128,8 +127,8 @@ export class Client implements AsyncDisposable {
   }
 
   /** Writes a key. */
-  put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = {}): Promise<PutResult> {
-    return kv.put(this.caller, key, value, options);
+  put(key: Bytes, value: Bytes, options: kv.WriteOptions = {}): Promise<PutResult> {
+    return kv.write(this.caller, key, value, options);
   }
 
   /** Deletes one key or many. */

@@ -145,6 +145,22 @@ for (const [what, cron, from, expected] of [
   });
 }
 
+test("daylight saving time: a skipped time in the last hour of a day runs at the change", () => {
+  for (const [cron, expected] of [
+    ["30 23 * * *", ["03-28T01:00", "03-29T00:30"]],
+    ["0 0,30 23 * * 6", ["03-28T01:00", "04-04T00:00"]],
+  ] as const) {
+    const slots = new Slots(cron, "America/Nuuk", 0);
+    let atMs = Date.parse("2027-03-27T12:00Z");
+    const found = expected.map(() => new Date((atMs = slots.next(atMs) ?? 0)).toISOString().slice(5, 16));
+    assert.deepEqual(found, expected);
+  }
+});
+
+test("a step may begin at a number, as in 2/5", () => {
+  assert.equal(new Slots("2/5 * * * *", "UTC", 0).next(3 * minute), 7 * minute);
+});
+
 test("a damaged record, or one of a later format, is not read", () => {
   const { at, state } = scheduler();
   at(10);

@@ -46,7 +46,8 @@ export class Coordinator {
   private readonly tasks = { jobs: new Set<Task>(), rest: new Set<Task>() };
   private readonly stopped = new Set<Phase>();
   /** Primitives whose state in memory is shared by all callers with the same arguments. */
-  private readonly shared = new Map<string, unknown>();
+  private readonly shared = new Map<string, object>();
+  private readonly weaklyShared = new Map<string, WeakRef<object>>();
   private stopping: Promise<void> | null = null;
 
   constructor(caller: Caller) {
@@ -79,13 +80,19 @@ export class Coordinator {
   }
 
   /** Returns the primitive with this ID, which is created on first use. */
-  share<Primitive>(id: string, create: () => Primitive): Primitive {
+  share<Primitive extends object>(id: string, create: () => Primitive): Primitive {
     if (!this.shared.has(id)) {
-      // Forgotten primitives keep working, but no longer share their batches with later callers.
-      if (this.shared.size >= sharedMax) this.shared.clear();
-      this.shared.set(id, create());
+      if (this.shared.size >= sharedMax) this.weakenShared();
+      this.shared.set(id, this.weaklyShared.get(id)?.deref() ?? create());
     }
     return this.shared.get(id) as Primitive;
+  }
+
+  /** A primitive that a caller still has must stay the only one: two would each reserve numbers or permits. */
+  private weakenShared(): void {
+    for (const [id, weak] of this.weaklyShared) if (weak.deref() === undefined) this.weaklyShared.delete(id);
+    for (const [id, primitive] of this.shared) this.weaklyShared.set(id, new WeakRef(primitive));
+    this.shared.clear();
   }
 
   /** Registers background work, and returns the function that removes it. Throws ClientError `closed`, `busy`. */

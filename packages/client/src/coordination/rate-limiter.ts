@@ -12,12 +12,12 @@ import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { checkInteger } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
+import { grantExpiringLease } from "../keys/expiring-lease.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
-import { type Coordinator, escapeName } from "./coordinator.ts";
+import { type Coordinator, escapeName, onAbort, releaseTimeoutMs } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
-import { grantExpiringLease } from "./expiring-lease.ts";
 
 /** Options of `rateLimit`. */
 export type RateLimitOptions = {
@@ -118,6 +118,7 @@ export class RateLimiter {
   private failure: ClientError | null = null;
   private lease: { readonly id: bigint; readonly endMs: number; writes: number } | null = null;
   private isWatching = false;
+  private isStopped = false;
   private writeStartMs = 0;
   private cancelExpiry: () => void = () => undefined;
 
@@ -274,6 +275,8 @@ export class RateLimiter {
       buckets.length,
       this.timeoutMs,
     );
+    // A late copy of a return would otherwise give back permits that are taken now.
+    if (this.isStopped) throw closedError();
     const plans = buckets.map((bucket) => ({
       bucket,
       before: bucket.takenHere,
@@ -310,6 +313,32 @@ export class RateLimiter {
     }
     history.noteWrite(`${this.prefix}reset`, result.revision);
     if (!this.isWatching) void this.watchResets(result.revision + 1);
+  }
+
+  /** Returns the unused permits when the client closes, the largest batches first. What fails is stranded, as after a crash. */
+  private async returnPermits(): Promise<void> {
+    const { caller, clock } = this.coordinator;
+    this.isStopped = true;
+    const endMs = clock.now() + releaseTimeoutMs;
+    // The number of a bucket that is being refilled may be about to change.
+    const unused = [...this.current().values()]
+      .filter((bucket) => !this.hungry.has(bucket) && bucket.available > 0 && bucket.used < bucket.takenHere)
+      .toSorted((one, other) => other.available - one.available);
+    while (unused.length > 0 && clock.now() < endMs) {
+      const returns = unused.splice(0, bucketsPerTxnMax).map((bucket) => {
+        const key = this.prefixOf(bucket) + this.taker;
+        const kept = Math.max(bucket.used, bucket.takenHere - bucket.available);
+        bucket.available = 0;
+        return beginTxn(caller)
+          .if(compare.value(key).equals(String(bucket.takenHere)))
+          .do(kept === 0 ? op.delete(key) : op.put(key, String(kept), { keepLease: true }))
+          .nested();
+      });
+      await beginTxn(caller)
+        .do(...returns)
+        .commit({ timeoutMs: Math.max(1, endMs - clock.now()), repeatable: true })
+        .catch(() => unused.splice(0));
+    }
   }
 
   /** A value that another program has damaged counts as a used-up window. */
@@ -406,6 +435,7 @@ export class RateLimiter {
     const ended = new AbortController();
     void this.endWhenIdle(ended);
     try {
+      onAbort(ended.signal, this.coordinator.add("rest", { stop: () => this.returnPermits() }));
       const options = {
         key: `${this.prefix}reset`,
         startRevision,

@@ -4,9 +4,10 @@
 
 import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
-import { checkFunction, checkInteger, checkText } from "../arguments.ts";
+import { checkFunction, checkInteger, checkOptions, checkText } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
+import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get, put, remove } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
@@ -15,7 +16,6 @@ import { beginTxn, compare } from "../keys/txn.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { type EntryLease, EntryLeases } from "./entry-leases.ts";
 import { busyError, explain } from "./errors.ts";
-import { grantExpiringLease } from "./expiring-lease.ts";
 import { encodeJson, freeze } from "./json-value.ts";
 import { type KeyChange, Mirror } from "./mirror.ts";
 import { type StandardSchema, validate } from "./standard-schema.ts";
@@ -54,15 +54,13 @@ const optionNames: OptionNames<SharedMapOptions<unknown>> = {
 const keyLengthMax = 1_024;
 const leaseAttemptsMax = 3;
 const entriesMax = 100_000;
-/** Ten years. */
-const ttlSecondsMax = 315_360_000;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
  * A replicated map of JSON values. Reads are synchronous and may lag behind other replicas' writes; values are frozen.
- * Writes are durable when they resolve, and then visible here unless the map is stale. They throw ClientError `invalid`,
- * `too-large`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
+ * Writes of one key take effect in the order of the calls. They are durable when they resolve, and then visible here unless the map is stale.
+ * They throw ClientError `invalid`, `too-large`, `closed` or `no-quorum`, whose `outcome` says whether the write may have happened.
  */
 export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]>, AsyncDisposable {
   readonly name: string;
@@ -76,8 +74,8 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   private readonly cache = new Map<string, Value>();
   private readonly changeListeners = new Set<(change: MapChange<Value>) => unknown>();
   private readonly staleListeners = new Set<(isStale: boolean) => unknown>();
-  /** The latest update of each key that has one in progress. */
-  private readonly updates = new Map<string, Promise<unknown>>();
+  /** The latest write of each key that has one in progress. */
+  private readonly writes = new Map<string, Promise<unknown>>();
   private wasStale = true;
   private cancelTimer: () => void = () => undefined;
 
@@ -156,11 +154,17 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   /** Writes an entry. */
   set(key: string, value: Input, options: MapWriteOptions = {}): Promise<void> {
     return this.write(key, async (storeKey) => {
-      const { text } = await this.encode(key, value);
-      const { revision } = await this.withLease(key, options, async (lease) => ({
-        ...(await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })),
-        succeeded: true,
-      }));
+      checkOptions("a map's set", options, { ttlSeconds: true });
+      // The value is copied now, even if the write has to wait.
+      const encoding = this.encode(key, value);
+      encoding.catch(() => undefined);
+      const { revision } = await this.inTurn(key, async () => {
+        const { text } = await encoding;
+        return this.withLease(key, options, async (lease) => ({
+          ...(await put(this.coordinator.caller, storeKey, text, lease === null ? {} : { lease })),
+          succeeded: true,
+        }));
+      });
       return revision;
     });
   }
@@ -169,7 +173,9 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   async delete(key: string): Promise<boolean> {
     let hasExisted = false;
     await this.write(key, async (storeKey) => {
-      const { deleted, revision } = await remove(this.coordinator.caller, storeKey, {});
+      const { deleted, revision } = await this.inTurn(key, () =>
+        remove(this.coordinator.caller, storeKey, {}),
+      );
       hasExisted = deleted > 0;
       return hasExisted ? revision : null;
     });
@@ -179,7 +185,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   /**
    * Replaces an entry atomically, and resolves to its new value. `change` gets the store's current value, and returns
    * undefined to delete the entry. It is called again if another replica wrote in between, so it must have no side effects.
-   * Updates of one key in one process wait for each other, so `change` must not wait for another.
+   * `change` must not wait for another write of the same key, which waits for this one.
    * @throws the error of `change`; ClientError `busy` if other writers prevail for the client's `requestTimeoutMs`
    */
   async update(
@@ -190,22 +196,10 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     checkFunction("the change of an update", change);
     let result: Value | undefined;
     await this.write(key, async (storeKey) => {
-      // Updates of one process would only make each other fail. Without a quorum they fail together, not one by one.
-      const start = (): Promise<{ revision: number | null; value: Value | undefined }> =>
-        this.swap(key, storeKey, change, options);
-      const swapping = (this.updates.get(key) ?? Promise.resolve()).then(start, (cause: unknown) => {
-        if (!(cause instanceof ClientError) || explain(cause, this.subject).code !== "no-quorum")
-          return start();
-        throw new ClientError("unavailable", "the update before this one has failed", { cause });
-      });
-      this.updates.set(key, swapping);
-      try {
-        const { revision, value } = await swapping;
-        result = value;
-        return revision;
-      } finally {
-        if (this.updates.get(key) === swapping) this.updates.delete(key);
-      }
+      checkOptions("a map's update", options, { ttlSeconds: true });
+      const { revision, value } = await this.inTurn(key, () => this.swap(key, storeKey, change, options));
+      result = value;
+      return revision;
     });
     return result;
   }
@@ -258,6 +252,21 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
     else {
       this.coordinator.history.noteWrite(storeKey, revision);
       await mirror.until(() => mirror.revision >= revision, this.staleAfterMs);
+    }
+  }
+
+  /** Orders the writes of one key. Without a quorum they fail together, not one by one. */
+  private async inTurn<Result>(key: string, start: () => Promise<Result>): Promise<Result> {
+    const writing = (this.writes.get(key) ?? Promise.resolve()).then(start, (cause: unknown) => {
+      if (!(cause instanceof ClientError) || explain(cause, this.subject).code !== "no-quorum")
+        return start();
+      throw new ClientError("unavailable", "the write before this one has failed", { cause });
+    });
+    this.writes.set(key, writing);
+    try {
+      return await writing;
+    } finally {
+      if (this.writes.get(key) === writing) this.writes.delete(key);
     }
   }
 

@@ -3,7 +3,11 @@
  */
 
 import { CompactionRequest, kvService } from "@quorate/etcd-api";
+import type { OptionNames } from "@quorate/foundation/options";
+import { checkInteger, checkOptions } from "../arguments.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
+import { ClientError } from "../client-error.ts";
+import { grantExpiringLease, ttlSecondsMax } from "./expiring-lease.ts";
 import type { KeyValue } from "./key-value.ts";
 import {
   type DeleteOptions,
@@ -51,6 +55,36 @@ export async function put(
   options: PutOptions & CallOptions,
 ): Promise<PutResult> {
   return readPut(await caller.unary(methods.put, putRequest(key, value, options), options));
+}
+
+/** Options of the client's `put`. */
+export type WriteOptions = PutOptions &
+  CallOptions & {
+    /** Deletes the key after this time, unless it is written again. Each such put grants a lease, which is left to expire. */
+    readonly ttlSeconds?: number | undefined;
+  };
+
+const writeOptionNames: OptionNames<WriteOptions> = {
+  ...{ lease: true, withPrevious: true, keepValue: true, keepLease: true, ttlSeconds: true },
+  ...{ signal: true, timeoutMs: true, endpoint: true, once: true, repeatable: true, requiresLeader: true },
+};
+
+/** Like {@link put}, with checked options. Throws ClientError. */
+export async function write(
+  caller: Caller,
+  key: Bytes,
+  value: Bytes,
+  options: WriteOptions,
+): Promise<PutResult> {
+  checkOptions("put", options, writeOptionNames);
+  if (options.ttlSeconds === undefined) return put(caller, key, value, options);
+  const { ttlSeconds, ...rest } = options;
+  checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
+  if (rest.lease !== undefined || rest.keepLease === true)
+    throw new ClientError("invalid", "ttlSeconds cannot be combined with lease or keepLease");
+  const request = putRequest(key, value, rest);
+  const lease = await grantExpiringLease(caller, ttlSeconds, rest);
+  return readPut(await caller.unary(methods.put, { ...request, lease }, rest));
 }
 
 /** Deletes keys. Throws ClientError. */

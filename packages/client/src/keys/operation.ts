@@ -170,9 +170,13 @@ export function rangeRequest(selection: Bytes | Selection, options: RangeOptions
 /** The request of a write. */
 export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
   const { lease } = options;
+  if ("ttlSeconds" in options && options.ttlSeconds !== undefined)
+    throw new ClientError("invalid", "a put in a transaction cannot have ttlSeconds", {
+      remedy: "give it a lease",
+    });
   return PutRequest.create({
-    key: toBytes(key),
-    value: toBytes(value),
+    key: toBytes(key, "a key"),
+    value: toBytes(options.keepValue === true ? (value ?? "") : value, "a value"),
     lease: typeof lease === "object" ? lease.id : (lease ?? 0n),
     prevKv: options.withPrevious ?? false,
     ignoreValue: options.keepValue ?? false,

@@ -3,6 +3,7 @@
  */
 
 import { encodeText, prefixEnd as endOfPrefix, noBytes } from "@quorate/bytes";
+import { checkBytes } from "../arguments.ts";
 
 /** The smallest key greater than the given one. */
 export { successorOf as keyAfter } from "@quorate/bytes";
@@ -27,16 +28,16 @@ export type WireRange = { readonly key: Uint8Array; readonly rangeEnd: Uint8Arra
 /** The smallest key. As a range end it means no upper bound. */
 export const zeroByte: Uint8Array = new Uint8Array(1);
 
-/** Text as UTF-8; bytes as they are. */
-export function toBytes(bytes: Bytes): Uint8Array {
-  return typeof bytes === "string" ? encodeText(bytes) : bytes;
+/** Text as UTF-8; bytes as they are. Throws ClientError `invalid` for anything else, with `name` in its message. */
+export function toBytes(bytes: Bytes, name = "a key or value"): Uint8Array {
+  if (typeof bytes === "string") return encodeText(bytes);
+  checkBytes(name, bytes);
+  return bytes;
 }
 
 /** Converts a selection to the wire format. A bare key selects that key. */
 export function toWireRange(selection: Bytes | Selection): WireRange {
-  if (typeof selection === "string" || selection instanceof Uint8Array) {
-    return { key: toBytes(selection), rangeEnd: noBytes };
-  }
+  if (!isSelection(selection)) return { key: toBytes(selection, "a key"), rangeEnd: noBytes };
   if ("key" in selection) return { key: toBytes(selection.key), rangeEnd: noBytes };
   if ("prefix" in selection) {
     const prefix = toBytes(selection.prefix);
@@ -45,6 +46,12 @@ export function toWireRange(selection: Bytes | Selection): WireRange {
   const from = toBytes(selection.from);
   const key = from.length === 0 ? zeroByte : from;
   return { key, rangeEnd: selection.to === undefined ? zeroByte : toBytes(selection.to) };
+}
+
+function isSelection(value: Bytes | Selection): value is Selection {
+  return (
+    typeof value === "object" && value !== null && ("key" in value || "prefix" in value || "from" in value)
+  );
 }
 
 /** The smallest key greater than all keys with this prefix; one zero byte (no upper bound) if there is none. */

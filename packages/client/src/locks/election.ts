@@ -42,7 +42,7 @@ export async function campaign(
   value: Bytes,
   options: CampaignOptions,
 ): Promise<Leadership> {
-  const { turn, leave } = await acquireFirstPosition(deps, name, value, options);
+  const { turn, leave } = await acquireFirstPosition(deps, name, value ?? "", options);
   const proclaim = async (next: Bytes, callOptions: CallOptions = {}): Promise<void> => {
     const { key, lease } = turn;
     const txn = turn.guard(beginTxn(deps.caller)).do(op.put(key, next, { lease }));

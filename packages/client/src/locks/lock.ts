@@ -2,6 +2,7 @@
  * Distributed locks.
  */
 
+import { checkFunction } from "../arguments.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions, type QueuePosition } from "./queue.ts";
 
@@ -37,6 +38,7 @@ export async function withLock<T>(
   work: (lock: Lock) => T | Promise<T>,
   options: LockOptions,
 ): Promise<T> {
+  checkFunction("the work of withLock", work);
   await using held = await lock(deps, name, options);
   const result = await work(held);
   held.throwIfLost();

@@ -9,6 +9,7 @@
 import { joinBytes } from "@quorate/bytes";
 import type { Compare } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
+import { checkBytes, checkInteger, checkOptions, checkSignal } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
@@ -88,7 +89,7 @@ const rewatchMs = 1000;
 
 /** The key prefix of all contenders for `name`. */
 export function queuePrefix(name: Bytes): Uint8Array {
-  return joinBytes(toBytes(name), toBytes("/"));
+  return joinBytes(toBytes(name, "the name of a lock or an election"), toBytes("/"));
 }
 
 /** Joins the queue and resolves when first in it. Throws ClientError after leaving the queue. */
@@ -98,6 +99,7 @@ export async function acquireFirstPosition(
   value: Bytes,
   options: QueueOptions,
 ): Promise<HeldPosition> {
+  checkArguments(name, value, options);
   const closing = new AbortController();
   const settled = Promise.withResolvers<void>();
   // The key of a waiter that only disconnects would block everyone behind it until its lease expires.
@@ -111,6 +113,23 @@ export async function acquireFirstPosition(
     remove?.();
     settled.resolve();
   }
+}
+
+/** Nothing may be rejected later, when a lease has been granted. */
+function checkArguments(name: Bytes, value: Bytes, options: QueueOptions): void {
+  checkBytes("the name of a lock or an election", name);
+  checkBytes("a leader's value", value);
+  checkOptions<QueueOptions>("a lock or an election", options, {
+    ttlSeconds: true,
+    lease: true,
+    waitMs: true,
+    signal: true,
+  });
+  checkSignal(options.signal);
+  const { waitMs = 0, lease } = options;
+  if (typeof waitMs !== "number" || Number.isNaN(waitMs)) checkInteger("waitMs", waitMs, 0);
+  if (lease !== undefined && typeof lease?.throwIfLost !== "function")
+    throw new ClientError("invalid", "the option lease must be a result of client.lease(), not its ID");
 }
 
 async function joinAndWait(

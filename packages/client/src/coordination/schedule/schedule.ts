@@ -18,6 +18,7 @@ import {
   type Coordinator,
   checkErrorListener,
   type ErrorListener,
+  onAbort,
   releaseTimeoutMs,
 } from "../coordinator.ts";
 import { explain, lostError, messageOf, stoppedError } from "../errors.ts";
@@ -63,9 +64,12 @@ export type ScheduleOptions = {
   readonly attemptsMax?: number;
   /** How long the run of a replica that has died counts as running. Default: the client's `coordination.ttlSeconds`, 10. */
   readonly ttlSeconds?: number;
+  /** Aborts the signal of a run that takes longer, and records it as failed, so that later slots can run. Default: no limit. */
+  readonly timeoutMs?: number;
   /** How long a stop lets running jobs finish before it aborts their signals; default 5,000. */
   readonly stopTimeoutMs?: number;
-  /** Receives the job's errors, `lost` and `no-quorum`. Default: the client's `onEvent`, or a process warning. */
+  /** Receives the job's errors, `lost`, `no-quorum`, `timeout`, and `busy` for a long run that holds up slots.
+   * Default: the client's `onEvent`, or a process warning. */
   readonly onError?: ErrorListener;
 };
 
@@ -100,6 +104,7 @@ const optionNames: OptionNames<ScheduleOptions> = {
   graceMs: true,
   attemptsMax: true,
   ttlSeconds: true,
+  timeoutMs: true,
   stopTimeoutMs: true,
   onError: true,
 };
@@ -113,6 +118,8 @@ const writeTimeoutMs = 3_000;
 const lastWriteMs = 1_000;
 /** A cursor that is further in the future is reported. */
 const clockSkewMsMax = 60_000;
+/** A run without a timeout is reported when it has taken this long, and holds up a later slot. */
+const overdueMs = 60_000;
 const detailLengthMax = 200;
 
 type LocalRun = OwnedHold & {
@@ -130,6 +137,7 @@ export class Schedule implements AsyncDisposable {
   private readonly job: Job;
   private readonly rules: ScheduleRules;
   private readonly ttlSeconds: number;
+  private readonly timeoutMs: number | undefined;
   private readonly stopTimeoutMs: number;
   private readonly onError: ErrorListener | undefined;
   private readonly sinceMs: number;
@@ -155,6 +163,8 @@ export class Schedule implements AsyncDisposable {
     this.rules = readRules(cron, options, this.sinceMs);
     checkFunction("the job of a schedule", job);
     this.ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
+    this.timeoutMs =
+      options.timeoutMs === undefined ? undefined : checkInteger("timeoutMs", options.timeoutMs, 1);
     this.stopTimeoutMs = checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0);
     this.name = name;
     this.coordinator = coordinator;
@@ -331,19 +341,22 @@ export class Schedule implements AsyncDisposable {
 
   private start(run: ActiveRun, fencingToken: number, lease: Lease): LocalRun {
     const { hold, end } = createHold(`a run of ${this.subject}`, this.runKey(run), fencingToken, lease);
-    const finish = (status: RunStatus, detail: string): void => {
+    const finished = Promise.withResolvers<void>();
+    const finish = (status: RunStatus, detail: string, reason?: ClientError): void => {
+      if (local.outcome !== null) return;
       // Reading the clock aborts the signal of a lease that has expired.
       lease.isHeld();
       // A job that returns after an abort may have left its work unfinished.
       const isLost = hold.signal.aborted;
       local.outcome = { status: isLost ? "lost" : status, detail, endedAt: this.coordinator.wallMs() };
       if (isLost) this.report(hold.signal.reason);
-      end(new ClientError("closed", `this run of ${this.subject} has ended`));
+      end(reason ?? new ClientError("closed", `this run of ${this.subject} has ended`));
+      finished.resolve();
       this.wake();
     };
     const call = async (): Promise<unknown> =>
       this.job({ ...hold, slot: new Date(run.slot), attempt: run.attempt });
-    const finished = call().then(
+    void call().then(
       () => finish("succeeded", ""),
       (error: unknown) => {
         if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return finish("lost", "");
@@ -351,8 +364,38 @@ export class Schedule implements AsyncDisposable {
         finish("failed", messageOf(error).slice(0, detailLengthMax));
       },
     );
-    const local: LocalRun = { hold, end, lease: lease.id.toString(16), finished, outcome: null };
+    const local: LocalRun = {
+      hold,
+      end,
+      lease: lease.id.toString(16),
+      finished: finished.promise,
+      outcome: null,
+    };
+    const cancelTimer = this.watchDuration(run, (error) =>
+      finish("failed", error.message.slice(0, detailLengthMax), error),
+    );
+    // A job that ignores a lost hold still keeps this replica from claiming, so the timer outlasts that.
+    void finished.promise.then(onAbort(this.mirror.signal, cancelTimer)).then(cancelTimer);
     return local;
+  }
+
+  /** Reports a run that takes too long, and calls `onTimeout` if it has a limit. Returns the function that cancels this. */
+  private watchDuration({ slot }: ActiveRun, onTimeout: (error: ClientError) => void): () => void {
+    const { coordinator, timeoutMs, rules } = this;
+    const subject = `the run of ${this.subject} for ${new Date(slot).toISOString()}`;
+    if (timeoutMs !== undefined)
+      return coordinator.clock.setTimer(() => {
+        const error = new ClientError("timeout", `${subject} has exceeded timeoutMs, ${timeoutMs} ms`);
+        this.report(error);
+        onTimeout(error);
+      }, timeoutMs);
+    const nowMs = coordinator.wallMs();
+    const nextMs = rules.overlap === "allow" ? null : rules.slots.next(nowMs);
+    if (nextMs === null) return () => undefined;
+    const remedy = "no later slot runs until it ends; set timeoutMs to limit runs";
+    const report = (): void =>
+      this.report(new ClientError("busy", `${subject} is still running`, { remedy }));
+    return coordinator.clock.setTimer(report, Math.max(overdueMs, nextMs - nowMs));
   }
 
   private readState(): ScheduleState | null {

@@ -11,6 +11,7 @@ const cachedMax = 8;
 /** The slots of a schedule. */
 export class Slots {
   private readonly cron: Cron;
+  private readonly skipped: SkippedTimes | null;
   /** The latest results, each of which holds for `[afterMs, nextMs)`. A calculation in a time zone takes a quarter of a millisecond. */
   private cached: readonly { readonly afterMs: number; readonly nextMs: number | null }[] = [];
 
@@ -33,7 +34,9 @@ export class Slots {
       if (expression.includes(":")) throw new Error("it has a colon");
       const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
       // As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change.
-      this.cron = new Cron(expression, { ...zone, fixedTimeRule: "no-wildcard" });
+      this.cron = new Cron(expression, { ...zone, fixedTimeRule: "no-wildcard", sloppyRanges: true });
+      this.skipped =
+        timezone === "UTC" || !isFixedTime(expression) ? null : new SkippedTimes(expression, timezone);
     } catch (cause) {
       throw new ClientError(
         "invalid",
@@ -52,7 +55,7 @@ export class Slots {
       (one) => one.afterMs <= afterMs && (one.nextMs === null || afterMs < one.nextMs),
     );
     if (known !== undefined) return known.nextMs;
-    const nextMs = this.cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+    const nextMs = this.skipped?.next(afterMs) ?? this.cron.nextRun(new Date(afterMs))?.getTime() ?? null;
     this.cached = [{ afterMs, nextMs }, ...this.cached.slice(0, cachedMax - 1)];
     return nextMs;
   }
@@ -69,5 +72,52 @@ export class Slots {
       else high = middle;
     }
     return found;
+  }
+}
+
+/** Whether neither the minute nor the hour has a wildcard. */
+function isFixedTime(expression: string): boolean {
+  const fields = expression.trim().split(/\s+/);
+  return !fields
+    .slice(fields.length > 5 ? 1 : 0)
+    .slice(0, 2)
+    .join()
+    .includes("*");
+}
+
+const dayMs = 86_400_000;
+const offsetFormats = new Map<string, Intl.DateTimeFormat>();
+
+/** Finds slots that a change to daylight saving time skips. The library loses those in the last hour of a day. */
+class SkippedTimes {
+  /** Counts in local time as if it were UTC. */
+  private readonly local: Cron;
+  private readonly format: Intl.DateTimeFormat;
+
+  constructor(expression: string, timeZone: string) {
+    this.local = new Cron(expression, { utcOffset: 0, sloppyRanges: true });
+    this.format =
+      offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+    offsetFormats.set(timeZone, this.format);
+  }
+
+  /** The moment of the change if it skips the first slot after `afterMs`; otherwise null. */
+  next(afterMs: number): number | null {
+    const localMs = this.local.nextRun(new Date(afterMs + this.offsetMs(afterMs)))?.getTime();
+    if (localMs === undefined) return null;
+    const [before, after] = [this.offsetMs(localMs - dayMs), this.offsetMs(localMs + dayMs)];
+    let [low, high] = [localMs - after, localMs - before];
+    if (low >= high || this.offsetMs(low) !== before || this.offsetMs(high) !== after) return null;
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2);
+      if (this.offsetMs(middle) === before) low = middle;
+      else high = middle;
+    }
+    return high > afterMs ? high : null;
+  }
+
+  private offsetMs(atMs: number): number {
+    const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(this.format.format(atMs)) ?? [];
+    return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
   }
 }

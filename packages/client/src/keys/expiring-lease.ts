@@ -5,6 +5,9 @@
 import { LeaseGrantRequest, leaseService } from "@quorate/etcd-api";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 
+/** Ten years. */
+export const ttlSecondsMax = 315_360_000;
+
 /** Grants a lease that ends after `ttlSeconds`, and returns its ID. Throws ClientError. */
 export async function grantExpiringLease(
   caller: Caller,
