@@ -19,6 +19,8 @@ export type QuorateStoreOptions = {
   readonly limitMax?: number;
   /** As for `client.rateLimit`. Default: a tenth of the limit, or 1 if the limit is a function. */
   readonly batchSize?: number;
+  /** Distinct keys per window that this replica shares with the others; default 100,000. It counts further ones alone. */
+  readonly keysMax?: number;
   /** How long a request waits for the cluster before the store fails; default 2,000. */
   readonly timeoutMs?: number;
 };
@@ -27,6 +29,7 @@ const optionNames: OptionNames<QuorateStoreOptions> = {
   name: true,
   limitMax: true,
   batchSize: true,
+  keysMax: true,
   timeoutMs: true,
 };
 
@@ -45,6 +48,7 @@ export class QuorateStore {
   private limiter: RateLimiter | ClientError | null;
   private isInitialized = false;
   private hasLimitFunction = false;
+  private hasWarned = false;
   /** Hits without a permit in the window that ends at `resetAtMs`, by key; the most recent key is last. */
   private rejected = new Map<string, number>();
   private resetAtMs = 0;
@@ -54,7 +58,7 @@ export class QuorateStore {
     checkClient("QuorateStore", client);
     this.prefix = `${checkText("the option name", options?.name, 200)}:`;
     warnOfUnknownOptions("QuorateStore", options, optionNames);
-    for (const name of ["limitMax", "batchSize", "timeoutMs"] as const)
+    for (const name of ["limitMax", "batchSize", "keysMax", "timeoutMs"] as const)
       checkInteger(name, options[name] ?? 1, 1);
     this.client = client;
     this.options = options;
@@ -80,18 +84,23 @@ export class QuorateStore {
     const limiter = this.readLimiter();
     if (limiter === null) return { totalHits: 1, resetTime: undefined };
     const id = shorten(key);
-    const { isAllowed, limit, remaining, resetAtMs } = await limiter.consume(id);
+    const shared = await limiter.consume(id).catch((error: unknown) => this.countAlone(error));
+    const resetAtMs = shared?.resetAtMs ?? (Math.floor(Date.now() / limiter.windowMs) + 1) * limiter.windowMs;
     const resetTime = new Date(resetAtMs);
     if (resetAtMs !== this.resetAtMs) this.rejected = new Map();
     this.resetAtMs = resetAtMs;
     const rejections = (this.rejected.get(id) ?? 0) + 1;
     this.rejected.delete(id);
-    if (isAllowed) return { totalHits: Math.max(1, limit - remaining), resetTime };
+    if (shared?.isAllowed) return { totalHits: Math.max(1, shared.limit - shared.remaining), resetTime };
     if (this.rejected.size >= rejectedKeysMax)
       this.rejected = new Map([...this.rejected].slice(rejectedKeysMax / 10));
     this.rejected.set(id, rejections);
+    if (shared === null) return { totalHits: rejections, resetTime };
     // A limit function may return more than `limitMax`, and each replica would then allow the difference.
-    return { totalHits: this.hasLimitFunction ? Number.MAX_SAFE_INTEGER : limit + rejections, resetTime };
+    return {
+      totalHits: this.hasLimitFunction ? Number.MAX_SAFE_INTEGER : shared.limit + rejections,
+      resetTime,
+    };
   }
 
   /** Takes back a request, for `skipSuccessfulRequests` and `skipFailedRequests`. Its permit stays with this replica. */
@@ -108,8 +117,20 @@ export class QuorateStore {
     await this.readLimiter()?.reset(shorten(key));
   }
 
+  /** Returns null, and warns once, if the error only says that the window has too many keys. */
+  private countAlone(error: unknown): null {
+    if (!(error instanceof Error && "remedy" in error && String(error.remedy).includes("keysMax")))
+      throw error;
+    if (!this.hasWarned)
+      process.emitWarning(`${error.message}. Until then, each replica counts further keys alone`, {
+        code: "QUORATE_COORDINATION",
+      });
+    this.hasWarned = true;
+    return null;
+  }
+
   private createLimiter(given: unknown, windowMs: number): RateLimiter | null {
-    const { name, limitMax, timeoutMs } = this.options;
+    const { name, limitMax, keysMax, timeoutMs } = this.options;
     const isFunction = this.hasLimitFunction;
     if (isFunction && limitMax === undefined)
       throw this.invalid("cannot call the limit function", "set its option limitMax to the highest limit");
@@ -122,6 +143,7 @@ export class QuorateStore {
       limit,
       windowMs,
       ...(batchSize !== undefined && { batchSize }),
+      ...(keysMax !== undefined && { keysMax }),
       ...(timeoutMs !== undefined && { timeoutMs }),
     });
   }

@@ -23,6 +23,8 @@ export type QuorateModuleAsyncOptions = {
   readonly imports?: ModuleMetadata["imports"];
   /** The providers that `useFactory` gets as arguments. */
   readonly inject?: FactoryProvider["inject"];
+  /** Whether decorated methods run in this process; default true. Their declarations are checked either way. */
+  readonly runJobs?: boolean;
   /** Returns the options of `connect`, or a client, such as that of `join`. The module closes the client. */
   readonly useFactory: (...providers: never[]) => ClientOptions | Client | Promise<ClientOptions | Client>;
 };
@@ -81,14 +83,19 @@ function decorator(kind: string, name: string, start: Declaration["start"]): Met
 // oxlint-disable-next-line typescript/no-extraneous-class -- Nest identifies a module by its class
 export class QuorateModule {
   /** Connects with the options of `connect`, or takes over a client. The module closes the client on shutdown. */
-  static forRoot(source: ClientOptions | Client): DynamicModule {
-    return QuorateModule.forRootAsync({ useFactory: () => source });
+  static forRoot(
+    source: ClientOptions | Client,
+    options: Pick<QuorateModuleAsyncOptions, "runJobs"> = {},
+  ): DynamicModule {
+    return QuorateModule.forRootAsync({ ...options, useFactory: () => source });
   }
 
   /** Like `forRoot`, with a factory that can use other providers. Throws ClientError `invalid`. */
   static forRootAsync(options: QuorateModuleAsyncOptions): DynamicModule {
     checkFunction("the option useFactory", options?.useFactory);
-    const { imports = [], inject = [], useFactory } = options;
+    const { imports = [], inject = [], useFactory, runJobs = true } = options;
+    if (typeof runJobs !== "boolean")
+      throw new ClientError("invalid", `runJobs must be true or false, not a ${typeof runJobs}`);
     return {
       module: QuorateModule,
       global: true,
@@ -102,7 +109,7 @@ export class QuorateModule {
         {
           provide: JobRunner,
           inject: [Client, ModulesContainer],
-          useFactory: (client: Client, modules: ModulesContainer) => new JobRunner(client, modules),
+          useFactory: (client: Client, modules: ModulesContainer) => new JobRunner(client, modules, runJobs),
         },
       ],
       exports: [Client],
@@ -118,24 +125,42 @@ async function toClient(source: ClientOptions | Client): Promise<Client> {
   });
 }
 
-/** Starts and stops the decorated methods with the application. */
+/**
+ * Runs the decorated methods while all providers are alive. Nest calls the hooks of a global module first at the start and last at
+ * the end, and has no hook after or before all others, so this wraps those of the providers.
+ */
 class JobRunner {
   private readonly client: Client;
   private readonly modules: ModulesContainer;
+  private readonly runsJobs: boolean;
   private readonly running: Running[] = [];
+  private jobs: ReturnType<typeof findJobs> = new Map();
+  /** The instances whose `onApplicationBootstrap` has not ended. */
+  private readonly starting = new Set<object>([this]);
 
-  constructor(client: Client, modules: ModulesContainer) {
+  constructor(client: Client, modules: ModulesContainer, runsJobs: boolean) {
     this.client = client;
     this.modules = modules;
+    this.runsJobs = runsJobs;
   }
 
-  async onApplicationBootstrap(): Promise<void> {
-    try {
-      for (const [instance, declared] of findJobs(this.modules)) this.start(instance, declared);
-    } catch (error) {
-      await this.onModuleDestroy();
-      throw error;
+  onModuleInit(): void {
+    const jobs = findJobs(this.modules);
+    if (!this.runsJobs || jobs.size === 0) return;
+    this.jobs = jobs;
+    for (const instance of staticInstancesOf(this.modules)) {
+      if (instance instanceof JobRunner) continue;
+      const isWrapped = wrapHook(instance, "onApplicationBootstrap", async (hook) => {
+        await hook();
+        await this.noteStarted(instance);
+      });
+      if (isWrapped) this.starting.add(instance);
+      wrapHook(instance, "onModuleDestroy", (hook) => this.onModuleDestroy().then(hook));
     }
+  }
+
+  onApplicationBootstrap(): Promise<void> {
+    return this.noteStarted(this);
   }
 
   async onModuleDestroy(): Promise<void> {
@@ -147,19 +172,47 @@ class JobRunner {
     return this.client.close();
   }
 
+  private async noteStarted(instance: object): Promise<void> {
+    if (!this.starting.delete(instance) || this.starting.size > 0) return;
+    try {
+      for (const [owner, declared] of this.jobs) this.start(owner, declared);
+    } catch (error) {
+      await this.onModuleDestroy();
+      throw error;
+    }
+  }
+
   private start(instance: Instance, declared: readonly Declaration[]): void {
     for (const { subject, method, start } of declared) {
       const logger = new Logger(subject);
       const call = (context: unknown): unknown => Reflect.apply(instance[method] as Job, instance, [context]);
       this.running.push(start(this.client, call, (error) => logger.error(error.message, error.stack)));
     }
-    // Nest destroys a global module last. Jobs must end before their providers, and the providers that those use.
-    const destroy = instance["onModuleDestroy"];
-    Reflect.set(instance, "onModuleDestroy", async () => {
-      await this.onModuleDestroy();
-      if (typeof destroy === "function") await Reflect.apply(destroy, instance, []);
-    });
   }
+}
+
+/** The instances whose hooks Nest certainly calls. */
+function staticInstancesOf(modules: ModulesContainer): Set<Instance> {
+  const wrappers = [...modules.values()].flatMap(({ providers, controllers }) => [
+    ...providers.values(),
+    ...controllers.values(),
+  ]);
+  const instances = wrappers
+    .filter((wrapper) => !wrapper.isAlias && !wrapper.isTransient && wrapper.isDependencyTreeStatic())
+    .map(({ instance }) => instance as Instance);
+  return new Set(instances.filter((instance) => typeof instance === "object" && instance !== null));
+}
+
+/** Returns false if the instance has no such hook, or cannot be changed. */
+function wrapHook(
+  instance: Instance,
+  name: string,
+  around: (hook: () => unknown) => Promise<unknown>,
+): boolean {
+  const hook = instance[name];
+  if (typeof hook !== "function") return false;
+  const wrapped = (): Promise<unknown> => around(() => Reflect.apply(hook, instance, []));
+  return Reflect.set(instance, name, wrapped) && instance[name] === wrapped;
 }
 
 function findJobs(modules: ModulesContainer): Map<Instance, readonly Declaration[]> {

@@ -114,6 +114,16 @@ test("concurrent requests use the whole limit and no more", async (context) => {
   );
 });
 
+test("keys beyond keysMax are counted by the replica alone", async (context) => {
+  const client = await (await startTestServer(context)).connect();
+  const warned = once(process, "warning");
+  const { get } = await startReplica(context, client, { limit: 2 }, { keysMax: 1 });
+  const statuses = [];
+  for (const user of ["ann", "bob", "bob", "bob"]) statuses.push((await get(user)).status);
+  assert.deepEqual(statuses, [200, 200, 200, 429]);
+  assert.match(String(await warned), /raise keysMax/);
+});
+
 test("a limit function gives each key its own limit", async (context) => {
   const limit = ({ headers }: IncomingMessage): number => (headers["user"] === "paying" ? 20 : 7);
   const replicas = await startReplicas(context, { limit }, { limitMax: 1_000 });

@@ -111,6 +111,36 @@ test("jobs end before their providers are destroyed, and the client closes last"
   assert.deepEqual(events, ["started", "ended", "consumer destroyed", "database destroyed", "read saved"]);
 });
 
+test("jobs start when all providers have bootstrapped, and not at all with runJobs: false", async (context) => {
+  const server = await startTestServer(context);
+  const observer = await server.connect();
+  const candidates = () => observer.count({ prefix: "/quorate/singleton/" });
+  let seenAtBootstrap = 0;
+  let starts = 0;
+  class Database {
+    async onApplicationBootstrap(): Promise<void> {
+      // More round trips than a singleton needs to start.
+      for (let count = 0; count < 10; count++) await observer.put("migration", `${count}`);
+      seenAtBootstrap += await candidates();
+    }
+  }
+  class Consumer {
+    consume(): void {
+      starts++;
+    }
+  }
+  decorate(Consumer, "consume", Singleton("consumer"));
+  for (const runJobs of [false, true]) {
+    const imports = [
+      QuorateModule.forRoot({ endpoints: [server.url] }, { runJobs }),
+      moduleOf({ providers: [Consumer] }),
+    ];
+    await startApp(context, { imports, providers: [Database] });
+  }
+  await until(() => starts === 1);
+  assert.deepEqual([seenAtBootstrap, await candidates()], [0, 1]);
+});
+
 test("an inherited job runs the subclass's method, and its error reaches Nest's logger", async (context) => {
   const { url } = await startTestServer(context);
   class Base {
