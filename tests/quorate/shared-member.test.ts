@@ -124,3 +124,20 @@ test("a bare join() warns in a worker of node:cluster, and removes what killed p
   await until(() => !dataDirs().includes(abandoned));
   assert.deepEqual([dataDirs().length, dataDirs().includes(inUse[0] ?? ""), running.stderr], [2, true, []]);
 });
+
+test("the member's thread does not run modules that NODE_OPTIONS preloads", {
+  timeout: 60_000,
+}, async (context) => {
+  const folder = scratch(context);
+  const preload = joinPath(folder, "pre load.cjs");
+  writeFileSync(
+    preload,
+    'if (!require("node:worker_threads").isMainThread) throw new Error("preloaded again");',
+  );
+  const program = `const { join } = await import(${JSON.stringify(pathToFileURL(entry))}); await (await join()).close();`;
+  const app = new Subprocess([process.execPath, "--input-type=module", "--eval", program], {
+    env: { ...process.env, NODE_OPTIONS: `--require ${JSON.stringify(preload)}` },
+    test: context,
+  });
+  assert.equal((await app.ended).code, 0, app.output);
+});

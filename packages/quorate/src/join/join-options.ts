@@ -9,6 +9,7 @@ import type { ClientOptions } from "@quorate/client";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import { describeUnknownOptions, type OptionNames } from "@quorate/foundation/options";
 import type { ServerLog } from "@quorate/server";
+import { type LevelLog, toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
 
@@ -48,8 +49,9 @@ export type JoinOptions = GivenClientOptions & {
   readonly clientPort?: number | undefined;
   /** The address on which `clientPort` is opened; default 127.0.0.1. Enable authentication before you widen it. */
   readonly clientHost?: string | undefined;
-  /** Receives the member's log lines from the level `info`. Default: warnings, errors and what the start waits for go to standard error. */
-  readonly log?: ServerLog | undefined;
+  /** Receives the member's log lines from the level `info`; `console` and a pino logger work too.
+   * Default: warnings, errors and what the start waits for go to standard error. */
+  readonly log?: ServerLog | LevelLog | undefined;
   /**
    * Called if the member fails after its start, for example on a disk error. The client is closed by then, and all its
    * signals are aborted. Default: the error is thrown as an uncaught exception, so that a supervisor restarts the process.
@@ -217,8 +219,8 @@ function checkTypes(options: JoinOptions): void {
 
 function checkObjects(options: JoinOptions): void {
   const { log, signal, server } = options;
-  if (log !== undefined && typeof log?.write !== "function")
-    reject("log must be an object with a method write(level, message, fields)");
+  if (log !== undefined && toServerLog(log) === null)
+    reject("log must be console, a pino logger, or an object with a method write(level, message, fields)");
   if (signal !== undefined && typeof signal?.addEventListener !== "function")
     reject("signal must be an AbortSignal, such as controller.signal");
   for (const name of ["onError", "onEvent", "onStatus"] as const)

@@ -7,7 +7,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
 import type { Client } from "@quorate/client";
+import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
 import { type JoinOptions, keptRevisions, serverSettingsOf, temporaryPrefix } from "./join-options.ts";
@@ -36,12 +38,17 @@ const temporaryDirectories = new Set<string>();
 
 /** Implements `join` of the package's root entry, which documents it. */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
+  const problem = nodeVersionProblem();
+  if (problem !== null) throw new JoinError("bad-configuration", problem);
   const settings = serverSettingsOf(options);
   if (options.signal?.aborted) throw abortedError(options.signal);
   const isTemporary = settings.dataDir === undefined;
   if (isTemporary && settings.join === undefined) warnInClusterWorker();
   const dataDir = settings.dataDir ?? makeTemporaryDirectory();
-  const member = new MemberHandle({ settings: { ...settings, dataDir }, isTemporary }, options.log);
+  const member = new MemberHandle(
+    { settings: { ...settings, dataDir }, isTemporary },
+    (options.log && toServerLog(options.log)) ?? undefined,
+  );
   const stopMember = (): Promise<void> => member.stop().then(() => removeIfTemporary(dataDir));
   let client: Client;
   let urls: readonly string[];

@@ -47,6 +47,7 @@ export class MemberHandle {
       name: "quorate",
       workerData,
       execArgv: [],
+      env: { ...process.env, NODE_OPTIONS: withoutPreloads(process.env["NODE_OPTIONS"] ?? "") },
     });
     const [ready, failed] = [Promise.withResolvers<readonly string[]>(), Promise.withResolvers<JoinError>()];
     this.worker = worker;
@@ -117,6 +118,13 @@ export class MemberHandle {
       // The responses behind this line must still be delivered.
     }
   }
+}
+
+/** Only Yarn's resolver stays, without which the thread finds no modules. */
+function withoutPreloads(options: string): string {
+  const preload =
+    /(?<=^|\s)(?:-r|--require|--import|--(?:experimental[-_])?loader)(?:=|\s+)(?:"(?:\\.|[^"\\])*"|\S)+/g;
+  return options.replaceAll(preload, (flag) => (flag.includes(".pnp.") ? flag : ""));
 }
 
 function failure(code: JoinErrorCode, text: string): JoinError {

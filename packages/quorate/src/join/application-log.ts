@@ -1,0 +1,26 @@
+/**
+ * The loggers that an application can give to `join`.
+ */
+
+import type { ServerLog } from "@quorate/server";
+
+/** A logger with a method for each level, such as `console` or pino's. */
+export type LevelLog = Readonly<Record<"info" | "warn" | "error", (...parts: never[]) => unknown>>;
+
+/** Returns null if the value is no logger. */
+export function toServerLog(log: ServerLog | LevelLog): ServerLog | null {
+  const methods: Partial<ServerLog & LevelLog & { readonly child: unknown }> = log ?? {};
+  const hasLevels = [methods.info, methods.warn, methods.error].every(
+    (method) => typeof method === "function",
+  );
+  if (typeof methods.write === "function") return log as ServerLog;
+  if (!hasLevels) return null;
+  return {
+    write(level, message, fields = {}) {
+      if (level === "debug") return;
+      // pino takes the fields first. Both read their first text as a format.
+      const parts = methods.child === undefined ? ["%s", message, fields] : [fields, "%s", message];
+      Reflect.apply((log as LevelLog)[level], log, parts);
+    },
+  };
+}
