@@ -26,7 +26,7 @@ const work = "(options: object) => Promise<void>";
 
 /** The code that surrounds a fragment, by document and snippet number. */
 const surroundings: Readonly<Record<string, string>> = {
-  "README.md#1": `declare const secret: string, sendReport: ${work}, consumeQueue: ${work};`,
+  "README.md#1": "// It runs until it gets a signal.",
   "docs/guide-leader-election.md#1": `${cluster} declare const consumeBatch: ${work};`,
   "docs/guide-cron.md#1": `${cluster} declare const sendReport: ${work};`,
   "docs/guide-distributed-lock.md#1": `${cluster} declare const exportOrders: ${work};`,
