@@ -47,6 +47,18 @@ suite("one data directory", { timeout: 180_000 }, () => {
     assert.deepEqual([await guest.counter("writes").get(), lock.isHeld()], [count, true]);
   });
 
+  test("keeps the time that a lease has left across an orderly restart", async (context) => {
+    const dataDir = scratch(context);
+    const first = await join({ dataDir });
+    await first.put("key", "", { ttlSeconds: 600 });
+    const lease = (await first.get("key"))?.lease ?? 0n;
+    await until(async () => (await first.leaseInfo(lease)).ttl <= 597);
+    await first.close();
+    await using second = await join({ dataDir });
+    const { ttl } = await second.leaseInfo(lease);
+    assert.ok(ttl > 400 && ttl <= 597, `${ttl} s are left`);
+  });
+
   test("is not shared by members with different names", async (context) => {
     const dataDir = scratch(context);
     await using _ = await join({ dataDir, name: "a" });

@@ -308,30 +308,44 @@ export class Lessor {
 
   /** Logs the remaining time of long leases, so that repeated elections do not extend them for ever. */
   private async checkpoint(): Promise<void> {
-    const { store, clock, checkpointMs } = this.deps;
+    const { clock, checkpointMs } = this.deps;
     const { term } = this;
     if (term === 0 || this.isCheckpointing || clock.now() < this.yieldsUntilMs) return;
     this.isCheckpointing = true;
     try {
-      const ids = [...this.deadlines.ids()].filter(
-        (id) => (store.leases.lease(id)?.ttlSeconds ?? 0) * 1000 > checkpointMs && !this.revoking.has(id),
-      );
-      for (let at = 0; at < ids.length && this.term === term; at += checkpointLeasesMax) {
-        const checkpoints = [];
-        for (const id of ids.slice(at, at + checkpointLeasesMax)) {
-          const deadlineMs = this.deadlines.get(id);
-          // The checkpoint of a lease that is being renewed would have to be cleared at once, without the renewal
-          // knowing.
-          if (deadlineMs === undefined || this.waiting.has(id)) continue;
-          this.checkpointed.add(id);
-          const remainingTtlSeconds = Math.max(1, Math.ceil((deadlineMs - clock.now()) / 1000));
-          checkpoints.push({ id, remainingTtlSeconds });
-        }
-        if (checkpoints.length > 0) await this.proposeInTerm({ kind: "lease-checkpoint", checkpoints }, term);
-      }
+      for (const ids of this.batchesLongerThan(checkpointMs)) await this.proposeCheckpoints(ids, term);
     } finally {
       this.isCheckpointing = false;
     }
+  }
+
+  /** Logs the remaining time of all leases, at once, so that the entries precede a handover. Only a leader does anything. */
+  async checkpointAll(): Promise<void> {
+    await Promise.all(this.batchesLongerThan(0).map((ids) => this.proposeCheckpoints(ids, this.term)));
+  }
+
+  private batchesLongerThan(ttlMs: number): readonly (readonly bigint[])[] {
+    const { leases } = this.deps.store;
+    const ids = [...this.deadlines.ids()].filter(
+      (id) => (leases.lease(id)?.ttlSeconds ?? 0) * 1000 > ttlMs && !this.revoking.has(id),
+    );
+    return Array.from({ length: Math.ceil(ids.length / checkpointLeasesMax) }, (_, at) =>
+      ids.slice(at * checkpointLeasesMax, (at + 1) * checkpointLeasesMax),
+    );
+  }
+
+  private async proposeCheckpoints(ids: readonly bigint[], term: number): Promise<void> {
+    if (this.term !== term) return;
+    const checkpoints = [];
+    for (const id of ids) {
+      const deadlineMs = this.deadlines.get(id);
+      // The checkpoint of a lease that is being renewed would have to be cleared at once, without the renewal knowing.
+      if (deadlineMs === undefined || this.waiting.has(id)) continue;
+      this.checkpointed.add(id);
+      const remainingTtlSeconds = Math.max(1, Math.ceil((deadlineMs - this.deps.clock.now()) / 1000));
+      checkpoints.push({ id, remainingTtlSeconds });
+    }
+    if (checkpoints.length > 0) await this.proposeInTerm({ kind: "lease-checkpoint", checkpoints }, term);
   }
 
   /**

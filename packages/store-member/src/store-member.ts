@@ -402,6 +402,11 @@ export class StoreMember {
     return this.lessor.byEnd();
   }
 
+  /** On the leader, records how much time the leases have left, so that its successor does not start them afresh. @internal */
+  checkpointLeases(): Promise<void> {
+    return this.lessor.checkpointAll();
+  }
+
   /** A lease's remaining time according to the leader, and its keys according to this member. @throws MemberError */
   async leaseTime(id: bigint, withKeys: boolean, options: CallOptions = {}): Promise<LeaseTime> {
     const { remainingSeconds, grantedSeconds } = await this.calls.remaining(id, options);

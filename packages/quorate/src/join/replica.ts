@@ -34,6 +34,8 @@ export type ReplicaDeps = Pick<ReplicaRole, "isTemporary" | "asClient"> & {
 const refreshEveryMs = 1000;
 /** What a leader may take beyond the stable time to notice that a standby is stable. */
 const noticeMs = 2000;
+/** How long a stop waits for the remaining times of the leases to be recorded. */
+const checkpointWaitMs = 1000;
 
 export class Replica {
   readonly links: ServedLinks;
@@ -54,6 +56,8 @@ export class Replica {
   private cancelRefresh = (): void => undefined;
   private isRefreshDue = false;
   private handoverFailure: string | null = null;
+  private checkpointLeases = (): Promise<void> => Promise.resolve();
+  private checkpointing = Promise.resolve();
 
   constructor(deps: ReplicaDeps) {
     this.deps = deps;
@@ -70,6 +74,7 @@ export class Replica {
 
   /** Begins the handover, while calls are still served. A member that other processes share does not leave. */
   depart(isPermanent: boolean): void {
+    if (this.isLeaving === null) this.checkpointing = this.checkpointLeases();
     this.isLeaving ??= isPermanent && !this.links.has("guest");
     if (this.client !== null) this.client.acceptsInvitations = false;
     this.member?.handover?.begin(this.isLeaving);
@@ -136,6 +141,7 @@ export class Replica {
     const over = new AbortController();
     const ending = Promise.race([server.failed, removed, this.stopped]);
     this.member = member;
+    this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
     router.route(calls);
     client.end();
@@ -151,6 +157,9 @@ export class Replica {
     if (signal.aborted) {
       this.handoverFailure = (await member.handover?.complete()) ?? null;
       await this.links.dismiss();
+      const recorded = new AbortController();
+      void this.checkpointing.then(() => recorded.abort());
+      await pause(clock, checkpointWaitMs, recorded.signal);
     } else this.publish(withoutMember("this replica's member is restarting"), []);
     this.member = null;
     this.isCurrent = false;
