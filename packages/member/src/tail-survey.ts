@@ -81,8 +81,11 @@ export class TailSurvey {
   /** Takes the tail from a vote request, and returns it. Members of earlier releases report it in no other way. */
   noteCandidate({ from, index, logTerm: term }: Message): LogStart {
     const known = this.tails.get(from);
-    if (known?.index !== index || known.term !== term) this.tails.set(from, { ...noTail, index, term });
-    this.hear(from);
+    // From then on it must respond to queries: one that receives nothing campaigns for ever, and cannot win.
+    if (known?.index !== index || known.term !== term) {
+      this.tails.set(from, { ...noTail, index, term });
+      this.hear(from);
+    }
     return { index, term };
   }
 

@@ -90,6 +90,17 @@ test("after a power failure, two members elect a leader without the third after 
   assert.equal(cluster.events.of("tail-waiting", "a").length, 1);
 });
 
+test("a voter that campaigns but receives nothing is awaited only as long as a silent one", async () => {
+  const { cluster, intact, damaged, behind } = await afterLoss(6);
+  intact.settings = {};
+  for (const other of [damaged, behind]) cluster.cutOneWay(other, intact);
+  cluster.startAll();
+  const beganMs = cluster.clock.now();
+  await cluster.leader();
+  assert.ok(cluster.clock.now() - beganMs <= 2000 + 4 * electionTimeoutMs);
+  assert.notDeepEqual(cluster.events.of("tail-waiting"), []);
+});
+
 test("a restarted follower delays no election once it has reached the current or last leader", async () => {
   const cluster = await VirtualCluster.started();
   const restartFollower = async (downMs: number): Promise<void> => {
