@@ -9,6 +9,8 @@ import type { Round } from "../../run/round.ts";
 /** Covers a takeover, twice a TTL, the verification of a protected instance, and an exchange of digests. */
 export const convergenceMs = 30_000;
 const attemptsMax = 3;
+/** The attempts outlast the 5 s after which a member tries its journal again. */
+const retryMs = 3000;
 
 /** A difference from the expected state. */
 export type Problem = { readonly invariant: string; readonly text: string };
@@ -64,7 +66,7 @@ export class Script {
           return;
         }
         round.note(`the script "${name}" starts again after: ${error.message}`);
-        await round.sleep(2000);
+        await round.sleep(retryMs);
       }
     }
   }
