@@ -5,9 +5,10 @@ import { command } from "@quorate/testkit/fixtures/store/arbitrary";
 import { b } from "@quorate/testkit/fixtures/store/bytes-of";
 import { property } from "@quorate/testkit/fixtures/store/property-options";
 import fc from "fast-check";
+import { writeChecksum } from "../src/backend/checked-records.ts";
 import { decodeCommand, encodeCommand, encodeInSteps } from "../src/commands/command-codec.ts";
 import { putRequest, type TxnRequest } from "../src/commands/request.ts";
-import { decodePortableMeta } from "../src/state/meta.ts";
+import { decodeMeta, decodePortableMeta, encodeMeta, freshMeta, metaKey } from "../src/state/meta.ts";
 import { StoreError } from "../src/store-error.ts";
 import { StoreMachine } from "../src/store-machine.ts";
 import { Driver } from "./driver.ts";
@@ -132,4 +133,10 @@ test("apply rejects a malformed command deterministically, and stops at one from
   assert.throws(() => machine.apply([{ index: 5, term: 2, data: Uint8Array.of(1, 60) }]), { code: "format" });
   assert.throws(() => machine.apply([{ index: 5, term: 2, data: Uint8Array.of(2, 3) }]), { code: "format" });
   assert.match(machine.digest(), /^[0-9a-f]{8}$/);
+});
+
+test("a damaged format byte of the meta record is not taken for a later format", () => {
+  const stored = encodeMeta(freshMeta()).fill(5, 0, 1);
+  assert.throws(() => decodeMeta(stored), { code: "corrupt" });
+  assert.throws(() => decodeMeta(writeChecksum(metaKey(1), stored)), { code: "format" });
 });

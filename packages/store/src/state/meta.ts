@@ -5,7 +5,7 @@
 
 import { ByteWriter } from "@quorate/bytes";
 import type { AuthMeta } from "../auth/auth-state.ts";
-import { contentsOf, withChecksum } from "../backend/checked-records.ts";
+import { contentsOf, hasValidChecksum, withChecksum } from "../backend/checked-records.ts";
 import type { Alarm } from "../commands/outcome.ts";
 import { type EncryptionState, readEncryption, writeEncryption } from "../encryption/encryption-state.ts";
 import { plainKey, Table } from "../keys/key-layout.ts";
@@ -79,7 +79,9 @@ export function isPortableMeta(stored: Uint8Array | undefined): boolean {
 /** Decodes a stored meta record with its checksum. Throws `corrupt` or `format`. */
 export function decodeMeta(stored: Uint8Array): Meta {
   const format = stored[0] ?? 0;
-  if (format > storeFormat) throw unsupported(format);
+  // A record whose checksum fits the current format is damaged in its first byte.
+  if (format > storeFormat && !hasValidChecksum(metaKey(1), Uint8Array.from(stored).fill(storeFormat, 0, 1)))
+    throw unsupported(format);
   return decode(contentsOf(metaKey(1), stored));
 }
 
