@@ -361,7 +361,9 @@ test("the exported list of metrics covers those that the rules read", () => {
     asked.add(name.replace(/_(?:count|bucket)$/, ""));
     return samples;
   };
-  const all = ["a", "b"].map((name) => reading(name, { ...status(name, { leader: `${name}1` }), metrics }));
+  const all = ["a", "b"].map((name) =>
+    reading(name, { ...abc, ...status(name, { leader: `${name}1` }), metrics }),
+  );
   for (const isEtcd of [false, true]) {
     metrics.has = () => isEtcd;
     examine(all, 2, nowMs);
