@@ -122,6 +122,7 @@ test("the latest slot of a per-second schedule is found after a ten-year gap", (
 
 for (const [what, cron, from, expected] of [
   ["a skipped time runs at the change", "30 2 * * *", "2026-03-28T12:00Z", ["03-29T01:00", "03-30T00:30"]],
+  ["a skipped interval does not run", "*/30 30 2 * * *", "2026-03-28T12:00Z", ["03-30T00:30"]],
   ["a repeated time runs once", "30 2 * * *", "2026-10-24T12:00Z", ["10-25T00:30", "10-26T01:30"]],
   ["a skipped time in a list runs", "0 2,14 * * *", "2026-03-28T14:00Z", ["03-29T01:00", "03-29T12:00"]],
   [

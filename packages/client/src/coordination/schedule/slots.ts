@@ -2,11 +2,13 @@
  * The times at which a cron expression fires. All are milliseconds since 1970.
  */
 
-import { Cron } from "croner";
+import { Cron, CronPattern } from "croner";
 import { checkText } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
 
 const cachedMax = 8;
+/** As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change. `0/5` is accepted. */
+const syntax = { fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
 
 /** The slots of a schedule. */
 export class Slots {
@@ -33,10 +35,11 @@ export class Slots {
       // The library would take a text with a colon for a date.
       if (expression.includes(":")) throw new Error("it has a colon");
       const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
-      // As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change.
-      this.cron = new Cron(expression, { ...zone, fixedTimeRule: "no-wildcard", sloppyRanges: true });
+      this.cron = new Cron(expression, { ...zone, ...syntax });
       this.skipped =
-        timezone === "UTC" || !isFixedTime(expression) ? null : new SkippedTimes(expression, timezone);
+        timezone === "UTC" || !new CronPattern(expression, undefined, syntax).isFixedTime
+          ? null
+          : new SkippedTimes(expression, timezone);
     } catch (cause) {
       throw new ClientError(
         "invalid",
@@ -75,16 +78,6 @@ export class Slots {
   }
 }
 
-/** Whether neither the minute nor the hour has a wildcard. */
-function isFixedTime(expression: string): boolean {
-  const fields = expression.trim().split(/\s+/);
-  return !fields
-    .slice(fields.length > 5 ? 1 : 0)
-    .slice(0, 2)
-    .join()
-    .includes("*");
-}
-
 const dayMs = 86_400_000;
 const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
@@ -95,7 +88,7 @@ class SkippedTimes {
   private readonly format: Intl.DateTimeFormat;
 
   constructor(expression: string, timeZone: string) {
-    this.local = new Cron(expression, { utcOffset: 0, sloppyRanges: true });
+    this.local = new Cron(expression, { utcOffset: 0, ...syntax });
     this.format =
       offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
     offsetFormats.set(timeZone, this.format);
