@@ -68,8 +68,10 @@ export async function send(
   options: SendOptions,
 ): Promise<OperationResponse> {
   switch (request.kind) {
-    case "put":
-      return ofPut(await client.put(request.key, request.value, { ...putOptions(request), ...options }));
+    case "put": {
+      const { serializable: _, ...call } = options;
+      return ofPut(await client.put(request.key, request.value, { ...putOptions(request), ...call }));
+    }
     case "delete-range":
       return ofDelete(
         await client.delete(selectionOf(request), { withPrevious: request.prevKv, ...options }),
