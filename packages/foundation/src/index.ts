@@ -24,4 +24,4 @@ export { nearest } from "./nearest.ts";
 export { nodeVersionProblem } from "./node-version.ts";
 export { RisingMap } from "./rising-map.ts";
 export { shellWord } from "./shell-word.ts";
-export { errorMessage, errorStack, toError } from "./thrown.ts";
+export { errorMessage, errorStack, isError, toError } from "./thrown.ts";

@@ -3,7 +3,7 @@
  */
 
 import { inspect } from "node:util";
-import { type Clock, pause } from "@quorate/foundation";
+import { type Clock, isError, pause } from "@quorate/foundation";
 import { checkFunction, checkInteger, checkText } from "../arguments.ts";
 import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -121,8 +121,7 @@ export class Coordinator {
 
   /** Passes an error to the listener. Without one it becomes a client event, or else a process warning. Never throws. */
   report(subject: string, cause: unknown, listener?: ErrorListener): void {
-    const error =
-      cause instanceof Error ? cause : new Error(typeof cause === "string" ? cause : inspect(cause));
+    const error = isError(cause) ? cause : new Error(typeof cause === "string" ? cause : inspect(cause));
     const { emit, hasEventListener } = this.caller.settings;
     if (listener !== undefined) {
       const call = async (): Promise<unknown> => listener(error);

@@ -3,6 +3,7 @@
  */
 
 import { inspect } from "node:util";
+import { isError } from "@quorate/foundation";
 import { ClientError, type ClientErrorCode, toClientError } from "../client-error.ts";
 
 const unreachable: ReadonlySet<ClientErrorCode> = new Set(["unavailable", "no-leader", "timeout", "learner"]);
@@ -34,7 +35,7 @@ export function explain(cause: unknown, subject: string, { isWrite = false } = {
 
 /** The text of any thrown value. Some libraries replace an error's message with an object. */
 export function messageOf(thrown: unknown): string {
-  const message: unknown = thrown instanceof Error ? thrown.message : thrown;
+  const message: unknown = isError(thrown) ? thrown.message : thrown;
   return typeof message === "string" ? message : inspect(message);
 }
 

@@ -3,6 +3,7 @@
  */
 
 import type { Compare } from "@quorate/etcd-api";
+import { isError } from "@quorate/foundation";
 import type { ClientError } from "../client-error.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { compare } from "../keys/txn.ts";
@@ -61,5 +62,5 @@ export function createHold(
 /** Whether an error is how code reacts to the signal, as `fetch` and Node's timers do, and so not a failure to report. */
 export function isCausedByAbort(error: unknown, signal: AbortSignal): boolean {
   if (error === signal.reason) return true;
-  return error instanceof Error && (error.name === "AbortError" || error.cause === signal.reason);
+  return isError(error) && (error.name === "AbortError" || error.cause === signal.reason);
 }
