@@ -20,7 +20,8 @@ export function createEmbeddedClient(
           clock,
           describeOutage,
           openChannel(listener) {
-            queueMicrotask(() => listener.onReady());
+            // Not queueMicrotask, which fake timers replace.
+            void Promise.resolve().then(() => listener.onReady());
             return channel;
           },
         }),

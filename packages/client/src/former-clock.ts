@@ -3,7 +3,7 @@
  */
 
 import { type Clock, pause as pauseOn } from "@quorate/foundation";
-import { systemClock as system } from "@quorate/foundation/system-clock";
+import { isDateFake, systemClock as system } from "@quorate/foundation/system-clock";
 
 /** A clock with `nowMs` for `now`, `wallMs` for `wallNow`, and `after` for `setTimer`. */
 export type FormerClock = {
@@ -26,6 +26,11 @@ export function toClock(option: Clock | FormerClock | undefined): Clock {
     wallNow: () => clock.wallMs?.() ?? system.wallNow(),
     setTimer: (callback, delayMs) => clock.after(delayMs, callback),
   };
+}
+
+/** Shortens a sleep until a wall-clock time while a test controls `Date`, so that a jump is noticed promptly. */
+export function wallSleepMs(clock: Clock, sleepMs: number): number {
+  return clock === system && isDateFake() ? Math.min(sleepMs, 5) : sleepMs;
 }
 
 /** The system's monotonic clock. */

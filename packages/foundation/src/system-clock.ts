@@ -1,8 +1,22 @@
 /**
  * The Clock on Node.
+ *
+ * Its timers and its monotonic time stay real when a test runner installs fake timers, before or after this module is loaded:
+ * leases and timeouts measure a member that runs in real time. Only the wall clock follows a fake `Date`.
  */
 
-import { type Clock, timerMsMax } from "./clock.ts";
+import { type CancelTimer, type Clock, timerMsMax } from "./clock.ts";
+
+// An unsupported Node lacks the method, and must still get as far as the check of its version.
+const { performance } = process.getBuiltinModule?.("node:perf_hooks") ?? globalThis;
+const timers = process.getBuiltinModule?.("node:timers") ?? globalThis;
+const { setTimeout, clearTimeout, setImmediate } = timers;
+const hasRealTimers = areTimersReal();
+const now = (Object.getPrototypeOf(performance) as typeof performance).now.bind(performance);
+const nextTick =
+  process.nextTick.name === "nextTick"
+    ? process.nextTick.bind(process)
+    : (callback: () => void) => void Promise.resolve().then(callback);
 
 /** The system's clock. Its timers accept any delay, and keep the process alive. */
 export const systemClock: Required<Clock> = createSystemClock({ keepsAlive: true });
@@ -10,8 +24,9 @@ export const systemClock: Required<Clock> = createSystemClock({ keepsAlive: true
 /** Creates a system clock. `keepsAlive` says whether a pending timer prevents the process from exiting. */
 export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean }): Required<Clock> {
   return {
-    now: () => performance.now(),
+    now,
     setTimer(callback, delayMs) {
+      if (!hasRealTimers) return setEngineTimer(callback, delayMs, keepsAlive);
       let timer: NodeJS.Timeout;
       const wait = (leftMs: number): void => {
         timer =
@@ -24,7 +39,38 @@ export function createSystemClock({ keepsAlive }: { readonly keepsAlive: boolean
       return () => clearTimeout(timer);
     },
     wallNow: () => Date.now(),
-    defer: (callback) => void setImmediate(callback),
-    afterTask: (callback) => process.nextTick(callback),
+    defer: (callback) => void (hasRealTimers ? setImmediate(callback) : setEngineTimer(callback, 0, true)),
+    afterTask: (callback) => nextTick(callback),
+  };
+}
+
+/** Whether a test has replaced `Date.now`, so that the wall clock can jump at any moment. */
+export function isDateFake(): boolean {
+  return !/^function now\(\) \{\s+\[native code\]/.test(Function.prototype.toString.call(Date.now));
+}
+
+/** node:test and Sinon also replace the exports of `node:timers`. */
+function areTimersReal(): boolean {
+  const [timeout, immediate] = [setTimeout(() => undefined, 0), setImmediate(() => undefined)];
+  clearTimeout(timeout);
+  timers.clearImmediate(immediate);
+  return "_onTimeout" in Object(timeout) && "_onImmediate" in Object(immediate);
+}
+
+/** A timer of the JavaScript engine, which no library of fake timers replaces. */
+function setEngineTimer(callback: () => void, delayMs: number, keepsAlive: boolean): CancelTimer {
+  const cell = new Int32Array(new SharedArrayBuffer(4));
+  // The wait alone does not keep the process alive; an open port does.
+  const port = keepsAlive ? new MessageChannel().port1 : null;
+  port?.ref();
+  let isCanceled = false;
+  const { value } = Atomics.waitAsync(cell, 0, 0, Math.max(1, Math.ceil(delayMs)));
+  void Promise.resolve(value).then(() => {
+    port?.close();
+    if (!isCanceled) callback();
+  });
+  return () => {
+    isCanceled = true;
+    Atomics.notify(cell, 0);
   };
 }

@@ -267,8 +267,8 @@ export class ChannelConnection implements Connection {
     const cancelTimer = Number.isFinite(timeoutMs)
       ? this.options.clock.setTimer(() => onEnd("timeout"), timeoutMs)
       : ignore;
-    if (signal?.aborted === true) queueMicrotask(abort);
-    if (this.isClosed) queueMicrotask(close);
+    if (signal?.aborted === true) void Promise.resolve().then(abort);
+    if (this.isClosed) void Promise.resolve().then(close);
     signal?.addEventListener("abort", abort);
     this.calls.add(close);
     return () => {

@@ -9,6 +9,7 @@ import { join as joinPath } from "node:path";
 import type { Client } from "@quorate/client";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { toServerLog } from "./application-log.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
@@ -65,7 +66,7 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   void member.failed.then(async (error) => {
     destroy(error);
     await stopMember();
-    process.nextTick(options.onError ?? rethrow, error);
+    systemClock.afterTask(() => (options.onError ?? rethrow)(error));
   });
   let isLeaving: boolean | undefined;
   member.onStatus = () => options.onStatus?.(member.status);
@@ -161,14 +162,14 @@ async function untilReady(
       new JoinError("timeout", `the member was not ready within startTimeoutMs, ${startTimeoutMs} ms${why}`),
     );
   };
-  const timer = startTimeoutMs === undefined ? undefined : setTimeout(late, startTimeoutMs).unref();
+  const cancelTimer = startTimeoutMs === undefined ? undefined : systemClock.setTimer(late, startTimeoutMs);
   signal?.addEventListener("abort", abort);
   void member.ready.then(resolve);
   void member.failed.then(reject);
   try {
     return await promise;
   } finally {
-    clearTimeout(timer);
+    cancelTimer?.();
     signal?.removeEventListener("abort", abort);
   }
 }

@@ -3,6 +3,7 @@
  */
 
 import { Worker } from "node:worker_threads";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { ServerLog } from "@quorate/server";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
@@ -92,9 +93,9 @@ export class MemberHandle {
 
   private async stopOnce(): Promise<void> {
     this.outbox.send({ kind: "stop" });
-    const timer = setTimeout(() => void this.worker.terminate(), stopTimeoutMs);
+    const cancelTimer = systemClock.setTimer(() => void this.worker.terminate(), stopTimeoutMs);
     await this.exited;
-    clearTimeout(timer);
+    cancelTimer();
     this.status = withoutMember("this replica is closed");
   }
 
@@ -103,7 +104,7 @@ export class MemberHandle {
     this.status = status;
     if (status.state === "unavailable" && status.members.length > 0) this.lastWarning = status.message;
     // A listener that throws must not lose the responses behind this message.
-    queueMicrotask(this.onStatus);
+    systemClock.afterTask(this.onStatus);
   }
 
   private write(log: ServerLog, { level, message, fields }: Extract<FromThread, { kind: "log" }>): void {

@@ -5,6 +5,7 @@
 import type { MessagePort, Worker } from "node:worker_threads";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import type { FailureReason } from "@quorate/foundation/log-events";
+import { systemClock } from "@quorate/foundation/system-clock";
 import type { LogLevel } from "@quorate/server";
 import type { ClusterStatus } from "./cluster-status.ts";
 
@@ -74,7 +75,7 @@ export class Outbox<Message> {
   }
 
   send(message: Message): void {
-    if (this.messages.push(message) === 1) process.nextTick(() => this.flush());
+    if (this.messages.push(message) === 1) systemClock.afterTask(() => this.flush());
   }
 
   flush(): void {

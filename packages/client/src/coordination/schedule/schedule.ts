@@ -11,6 +11,7 @@ import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/opti
 import { checkChoice, checkFunction, checkInteger } from "../../arguments.ts";
 import { backOffMs } from "../../backoff.ts";
 import { ClientError } from "../../client-error.ts";
+import { wallSleepMs } from "../../former-clock.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
@@ -274,7 +275,7 @@ export class Schedule implements AsyncDisposable {
     const sleepMs = Math.min(sleepMsMax, (step.wakeAtMs ?? Number.POSITIVE_INFINITY) - nowMs);
     if (sleepMs === sleepMsMax && this.runs.size === 0 && step.state.active.length === 0)
       void this.releaseLease();
-    await mirror.until(hasNews, sleepMs);
+    await mirror.until(hasNews, wallSleepMs(coordinator.clock, sleepMs));
     return true;
   }
 

@@ -1,0 +1,51 @@
+/**
+ * `join()` in a process whose timers a test runner has replaced. The packaging tests do the same with Jest, Vitest and Sinon.
+ */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test } from "node:test";
+import { promisify } from "node:util";
+
+const install = `
+  mock.timers.enable({ now: new Date("2030-01-01T01:00:00Z") });
+  process.nextTick = globalThis.queueMicrotask = () => undefined;
+  performance.now = () => 0;`;
+const firstUse = `await (await (await import("@quorate/quorate")).join()).close();`;
+
+const program = `
+  const { join } = await import("@quorate/quorate");
+  const cluster = await join();
+  await cluster.counter("visits").add();
+  await cluster.counter("visits").add();
+  const lock = await cluster.lock("lock");
+  const waited = await cluster.lock("lock", { waitMs: 20 }).catch((error) => error.code);
+
+  const ran = Promise.withResolvers();
+  const schedule = cluster.schedule("nightly", "0 2 * * *", ({ slot }) => ran.resolve(slot));
+  while ((await cluster.get("/quorate/schedule/nightly/state")) === null);
+  await schedule.status();
+  mock.timers.tick(3_600_000);
+  const slot = await ran.promise;
+  const isHeld = !lock.signal.aborted;
+  await cluster.close();
+  writeSync(1, JSON.stringify({ waited, slot, isHeld }));`;
+
+for (const [when, prelude] of [
+  ["before the import", install],
+  ["after the first use", firstUse + install],
+])
+  test(`fake timers installed ${when}: calls and timeouts use real time, and schedules follow Date`, async () => {
+    const text = `import { writeSync } from "node:fs"; import { mock } from "node:test"; ${prelude} ${program}`;
+    const args = ["--input-type=module", "--eval", text];
+    const { stdout } = await promisify(execFile)(process.execPath, args, {
+      cwd: import.meta.dirname,
+      // Less than a schedule's longest sleep.
+      timeout: 25_000,
+    });
+    assert.deepEqual(JSON.parse(stdout), {
+      waited: "lock-timeout",
+      slot: "2030-01-01T02:00:00.000Z",
+      isHeld: true,
+    });
+  });
