@@ -85,7 +85,7 @@ onBothServers("locks and elections", {}, (start) => {
       closing.withLock("awaited", () => assert.fail("the lock is held"), { ttlSeconds: 3_600 }),
       closing.campaign("awaited", "me", { ttlSeconds: 3_600 }),
     ].map((wait) => assert.rejects(wait, { code: "closed" }));
-    await queued("awaited", 3);
+    await queued("awaited", 2);
     await closing.close();
     await Promise.all(waits);
     assert.equal(await client.count({ prefix: "awaited/" }), 1);
@@ -133,7 +133,7 @@ onBothServers("locks and elections", {}, (start) => {
     assert.ok(lease.isHeld());
   });
 
-  test("a key from a request that is applied after its wait failed does not block the queue", async (context) => {
+  test("a key from a request that is applied after the release does not block the queue", async (context) => {
     await using lease = await client.lease({ ttlSeconds: 30 });
     const proxy = new Proxy(cluster.endpoints[0] as string);
     await proxy.start();
@@ -141,14 +141,15 @@ onBothServers("locks and elections", {}, (start) => {
     await using cut = await connect({ endpoints: [proxy.url] });
     await cut.get("late");
     proxy.cutsLeft = 1;
-    await assert.rejects(cut.lock("late", { lease }), { outcome: "unknown" });
-    // What the request does if it is delayed until after the clean-up.
+    await cut.withLock("late", () => undefined, { lease });
+    // What the first attempt does if it is delayed until after the release.
     await other.put(`late/${lease.id.toString(16)}`, "", { lease });
     await other.withLock("late", () => undefined, { waitMs: 8000 });
     assert.ok(lease.isHeld());
   });
 
-  test("waiters acquire the lock in request order, with increasing tokens", async () => {
+  test("clients acquire the lock in request order, with increasing tokens", async () => {
+    await using stack = new AsyncDisposableStack();
     const order: number[] = [];
     const tokens: number[] = [];
     const first = await client.lock("queue");
@@ -158,7 +159,7 @@ onBothServers("locks and elections", {}, (start) => {
         order.push(index);
         tokens.push(lock.fencingToken);
       };
-      rest.push((index % 2 === 0 ? client : other).withLock("queue", work));
+      rest.push(stack.use(await connect({ endpoints: cluster.endpoints })).withLock("queue", work));
       await queued("queue", index + 2);
     }
     assert.deepEqual(order, []);

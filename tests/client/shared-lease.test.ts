@@ -1,10 +1,240 @@
-/** Locks under a lease that outlives them, against Quorate's server. */
+/** Locks and permits under a lease that outlives them, and the queues of one client's tasks. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { after, before, suite, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { connect } from "@quorate/quorate";
+import { promisify } from "node:util";
+import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
+import { until } from "@quorate/testkit";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { startCluster } from "../support/command-cluster-fixture.ts";
+import { onBothServers } from "./both-servers.ts";
+
+type Options = { waitMs?: number; signal?: AbortSignal; ttlSeconds?: number };
+type Held = Hold & { release(): Promise<void> };
+
+const kinds = {
+  lock: {
+    refusal: "lock-timeout",
+    prefixOf: (name: string) => `${name}/`,
+    acquire: (client: Client, name: string, options: Options = {}): Promise<Held> =>
+      client.lock(name, options),
+  },
+  semaphore: {
+    refusal: "busy",
+    prefixOf: (name: string) => `/quorate/semaphore/${name}/`,
+    acquire: (client: Client, name: string, { ttlSeconds = 60, ...options }: Options = {}): Promise<Held> =>
+      client.semaphore(name, { limit: 1, ttlSeconds }).acquire(options),
+  },
+};
+
+const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
+
+onBothServers("shared leases", { timeout: 60_000 }, (start) => {
+  let cluster: ProcessTestbed;
+  let other: Client;
+  before(async () => {
+    cluster = await start();
+    other = await connect({ endpoints: cluster.endpoints });
+  });
+  after(async () => {
+    await other.close();
+    await cluster.stop();
+  });
+
+  async function open(context: TestContext, options: Partial<ClientOptions> = {}): Promise<Client> {
+    const client = await connect({ endpoints: cluster.endpoints, ...options });
+    context.after(() => client.destroy());
+    return client;
+  }
+
+  async function openThroughProxy(context: TestContext): Promise<[Client, Proxy]> {
+    const proxy = new Proxy(cluster.endpoints[0] ?? "");
+    await proxy.start();
+    context.after(() => proxy.stop());
+    return [await open(context, { endpoints: [proxy.url], requestTimeoutMs: 1_000 }), proxy];
+  }
+
+  /** The unary calls and the watch streams that the server has received. */
+  async function calls(): Promise<number> {
+    const metrics = await (await fetch(`${cluster.endpoints[0]}/metrics`)).text();
+    const lines = metrics.match(/^grpc_server_started_total.*(KV|Lease|Watch)".*$/gm) ?? [];
+    const counted = lines.filter((line) => !/KeepAlive|TimeToLive/.test(line));
+    return counted.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+  }
+
+  for (const [kind, { acquire, refusal }] of Object.entries(kinds)) {
+    test(`a free ${kind} and its release are two calls, and a refused try is one and writes nothing`, async (context) => {
+      // No timer fires, so no holder begins to watch its key.
+      const clock = { now: () => 0, setTimer: () => () => undefined };
+      const [client, rival] = [await open(context, { clock }), await open(context, { clock })];
+      for (const each of [client, rival]) await (await acquire(each, "warm")).release();
+      const first = await calls();
+      await (await acquire(client, "free")).release();
+      await (await acquire(client, "free", { waitMs: 0 })).release();
+      assert.equal((await calls()) - first, 4);
+      const held = await acquire(client, "free");
+      await assert.rejects(acquire(rival, "free", { waitMs: 0 }), { code: refusal });
+      await assert.rejects(acquire(client, "free", { waitMs: 0 }), { code: refusal });
+      assert.equal((await calls()) - first, 6);
+      assert.equal((await other.range({ key: "any" })).revision, held.fencingToken);
+      await held.release();
+    });
+  }
+
+  suite("with other traffic", { concurrency: true }, () => {
+    for (const [kind, { acquire, prefixOf, refusal }] of Object.entries(kinds)) {
+      test(`a long queue for a ${kind} has one key, keeps its order, and lets another client in`, async (context) => {
+        const client = await open(context);
+        const prefix = prefixOf("long");
+        const order: (number | string)[] = [];
+        const task = async (at: Client, id: number | string): Promise<void> => {
+          const held = await acquire(at, "long");
+          order.push(id);
+          await held.release();
+        };
+        const first = await acquire(client, "long");
+        const tasks = [...range(100).map((id) => task(client, id)), task(other, "other")];
+        await until(async () => (await other.count({ prefix })) === 2);
+        await first.release();
+        await Promise.all(tasks);
+        assert.deepEqual(order, ["other", ...range(100)]);
+        assert.equal(await other.count({ prefix }), 0);
+      });
+
+      test(`one of many tries gets a free ${kind}, also while its release is in flight`, async (context) => {
+        const clients = [await open(context), await open(context)];
+        const tries = await Promise.allSettled(
+          clients.flatMap((client) => range(50).map(() => acquire(client, "tried", { waitMs: 0 }))),
+        );
+        const winner = tries.findIndex(({ status }) => status === "fulfilled");
+        const codes = tries.flatMap((one) => (one.status === "rejected" ? [one.reason.code] : []));
+        assert.deepEqual(codes, Array(99).fill(refusal));
+        void (tries[winner] as PromiseFulfilledResult<Held>).value.release();
+        await (await acquire(clients[winner < 50 ? 0 : 1] as Client, "tried", { waitMs: 0 })).release();
+      });
+
+      test(`tasks that wait in the client for a ${kind} end with their signal, their waitMs or the close`, async (context) => {
+        const client = await open(context);
+        await acquire(client, "ends");
+        const abort = new AbortController();
+        const canceled = range(50).map(() => acquire(client, "ends", { signal: abort.signal }));
+        const closed = assert.rejects(acquire(client, "ends"), { code: "closed" });
+        await assert.rejects(acquire(client, "ends", { waitMs: 20 }), { code: refusal });
+        abort.abort();
+        await Promise.all(canceled.map((wait) => assert.rejects(wait, { code: "canceled" })));
+        await client.close();
+        await closed;
+      });
+
+      test(`a failed release of a ${kind} is repeated, while others keep the lease alive`, async (context) => {
+        const [client, proxy] = await openThroughProxy(context);
+        const options = { ttlSeconds: 600 };
+        const kept = await acquire(client, "kept", options);
+        const held = await acquire(client, "stranded", options);
+        await proxy.stop();
+        await held.release().catch(() => undefined);
+        await proxy.start();
+        await (await acquire(other, "stranded")).release();
+        kept.throwIfLost();
+      });
+
+      test(`all tasks that wait for a ${kind} fail when the cluster is out of reach`, async (context) => {
+        const [client, proxy] = await openThroughProxy(context);
+        await proxy.stop();
+        const results = await Promise.allSettled(range(1_000).map(() => acquire(client, "outage")));
+        assert.ok(results.every((one) => one.status === "rejected" && one.reason.isTransient));
+        await proxy.start();
+        await until(() =>
+          client.get("any").then(
+            () => true,
+            () => false,
+          ),
+        );
+        await (await acquire(client, "outage", { waitMs: 0 })).release();
+      });
+
+      test(`the key of a ${kind} that returns after its release is deleted`, async (context) => {
+        const client = await open(context);
+        const options = { ttlSeconds: 3 };
+        const kept = await acquire(client, "audit-kept", options);
+        const held = await acquire(client, "audit", options);
+        const [stored] = await other.getAll(prefixOf("audit"));
+        assert.ok(stored);
+        await held.release();
+        // As after a late request or a restore.
+        await other.put(stored.key, stored.value, { lease: stored.lease });
+        await (await acquire(other, "audit")).release();
+        kept.throwIfLost();
+      });
+
+      test(`a ${kind} is granted although the client's lease was revoked`, async (context) => {
+        const client = await open(context);
+        const held = await acquire(client, "revoked");
+        const [stored] = await other.getAll(prefixOf("revoked"));
+        await held.release();
+        await other.revokeLease(stored?.lease ?? 0n);
+        await (await acquire(client, "revoked", { waitMs: 0 })).release();
+      });
+    }
+
+    test("the locks of a client share one lease per TTL", async (context) => {
+      const client = await open(context);
+      await Promise.all(range(40).map((id) => client.lock(`many/${id}`, { ttlSeconds: 60 + (id % 2) })));
+      assert.equal(new Set((await other.getAll("many/")).map(({ lease }) => lease)).size, 2);
+    });
+
+    test("keys under a lock's lease are deleted with that lock, and no others", async (context) => {
+      const client = await open(context);
+      const alone = await client.lock("own/alone");
+      await other.put("attached/alone", "", { lease: alone.lease.id });
+      const locks = await Promise.all(["a", "b", "c", "d"].map((name) => client.lock(`own/${name}`)));
+      const [released, revoked, removed, kept] = locks;
+      assert.ok(released && revoked && removed && kept);
+      for (const [index, lock] of locks.entries())
+        await client.put(`attached/${index}`, "", { lease: lock.lease });
+      await until(async () => (await other.get(removed.key))?.lease === removed.lease.id);
+      await alone.release();
+      await released.release();
+      await revoked.lease.revoke();
+      await other.revokeLease(removed.lease.id);
+      if (!removed.signal.aborted) await once(removed.signal, "abort");
+      assert.deepEqual(
+        locks.map((lock) => lock.isHeld()),
+        [false, false, false, true],
+      );
+      assert.deepEqual(
+        (await other.getAll("attached/")).map((one) => one.keyText()),
+        ["attached/3"],
+      );
+      assert.equal(await other.count({ prefix: "own/" }), 1);
+    });
+
+    test("a semaphore with many permits grants them all to tries, and no more", async (context) => {
+      const clients = [await open(context), await open(context)];
+      const tries = await Promise.allSettled(
+        clients.flatMap((client) =>
+          range(60).map(() => client.semaphore("wide", { limit: 40 }).acquire({ waitMs: 0 })),
+        ),
+      );
+      assert.equal(tries.filter(({ status }) => status === "fulfilled").length, 40);
+      assert.equal(await other.count({ prefix: "/quorate/semaphore/wide/" }), 40);
+    });
+
+    test("a lease without users does not keep the process alive", async () => {
+      const program = `
+        const client = await (await import("@quorate/client")).connect({ endpoints: [process.argv[1]] });
+        await client.withLock("exits", () => undefined, { ttlSeconds: 3600 });
+        await client.semaphore("exits", { limit: 1, ttlSeconds: 3600 }).run(() => console.log("done"));`;
+      const args = ["--input-type=module", "-e", program, cluster.endpoints[0] ?? ""];
+      const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 30_000 });
+      assert.equal(stdout, "done\n");
+    });
+  });
+});
 
 test("a wait that is canceled while its key is being put leaves no key behind", async () => {
   const cluster = await startCluster(["a"]);

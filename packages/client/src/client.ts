@@ -39,6 +39,7 @@ import type {
 import type { Bytes, Selection } from "./keys/selection.ts";
 import { beginTxn, type Txn } from "./keys/txn.ts";
 import { type Lease, LeaseHub, type LeaseOptions, revokeLease } from "./leases/lease.ts";
+import { SharedLeases } from "./leases/shared-leases.ts";
 import {
   type CampaignOptions,
   campaign,
@@ -78,6 +79,7 @@ export class Client implements AsyncDisposable {
       caller,
       watches: this.watches,
       leases: this.leases,
+      sharedLeases: new SharedLeases(caller, this.leases),
       beforeClose: (stop) => this.coordinator.add("rest", { stop }),
     };
     this.cluster = new Cluster(caller);

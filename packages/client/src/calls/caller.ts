@@ -47,6 +47,8 @@ type Plan = {
 /** Options of calls within this package. */
 export type InnerOptions = CallOptions & {
   readonly onSend?: () => void;
+  /** Called after each attempt with an unknown outcome. */
+  readonly onUnknown?: () => void;
   readonly withToken?: boolean;
 };
 
@@ -69,7 +71,7 @@ export class Caller {
   private readonly tokens: TokenSource | null;
   /** A server has rejected a call that had no token: older releases take no password with a registry call. */
   private isTokenRequired = false;
-  /** Watches that were created but have not started: the promise of each, and the reason for its delay. */
+  /** Watches and reserved leases that have not started: the promise of each, and the reason for its delay. */
   private readonly starting = new Map<Promise<unknown>, () => ClientError | null>();
 
   constructor(settings: Settings) {
@@ -102,6 +104,7 @@ export class Caller {
       } catch (cause) {
         const error = toClientError(cause);
         wasUnknown ||= error.outcome === "unknown";
+        if (wasUnknown) options.onUnknown?.();
         if (this.mayRenew(error, plan, renewals)) {
           renewals += 1;
           await this.refuseToken(token.used);
@@ -233,7 +236,7 @@ export class Caller {
 
   /**
    * Makes key-value calls wait until a watch without a start revision has started or failed, so that the watch sees
-   * their effects. `reason` reports the cause of a delay, if known.
+   * their effects; or until a reserved lease exists. `reason` reports the cause of a delay, if known.
    */
   holdFor(started: Promise<unknown>, reason: () => ClientError | null): void {
     const settled = started.catch(() => undefined);
@@ -288,7 +291,7 @@ export class Caller {
     if (this.lifetime.aborted) throw closedError();
     if (plan.signal?.aborted) throw canceledError(plan.signal, null);
     const cause = starting.map(([, reason]) => reason()).find((reason) => reason !== null) ?? null;
-    const text = `${method.name} was not sent: an earlier watch has not started yet`;
+    const text = `${method.name} was not sent: an earlier watch or lease has not started yet`;
     throw new ClientError(cause?.code ?? "timeout", cause === null ? text : `${text}: ${cause.message}`, {
       isTransient: true,
       ...(cause === null ? {} : { cause }),

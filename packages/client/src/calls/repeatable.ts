@@ -84,6 +84,7 @@ const keyPaths: ReadonlySet<string> = new Set(
     kvService.methods.deleteRange,
     kvService.methods.txn,
     leaseService.methods.leaseRevoke,
+    leaseService.methods.leaseTimeToLive,
   ].map(({ path }) => path),
 );
 

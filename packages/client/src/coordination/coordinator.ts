@@ -9,6 +9,7 @@ import type { Random } from "../backoff.ts";
 import type { Caller } from "../calls/caller.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { LeaseHub } from "../leases/lease.ts";
+import { SharedLeases } from "../leases/shared-leases.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageOf } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
@@ -28,16 +29,15 @@ type Phase = "jobs" | "rest";
 /** A holder gives up after this share of its TTL, so that its clock may run 5 % slower than the leader's. */
 const trustedTtlShare = 0.95;
 const nameLengthMax = 200;
-const tasksMax = 100_000;
+const tasksMax = 250_000;
 const sharedMax = 10_000;
-/** The timeout of a release. After it the lease is left to expire. */
-export const releaseTimeoutMs = 2_000;
 
 /** The context of a client's primitives. */
 export class Coordinator {
   readonly caller: Caller;
   readonly watches: WatchHub;
   readonly leases: LeaseHub;
+  readonly sharedLeases: SharedLeases;
   readonly history: HistoryLimit;
   readonly clock: Clock;
   readonly random: Random;
@@ -49,6 +49,7 @@ export class Coordinator {
   private readonly shared = new Map<string, object>();
   private readonly weaklyShared = new Map<string, WeakRef<object>>();
   private stopping: Promise<void> | null = null;
+  private numbers = 0;
 
   constructor(caller: Caller) {
     const { clock, random, coordination } = caller.settings;
@@ -56,6 +57,7 @@ export class Coordinator {
     // After a restore the primitives read everything again, so they can continue in the new cluster.
     this.watches = new WatchHub(caller, { followsNewCluster: true });
     this.leases = new LeaseHub(caller, trustedTtlShare);
+    this.sharedLeases = new SharedLeases(caller, this.leases);
     this.history = new HistoryLimit(caller);
     this.clock = clock;
     this.random = random;
@@ -72,6 +74,11 @@ export class Coordinator {
     if (this.caller.lifetime.aborted) throw closedError();
     checkText(`the name of a ${kind}`, name, nameLengthMax);
     return `${this.caller.settings.coordination.prefix}${kind}/${escapeName(name)}`;
+  }
+
+  /** A number that this client has not used before, to make a key unique. */
+  nextNumber(): number {
+    return ++this.numbers;
   }
 
   /** Checks a primitive's `ttlSeconds`, and applies the client's default. */
@@ -149,13 +156,6 @@ export class Coordinator {
 export function checkErrorListener(listener: ErrorListener | undefined): ErrorListener | undefined {
   if (listener !== undefined) checkFunction("onError", listener);
   return listener;
-}
-
-/** Calls the listener when the signal is aborted, or at once if it already is. Returns the function that cancels this. */
-export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
-  if (signal?.aborted) listener();
-  else signal?.addEventListener("abort", listener, { once: true });
-  return () => signal?.removeEventListener("abort", listener);
 }
 
 /** A slash in a name would put its keys inside those of another name. */

@@ -4,11 +4,11 @@
 
 import type { Compare } from "@quorate/etcd-api";
 import { isError } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
 import type { ClientError } from "../client-error.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { compare } from "../keys/txn.ts";
 import type { Lease } from "../leases/lease.ts";
-import { onAbort } from "./coordinator.ts";
 import { lostError } from "./errors.ts";
 
 /**

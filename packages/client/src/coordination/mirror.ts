@@ -6,16 +6,17 @@
  */
 
 import { pause } from "@quorate/foundation";
+import { onAbort } from "../abort.ts";
 import { backOffMs } from "../backoff.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
-import { type Bytes, keyAfter, prefixEnd, toBytes } from "../keys/selection.ts";
+import { type Bytes, keyAfter, keyId, prefixEnd, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
-import { type Coordinator, onAbort } from "./coordinator.ts";
+import type { Coordinator } from "./coordinator.ts";
 
 /** The new state of a key; `keyValue` is null if it was deleted. */
 export type KeyChange = { readonly key: Uint8Array; readonly keyValue: KeyValue | null };
@@ -75,7 +76,7 @@ export class Mirror {
   }
 
   get(key: Bytes): KeyValue | undefined {
-    return this.entries.get(idOf(toBytes(key)));
+    return this.entries.get(keyId(toBytes(key)));
   }
 
   values(): IterableIterator<KeyValue> {
@@ -189,7 +190,7 @@ export class Mirror {
       const page = await range(caller, { from, to }, { revision, limit: pageSize, signal: this.signal });
       revision ||= page.revision;
       for (const keyValue of page.keyValues) {
-        const id = idOf(keyValue.key);
+        const id = keyId(keyValue.key);
         const known = missing.get(id);
         missing.delete(id);
         // After a restore, a revision may have been issued again for another value.
@@ -209,8 +210,8 @@ export class Mirror {
     if (changes.length > 0 && this.options.beforeChanges !== undefined)
       await this.options.beforeChanges(changes);
     for (const { key, keyValue } of changes) {
-      if (keyValue === null) this.entries.delete(idOf(key));
-      else this.entries.set(idOf(key), keyValue);
+      if (keyValue === null) this.entries.delete(keyId(key));
+      else this.entries.set(keyId(key), keyValue);
     }
     this.revision = revision;
     this.confirmReached();
@@ -273,9 +274,4 @@ export class Mirror {
     this.error = error;
     this.notify();
   }
-}
-
-/** Keys need not be valid UTF-8. */
-function idOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }

@@ -10,13 +10,15 @@
 import { createHash } from "node:crypto";
 import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { onAbort } from "../abort.ts";
 import { checkInteger } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { grantExpiringLease } from "../keys/expiring-lease.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
+import { releaseTimeoutMs } from "../leases/lease.ts";
 import { Watch } from "../watches/watch.ts";
-import { type Coordinator, escapeName, onAbort, releaseTimeoutMs } from "./coordinator.ts";
+import { type Coordinator, escapeName } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
 
 /** Options of `rateLimit`. */

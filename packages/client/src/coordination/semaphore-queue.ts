@@ -1,12 +1,13 @@
 /**
  * The queue of one semaphore, as all of a client's holders and waiters see it.
  *
- * Each request is a key under a lease of its own. In the order of create revisions, requests are granted while their
+ * Each request is a key of its own. In the order of create revisions, requests are granted while their
  * weights add up to no more than the lowest limit that any of them names. Older keys only disappear, so a request that
  * fits in an outdated copy of the queue still fits.
  */
 
 import type { KeyValue } from "../keys/key-value.ts";
+import { LocalQueue } from "../locks/local-queue.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { Mirror } from "./mirror.ts";
 
@@ -15,6 +16,7 @@ export type SemaphoreRequest = {
   /** The `coordination.replica` of its client. */
   readonly replica: string;
   readonly weight: number;
+  /** 0 while it waits in this client. */
   readonly fencingToken: number;
   /** False while it waits. */
   readonly isHeld: boolean;
@@ -22,44 +24,73 @@ export type SemaphoreRequest = {
 
 const probeEveryMs = 5_000;
 
-/** A copy of the queue, which is kept while it has users. */
+/** One client's state of a semaphore. */
 export class SemaphoreQueue {
-  readonly mirror: Mirror;
-  users = 0;
-  /** The create revision of the newest request that is granted, as of `grantedAt`. */
+  readonly local: LocalQueue;
+  /** This client's requests that are in the store or on their way there. */
+  keys = 0;
+  /** A revision at which a request fitted, or 0. Unless a key was created since, the next one probably fits too. */
+  roomAt = 0;
+  private readonly coordinator: Coordinator;
+  private readonly prefix: string;
+  private users = 0;
+  private openMirror: Mirror | null = null;
+  /** The create revision of the newest request that is granted, as of the mirror's revision `grantedAt`. */
   private lastGranted = 0;
   private grantedAt = 0;
 
   constructor(coordinator: Coordinator, prefix: string) {
-    this.mirror = new Mirror(coordinator, prefix, { probeEveryMs });
+    this.coordinator = coordinator;
+    this.prefix = prefix;
+    this.local = new LocalQueue(coordinator.clock);
   }
 
-  /** Whether the request with this create revision, which must be in the copy, is granted. */
+  /** A copy of the store's queue, which is opened on first use and closed after the last user. */
+  get mirror(): Mirror {
+    this.openMirror ??= new Mirror(this.coordinator, this.prefix, { probeEveryMs });
+    return this.openMirror;
+  }
+
+  enter(): void {
+    this.users++;
+  }
+
+  leave(): void {
+    if (--this.users > 0) return;
+    this.openMirror?.close();
+    this.openMirror = null;
+  }
+
+  /** Whether the request with this create revision, which must be in the mirror, is granted. */
   isGranted(fencingToken: number): boolean {
-    if (this.grantedAt !== this.mirror.revision) {
-      this.grantedAt = this.mirror.revision;
-      this.lastGranted = 0;
-      for (const request of this.requests()) {
-        if (!request.isHeld) break;
-        this.lastGranted = request.fencingToken;
-      }
+    const { mirror } = this;
+    if (this.grantedAt !== mirror.revision) {
+      this.grantedAt = mirror.revision;
+      this.lastGranted = readRequests(mirror.values()).findLast(({ isHeld }) => isHeld)?.fencingToken ?? 0;
     }
     return fencingToken <= this.lastGranted;
   }
+}
 
-  /** All requests, oldest first. */
-  *requests(): Generator<SemaphoreRequest, void, undefined> {
-    let total = 0;
-    let lowestLimit = Number.POSITIVE_INFINITY;
-    for (const keyValue of [...this.mirror.values()].sort(
-      (one, other) => one.createRevision - other.createRevision,
-    )) {
+/** The requests of a semaphore's keys at one revision, oldest first. */
+export function readRequests(keyValues: Iterable<KeyValue>): SemaphoreRequest[] {
+  let total = 0;
+  let lowestLimit = Number.POSITIVE_INFINITY;
+  return [...keyValues]
+    .sort((one, other) => one.createRevision - other.createRevision)
+    .map((keyValue) => {
       const { replica, weight, limit } = readRequest(keyValue);
       total += weight;
       lowestLimit = Math.min(lowestLimit, limit);
-      yield { replica, weight, fencingToken: keyValue.createRevision, isHeld: total <= lowestLimit };
-    }
-  }
+      return { replica, weight, fencingToken: keyValue.createRevision, isHeld: total <= lowestLimit };
+    });
+}
+
+/** Whether a further request would be granted at once. */
+export function hasRoom(keyValues: Iterable<KeyValue>, weight: number, limit: number): boolean {
+  const requests = [...keyValues].map(readRequest);
+  const total = requests.reduce((sum, request) => sum + request.weight, weight);
+  return total <= limit && requests.every((request) => total <= request.limit);
 }
 
 /** A key that another program has written counts as one permit. */

@@ -2,17 +2,23 @@
  * A fair, weighted semaphore.
  */
 
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
-import { checkFunction, checkInteger, checkSignal } from "../arguments.ts";
+import type { OptionNames } from "@quorate/foundation/options";
+import { onAbort } from "../abort.ts";
+import { checkFunction, checkInteger, checkOptions, checkSignal } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
+import type { KeyValue } from "../keys/key-value.ts";
+import { range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
+import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
-import type { Lease } from "../leases/lease.ts";
-import { type Coordinator, onAbort, releaseTimeoutMs } from "./coordinator.ts";
+import { releaseTimeoutMs } from "../leases/lease.ts";
+import type { LocalRequest, Turn } from "../locks/local-queue.ts";
+import { QueueKey, watchAfterMs } from "../locks/queue-key.ts";
+import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain, lostError } from "./errors.ts";
 import { createHold, type Hold } from "./hold.ts";
-import { SemaphoreQueue, type SemaphoreRequest } from "./semaphore-queue.ts";
+import { hasRoom, readRequests, SemaphoreQueue, type SemaphoreRequest } from "./semaphore-queue.ts";
 
 /** Options of `semaphore`. */
 export type SemaphoreOptions = {
@@ -36,7 +42,7 @@ export type AcquireOptions = {
 export type Permit = Hold &
   AsyncDisposable & {
     readonly weight: number;
-    /** Returns the permits. Never rejects: without a quorum they return when their TTL has passed. */
+    /** Returns the permits. Never rejects: without a quorum the client repeats the release until it succeeds. */
     release(): Promise<void>;
   };
 
@@ -48,10 +54,13 @@ const stopTimeoutMs = 5_000;
 /** The minimum timeout for the requests that distinguish `busy` from `no-quorum`, however short the wait. */
 const callTimeoutMsMin = 2_000;
 
-/** The queues that have users, by client and prefix. */
-const queues = new WeakMap<Coordinator, Map<string, SemaphoreQueue>>();
+/** While a client has more keys in the queue, it follows a mirror instead of reading all keys with each put. */
+const keysWithoutMirrorMax = 16;
 
-/** A semaphore that grants requests in the order of their arrival, so that a heavy one is not starved by light ones. */
+/**
+ * A semaphore that grants requests in order, so that a heavy one is not starved by light ones. A client asks the store
+ * for at most `limit` permits at a time, so replicas take turns however many tasks each has.
+ */
 export class Semaphore {
   readonly name: string;
   readonly limit: number;
@@ -59,16 +68,18 @@ export class Semaphore {
   private readonly subject: string;
   private readonly prefix: string;
   private readonly ttlSeconds: number;
+  private readonly queue: SemaphoreQueue;
 
   /** Use `client.semaphore`. */
   constructor(coordinator: Coordinator, name: string, options: SemaphoreOptions) {
     this.prefix = `${coordinator.keyOf("semaphore", name)}/`;
     this.limit = checkInteger("the option limit", options?.limit, 1);
-    warnOfUnknownOptions("semaphore", options, optionNames);
+    checkOptions("semaphore", options, optionNames);
     this.ttlSeconds = coordinator.ttlSeconds(options.ttlSeconds);
     this.name = name;
     this.coordinator = coordinator;
     this.subject = `semaphore "${name}"`;
+    this.queue = coordinator.share(this.prefix, () => new SemaphoreQueue(coordinator, this.prefix));
   }
 
   /**
@@ -104,23 +115,28 @@ export class Semaphore {
     }
   }
 
-  /** Lists the holders and waiters of all replicas, oldest first. Throws ClientError `no-quorum`. */
+  /**
+   * Lists the requests of all replicas in the store, oldest first, and then those that wait in this client. Throws
+   * ClientError `no-quorum`.
+   */
   async requests(): Promise<readonly SemaphoreRequest[]> {
-    const { queue, leave } = this.enter();
+    const { caller, replica } = this.coordinator;
     try {
-      await queue.mirror.sync(this.coordinator.caller.settings.requestTimeoutMs);
-      return [...queue.requests()];
+      const { keyValues } = await range(caller, { prefix: this.prefix }, {});
+      const waiting = this.queue.local.waiting();
+      return [
+        ...readRequests(keyValues),
+        ...waiting.map(({ weight }) => ({ replica, weight, fencingToken: 0, isHeld: false })),
+      ];
     } catch (error) {
       throw explain(error, this.subject);
-    } finally {
-      leave();
     }
   }
 
   private async take(options: AcquireOptions, work: Promise<void> | null): Promise<Permit> {
-    warnOfUnknownOptions("acquire", options, acquireOptionNames);
-    const { coordinator } = this;
-    const weight = checkInteger("weight", options.weight ?? 1, 1, this.limit);
+    checkOptions("acquire", options, acquireOptionNames);
+    const { coordinator, queue, limit } = this;
+    const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
     const { waitMs = Number.POSITIVE_INFINITY, signal } = options;
     checkSignal(signal);
     if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
@@ -135,128 +151,171 @@ export class Semaphore {
       },
     });
     const forget = onAbort(signal, () => signal && canceled.abort(canceledError(signal, null)));
-    const { queue, leave } = this.enter();
+    const wait: Wait = {
+      weight,
+      limit,
+      waitMs,
+      endMs: coordinator.clock.now() + waitMs,
+      timeoutMs: Math.min(coordinator.caller.settings.requestTimeoutMs, Math.max(callTimeoutMsMin, waitMs)),
+      signal: canceled.signal,
+      refusal: () => {
+        const permits = weight === 1 ? "a permit" : `${weight} permits`;
+        return busyError(
+          `${this.subject} is busy: ${permits} of ${limit} did not become free within ${waitMs} ms`,
+        );
+      },
+    };
+    let turn: Turn | null = null;
     const finish = (): void => {
       remove();
-      leave();
+      if (turn !== null) queue.keys--;
+      turn?.leave();
+      queue.leave();
     };
+    queue.enter();
     try {
-      const wait = { weight, waitMs, endMs: coordinator.clock.now() + waitMs, signal: canceled.signal };
-      let granted: Granted | null = null;
-      while (granted === null) granted = await this.attempt(queue, wait);
-      const permit = this.permitOf(queue, granted, wait, finish);
+      turn = await queue.local.enter(wait);
+      queue.keys++;
+      let granted: QueueKey | null = null;
+      while (granted === null) granted = await this.attempt(turn, wait);
+      const permit = this.permitOf(granted, turn, wait, finish);
       acquired.resolve(permit);
       return permit;
-    } catch (error) {
+    } catch (cause) {
+      const error = explain(cause, this.subject);
+      if (error.code !== "busy") turn?.fail(error);
       acquired.resolve(null);
       finish();
-      throw canceled.signal.aborted ? canceled.signal.reason : explain(error, this.subject);
+      throw canceled.signal.aborted ? canceled.signal.reason : error;
     } finally {
       forget();
     }
   }
 
-  /** Joins the queue and waits. Resolves to null if the queue position was lost, as after a pause of the process. */
-  private async attempt(queue: SemaphoreQueue, wait: Wait): Promise<Granted | null> {
-    const { caller, clock, leases, replica, history } = this.coordinator;
-    const { weight, endMs, signal } = wait;
+  /** Joins the store's queue and waits. Resolves to null if the queue position was lost, as after a pause of the process. */
+  private async attempt(turn: Turn, wait: Wait): Promise<QueueKey | null> {
+    const { caller, clock, sharedLeases } = this.coordinator;
+    const { signal } = wait;
     signal.throwIfAborted();
-    const timeoutMs = Math.min(
-      caller.settings.requestTimeoutMs,
-      Math.max(callTimeoutMsMin, endMs - clock.now()),
-    );
-    const lease = await leases.grant({ ttlSeconds: this.ttlSeconds, timeoutMs, signal });
-    let granted: Granted | null = null;
+    const timeoutMs = Math.min(wait.timeoutMs, Math.max(callTimeoutMsMin, wait.endMs - clock.now()));
+    const use = await sharedLeases.use(this.ttlSeconds, { timeoutMs, signal });
+    const name = `${this.prefix}${use.lease.id.toString(16)}-${this.coordinator.nextNumber()}`;
+    const queueKey = new QueueKey(caller, use, toBytes(name));
     try {
-      const key = `${this.prefix}${lease.id.toString(16)}`;
-      const result = await beginTxn(caller)
-        .if(compare.missing(key))
-        .do(op.put(key, JSON.stringify({ replica, weight, limit: this.limit }), { lease }))
-        .else(op.get(key))
-        .commit({ repeatable: true, timeoutMs, signal });
-      history.noteWrite(key, result.revision);
-      const fencingToken = result.succeeded ? result.revision : (result.results[0]?.createRevision ?? 0);
-      const request = { key, fencingToken, lease };
-      if (await this.waitInQueue(queue, request, wait)) granted = request;
+      const isGranted = await this.enqueue(queueKey, turn, wait, timeoutMs);
+      this.coordinator.history.noteWrite(name, queueKey.createRevision);
+      this.queue.roomAt = isGranted === true ? queueKey.createRevision : 0;
+      if (isGranted === false && wait.waitMs === 0) throw wait.refusal();
+      turn.setSettled(true);
+      if ((isGranted === true || (await this.waitInQueue(queueKey, wait))) && use.lease.isHeld()) {
+        signal.throwIfAborted();
+        return queueKey;
+      }
     } catch (error) {
-      if (toClientError(error).code !== "lease-not-found") throw error;
-    } finally {
-      if (granted === null) await lease.revoke({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+      if (toClientError(error).code !== "lease-not-found") {
+        await this.withdraw(queueKey, turn);
+        throw error;
+      }
+      use.retire();
     }
-    return granted;
+    await this.withdraw(queueKey, turn);
+    return null;
   }
 
-  private async waitInQueue(
-    queue: SemaphoreQueue,
-    { key, fencingToken, lease }: Granted,
+  /**
+   * Puts the key. Resolves to whether the request is granted, or to null if the mirror must tell. A try that would not
+   * fit throws `busy` without a key, which would turn other tries away.
+   */
+  private async enqueue(
+    queueKey: QueueKey,
+    turn: Turn,
     wait: Wait,
-  ): Promise<boolean> {
+    timeoutMs: number,
+  ): Promise<boolean | null> {
+    const { coordinator, queue, prefix, limit } = this;
+    const { key, lease } = queueKey;
+    const { weight, signal } = wait;
+    const checkRoom = (keyValues: Iterable<KeyValue>): void => {
+      if (hasRoom(keyValues, weight, limit)) return;
+      queue.roomAt = 0;
+      turn.refuse();
+      throw wait.refusal();
+    };
+    const isLong = queue.keys > keysWithoutMirrorMax;
+    if (isLong && wait.waitMs === 0) {
+      await queue.mirror.sync(timeoutMs, signal);
+      checkRoom(queue.mirror.values());
+    }
+    const read = op.range(isLong ? { key } : { prefix });
+    const value = JSON.stringify({ replica: coordinator.replica, weight, limit });
+    const txn = beginTxn(coordinator.caller)
+      .if(compare.missing(key))
+      .do(read, op.put(key, value, { lease }))
+      .else(read);
+    const hadRoom = compare.createRevision({ prefix }).lessThan(queue.roomAt + 1);
+    for (let next = !isLong && wait.waitMs === 0 ? txn.if(hadRoom) : txn; ; next = txn) {
+      const result = await next.commit(queueKey.putOptions({ timeoutMs, signal }));
+      const { keyValues } = result.results[0];
+      const own = keyValues.find((keyValue) => Buffer.compare(keyValue.key, key) === 0);
+      queueKey.createRevision = result.succeeded ? result.revision : (own?.createRevision ?? 0);
+      const older = keyValues.filter(({ createRevision }) => createRevision < queueKey.createRevision);
+      if (queueKey.createRevision > 0) return isLong ? null : hasRoom(older, weight, limit);
+      checkRoom(keyValues);
+    }
+  }
+
+  private async waitInQueue({ key, createRevision, lease }: QueueKey, wait: Wait): Promise<boolean> {
+    const { queue, coordinator } = this;
     const { mirror } = queue;
-    const isGone = (): boolean => mirror.get(key)?.createRevision !== fencingToken;
+    const isGone = (): boolean => mirror.get(key)?.createRevision !== createRevision;
     const isDecided = (): boolean =>
-      mirror.revision >= fencingToken && (isGone() || queue.isGranted(fencingToken));
-    const signal = AbortSignal.any([wait.signal, lease.signal]);
-    const leftMs = Math.max(0, wait.endMs - this.coordinator.clock.now());
+      mirror.revision >= createRevision && (isGone() || queue.isGranted(createRevision));
+    const ended = new AbortController();
+    const { signal } = ended;
+    const stops = [wait.signal, lease.signal].map((source) => onAbort(source, () => ended.abort()));
+    const leftMs = Math.max(0, wait.endMs - coordinator.clock.now());
     await mirror.until(() => isDecided() || mirror.error?.code === "permission-denied", leftMs, signal);
+    for (const stop of stops) stop();
     if (!isDecided() && !signal.aborted) await mirror.sync(callTimeoutMsMin, wait.signal);
     wait.signal.throwIfAborted();
     if (mirror.signal.aborted) throw closedError();
-    if (isDecided() && !isGone() && lease.isHeld()) return true;
-    if (this.coordinator.clock.now() < wait.endMs || !lease.isHeld()) return false;
-    const permits = wait.weight === 1 ? "a permit" : `${wait.weight} permits`;
-    throw busyError(
-      `${this.subject} is busy: ${permits} of ${this.limit} did not become free within ${wait.waitMs} ms`,
-    );
+    if (isDecided() && !isGone()) return true;
+    if (coordinator.clock.now() < wait.endMs || !lease.isHeld()) return false;
+    throw wait.refusal();
   }
 
-  private permitOf(
-    { mirror }: SemaphoreQueue,
-    { key, fencingToken, lease }: Granted,
-    wait: Wait,
-    finish: () => void,
-  ): Permit {
+  private withdraw(queueKey: QueueKey, turn: Turn): Promise<void> {
+    turn.setSettled(false);
+    return queueKey.delete({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+  }
+
+  private permitOf(queueKey: QueueKey, turn: Turn, wait: Wait, finish: () => void): Permit {
+    const { key, createRevision, lease } = queueKey;
     const subject = `a permit of ${this.subject}`;
-    const { hold, end } = createHold(subject, key, fencingToken, lease);
+    const { hold, end } = createHold(subject, key, createRevision, lease);
     let releasing: Promise<void> | null = null;
     const release = (): Promise<void> => {
       end(new ClientError("closed", `${subject} was released`));
-      releasing ??= lease
-        .revoke({ timeoutMs: releaseTimeoutMs })
-        .catch(() => undefined)
-        .then(finish);
+      releasing ??= this.withdraw(queueKey, turn).then(finish);
       return releasing;
     };
-    onAbort(wait.signal, () => end(closedError()));
-    void mirror
-      .until(() => mirror.get(key)?.createRevision !== fencingToken, Number.POSITIVE_INFINITY, hold.signal)
-      .then(async (isGone) => {
-        if (isGone) end(lostError(subject, new Error("its key was deleted")));
-        if (isGone || !lease.isHeld()) await release();
-      });
-    return { ...hold, weight: wait.weight, release, [Symbol.asyncDispose]: release };
-  }
-
-  private enter(): { readonly queue: SemaphoreQueue; readonly leave: () => void } {
-    const open = queues.get(this.coordinator) ?? new Map<string, SemaphoreQueue>();
-    queues.set(this.coordinator, open);
-    const queue = open.get(this.prefix) ?? new SemaphoreQueue(this.coordinator, this.prefix);
-    open.set(this.prefix, queue);
-    queue.users++;
-    const leave = (): void => {
-      if (--queue.users > 0) return;
-      queue.mirror.close();
-      open.delete(this.prefix);
+    const watchKey = async (): Promise<void> => {
+      const { mirror } = this.queue;
+      await mirror.until(() => mirror.revision >= createRevision, Number.POSITIVE_INFINITY, hold.signal);
+      const isGone = (): boolean => mirror.get(key)?.createRevision !== createRevision;
+      if (hold.signal.aborted || !(await mirror.until(isGone, Number.POSITIVE_INFINITY, hold.signal))) return;
+      end(lostError(subject, new Error("its key was deleted")));
+      await release();
     };
-    return { queue, leave };
+    const cancelTimer = this.coordinator.clock.setTimer(watchKey, watchAfterMs);
+    onAbort(hold.signal, () => {
+      cancelTimer();
+      if (lease.signal.aborted) void release();
+    });
+    onAbort(wait.signal, () => end(closedError()));
+    return { ...hold, weight: wait.weight, release, [Symbol.asyncDispose]: release };
   }
 }
 
 /** One call of `acquire`. `signal` is aborted when it is canceled, and later when the client closes. */
-type Wait = {
-  readonly weight: number;
-  readonly waitMs: number;
-  readonly endMs: number;
-  readonly signal: AbortSignal;
-};
-
-type Granted = { readonly key: string; readonly fencingToken: number; readonly lease: Lease };
+type Wait = LocalRequest & { readonly endMs: number };

@@ -4,17 +4,14 @@
 
 import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { onAbort } from "../abort.ts";
 import { checkFunction, checkInteger } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";
-import { acquireFirstPosition, type QueuePosition } from "../locks/queue.ts";
-import {
-  type Coordinator,
-  checkErrorListener,
-  type ErrorListener,
-  onAbort,
-  releaseTimeoutMs,
-} from "./coordinator.ts";
+import { releaseTimeoutMs } from "../leases/lease.ts";
+import type { HeldPosition, QueuePosition } from "../locks/position.ts";
+import { acquireFirstPosition } from "../locks/queue.ts";
+import { type Coordinator, checkErrorListener, type ErrorListener } from "./coordinator.ts";
 import { explain, stoppedError } from "./errors.ts";
 import { createHold, type Hold, isCausedByAbort } from "./hold.ts";
 
@@ -114,14 +111,14 @@ export class Singleton implements AsyncDisposable {
   }
 
   /** Resolves to null when stopped. */
-  private async acquire(signal: AbortSignal): Promise<QueuePosition | null> {
+  private async acquire(signal: AbortSignal): Promise<HeldPosition | null> {
     const { coordinator } = this;
     const value = JSON.stringify({ replica: coordinator.replica });
     let reported = "";
     for (let failures = 1; !signal.aborted; failures++) {
       try {
         const { ttlSeconds } = this.settings;
-        return (await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal })).turn;
+        return await acquireFirstPosition(coordinator, this.key, value, { ttlSeconds, signal });
       } catch (cause) {
         const error = explain(cause, this.subject);
         // A replica that only loses its queue position has lost nothing that its program knew of.
@@ -136,8 +133,8 @@ export class Singleton implements AsyncDisposable {
   }
 
   /** Runs the task until the role ends, and releases the role. Resolves to whether the task failed. */
-  private async serve(position: QueuePosition, stopped: AbortSignal): Promise<boolean> {
-    const { key, fencingToken, lease } = position;
+  private async serve({ position, lease, leave }: HeldPosition, stopped: AbortSignal): Promise<boolean> {
+    const { key, fencingToken } = position;
     const { hold, end } = createHold(this.subject, key, fencingToken, lease, position.signal);
     const forget = onAbort(stopped, () => end(stoppedError(this.subject)));
     let hasFailed = false;
@@ -154,7 +151,7 @@ export class Singleton implements AsyncDisposable {
     forget();
     if ((hold.signal.reason as ClientError).code === "lost") this.report(hold.signal.reason);
     await this.awaitEnd(finished, stopped);
-    await lease.revoke({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+    await leave({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
     return hasFailed;
   }
 

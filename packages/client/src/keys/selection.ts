@@ -58,3 +58,8 @@ function isSelection(value: Bytes | Selection): value is Selection {
 export function prefixEnd(prefix: Uint8Array): Uint8Array {
   return endOfPrefix(prefix) ?? zeroByte;
 }
+
+/** A key as a string for maps. Keys need not be valid UTF-8. */
+export function keyId(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
+}

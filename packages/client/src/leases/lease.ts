@@ -24,8 +24,8 @@ export type LeaseOptions = CallOptions & {
   readonly onRegrant?: (next: Lease, lost: Lease) => void | Promise<void>;
 };
 
-/** The timeout of a release whose outcome no caller awaits. */
-const releaseMs = 2_000;
+/** The timeout of a release whose failure is not reported. */
+export const releaseTimeoutMs = 2_000;
 
 /** A lease that this client keeps alive. */
 export class Lease implements AsyncDisposable {
@@ -73,7 +73,7 @@ export class Lease implements AsyncDisposable {
 
   /** Tries briefly to revoke the lease, and otherwise lets it expire. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.revoke({ timeoutMs: releaseMs }).catch(() => {});
+    await this.revoke({ timeoutMs: releaseTimeoutMs }).catch(() => {});
   }
 }
 
@@ -114,6 +114,39 @@ export class LeaseHub {
     });
     if (error !== "") throw new ClientError("internal", error, { serverText: error });
     if (this.caller.lifetime.aborted) throw closedError();
+    return this.keepAlive(id, ttl, sentMs, options);
+  }
+
+  /**
+   * Returns a new lease at once, and grants it in the background; this client's key-value calls wait for that. If `ended`
+   * is aborted, the lease has already ended.
+   */
+  reserve(ttlSeconds: number, ended: AbortSignal): Lease {
+    const { clock, random } = this.caller.settings;
+    const part = (): bigint => BigInt(Math.floor(random() * 2 ** 31));
+    const id = (part() << 31n) + part() + 1n;
+    const lease = this.keepAlive(id, ttlSeconds, clock.now(), { ttlSeconds });
+    if (ended.aborted) this.release(lease, toClientError(ended.reason));
+    else {
+      const request = LeaseGrantRequest.create({ ttl: ttlSeconds, id });
+      // If the grant fails, the first renewal reports the loss.
+      const granted = this.caller.unary(leaseService.methods.leaseGrant, request, { repeatable: true });
+      this.caller.holdFor(granted, () => null);
+    }
+    return lease;
+  }
+
+  /** Stops renewing a lease that is held, and ends its object. Returns the function that continues with another object. */
+  suspend(lease: Lease): () => Lease {
+    const { id, ttlSeconds } = lease;
+    const untilMs = this.caller.settings.clock.now() + lease.remainingMs();
+    const sinceMs = untilMs - ttlSeconds * 1_000 * this.trustedShare;
+    this.release(lease, new ClientError("lease-lost", `lease ${id.toString(16)} was released`));
+    return () => this.keepAlive(id, ttlSeconds, sinceMs, { ttlSeconds });
+  }
+
+  private keepAlive(id: bigint, ttl: number, sentMs: number, options: LeaseOptions): Lease {
+    const { clock } = this.caller.settings;
     const owner: LeaseExpiryListener = {
       onDue: (expiry) => this.stream.renew(expiry),
       onSilence: (expiry) => this.stream.giveUp(expiry),
@@ -196,7 +229,7 @@ export class LeaseHub {
       } catch (cause) {
         const error = toError(cause);
         if (!ended.aborted) emit({ type: "callback-failed", callback: "onRegrant", error });
-        await this.revoke(next, { timeoutMs: releaseMs }).catch(() => {});
+        await this.revoke(next, { timeoutMs: releaseTimeoutMs }).catch(() => {});
       }
     }
   }

@@ -10,13 +10,8 @@ import { op } from "../keys/operation.ts";
 import type { Bytes } from "../keys/selection.ts";
 import { beginTxn } from "../keys/txn.ts";
 import { Watch } from "../watches/watch.ts";
-import {
-  acquireFirstPosition,
-  type QueueDeps,
-  type QueueOptions,
-  type QueuePosition,
-  queuePrefix,
-} from "./queue.ts";
+import type { QueuePosition } from "./position.ts";
+import { acquireFirstPosition, type QueueDeps, type QueueOptions, queuePrefix } from "./queue.ts";
 
 /** Options of `campaign`. */
 export type CampaignOptions = QueueOptions;
@@ -31,7 +26,7 @@ export type ObserveOptions = {
 export type Leadership = QueuePosition & {
   /** Changes the value without resigning. Throws ClientError, `not-elected` if leadership was lost. */
   proclaim(value: Bytes, options?: CallOptions): Promise<void>;
-  /** Gives up leadership. Throws ClientError, in which case leadership passes on when the lease ends. */
+  /** Gives up leadership. Throws ClientError, in which case the client repeats the request until it succeeds. */
   resign(): Promise<void>;
 };
 
@@ -42,14 +37,14 @@ export async function campaign(
   value: Bytes,
   options: CampaignOptions,
 ): Promise<Leadership> {
-  const { turn, leave } = await acquireFirstPosition(deps, name, value ?? "", options);
+  const { position, leave } = await acquireFirstPosition(deps, name, value ?? "", options);
   const proclaim = async (next: Bytes, callOptions: CallOptions = {}): Promise<void> => {
-    const { key, lease } = turn;
-    const txn = turn.guard(beginTxn(deps.caller)).do(op.put(key, next, { lease }));
+    const txn = position.guard(beginTxn(deps.caller)).do(op.put(position.key, next, { keepLease: true }));
     const { succeeded } = await txn.commit(callOptions);
     if (!succeeded) throw new ClientError("not-elected", "the leadership is lost: its key is gone");
   };
-  return { ...turn, proclaim, resign: leave };
+  // Spreading would read `lease`.
+  return Object.assign(position, { proclaim, resign: () => leave() });
 }
 
 /** Reads the leader's key and value; null if there is no leader. Throws ClientError. */

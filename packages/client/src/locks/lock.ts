@@ -4,28 +4,31 @@
 
 import { checkFunction } from "../arguments.ts";
 import type { Bytes } from "../keys/selection.ts";
-import { acquireFirstPosition, type QueueDeps, type QueueOptions, type QueuePosition } from "./queue.ts";
+import type { QueuePosition } from "./position.ts";
+import { acquireFirstPosition, type QueueDeps, type QueueOptions } from "./queue.ts";
 
 /** Options of `lock`. */
 export type LockOptions = QueueOptions;
 
 /**
- * A held lock, which is also a `Hold`. Contenders for the same name acquire it one at a time, in the order of their requests.
+ * A held lock, which is also a `Hold`. Clients take turns in the order of their requests, and so do the tasks within
+ * each client. It is not reentrant: a task that requests a lock which it already holds deadlocks.
  *
  * No lock can prevent its holder from being paused and resuming after the lock has passed on. Protect exclusive work
  * with `guard`, or pass `fencingToken` to the resource so that it can compare tokens.
  */
 export type Lock = QueuePosition & {
   /**
-   * Releases the lock. Throws ClientError, in which case the lock is released later, at the latest when the lease ends.
+   * Releases the lock. Throws ClientError, in which case the client repeats the release until it succeeds.
    */
   release(): Promise<void>;
 };
 
 /** Acquires a lock. Throws ClientError. */
 export async function lock(deps: QueueDeps, name: Bytes, options: LockOptions): Promise<Lock> {
-  const { turn, leave } = await acquireFirstPosition(deps, name, "", options);
-  return { ...turn, release: leave };
+  const { position, leave } = await acquireFirstPosition(deps, name, "", options);
+  // Spreading would read `lease`.
+  return Object.assign(position, { release: () => leave() });
 }
 
 /**

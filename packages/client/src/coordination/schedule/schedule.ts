@@ -8,6 +8,7 @@
 
 import { pause } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
+import { onAbort } from "../../abort.ts";
 import { checkChoice, checkFunction, checkInteger } from "../../arguments.ts";
 import { backOffMs } from "../../backoff.ts";
 import { ClientError } from "../../client-error.ts";
@@ -15,13 +16,8 @@ import { wallSleepMs } from "../../former-clock.ts";
 import { op } from "../../keys/operation.ts";
 import { beginTxn, compare } from "../../keys/txn.ts";
 import type { Lease } from "../../leases/lease.ts";
-import {
-  type Coordinator,
-  checkErrorListener,
-  type ErrorListener,
-  onAbort,
-  releaseTimeoutMs,
-} from "../coordinator.ts";
+import { releaseTimeoutMs } from "../../leases/lease.ts";
+import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import { explain, lostError, messageOf, stoppedError } from "../errors.ts";
 import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
 import { Mirror } from "../mirror.ts";

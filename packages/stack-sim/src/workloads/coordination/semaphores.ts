@@ -1,5 +1,6 @@
 /**
- * Requests of different weights for one semaphore. Some wait without limit, some briefly, and some are canceled.
+ * Requests of different weights for one semaphore. Some wait without limit, some briefly, and some are canceled. Now and
+ * then a replica makes many at once.
  */
 
 import type { Permit } from "@quorate/client";
@@ -15,15 +16,18 @@ export class SemaphoreUsers implements PrimitiveUsers {
 
   constructor(round: Round) {
     this.round = round;
-    this.limit = round.random.pick([1, 2, 3, 4]);
+    this.limit = round.random.pick([1, 2, 3, 4, 1, 2, 3, 20]);
     this.holds = new HoldLedger(round, "the semaphore", this.limit, { exclusion: "XP8", order: "XP9" });
   }
 
   async use(replica: Replica): Promise<void> {
     const tasks = this.round.random.pick([1, 1, 2]);
-    await Promise.all(
-      Array.from({ length: tasks }, () => replica.repeat(1500 * tasks, () => this.request(replica))),
-    );
+    const { random } = this.round;
+    const burst = (): Promise<unknown> => {
+      const length = random.chance(80_000) ? random.between(5, 40) : 1;
+      return Promise.all(Array.from({ length }, () => this.request(replica, length > 1)));
+    };
+    await Promise.all(Array.from({ length: tasks }, () => replica.repeat(1500 * tasks, burst)));
   }
 
   /** All permits must return, whoever has died with them. */
@@ -41,7 +45,7 @@ export class SemaphoreUsers implements PrimitiveUsers {
     });
   }
 
-  private async request(replica: Replica): Promise<void> {
+  private async request(replica: Replica, isBrief: boolean): Promise<void> {
     const { round, limit, holds } = this;
     const { random } = round;
     const semaphore = replica.client.semaphore("pool", { limit });
@@ -58,7 +62,12 @@ export class SemaphoreUsers implements PrimitiveUsers {
           "XP2",
           `a permit has the token ${permit.fencingToken}, but was requested after ${highestToken} was granted`,
         );
-      return holds.work(replica, permit, round.isActive ? random.below(random.pick([300, 2500])) : 0, weight);
+      return holds.work(
+        replica,
+        permit,
+        round.isActive ? random.below(isBrief ? 30 : random.pick([300, 2500])) : 0,
+        weight,
+      );
     };
     const codes = Number.isFinite(waitMs) ? (["canceled", "busy"] as const) : (["canceled"] as const);
     if (random.chance(500_000)) {

@@ -1,5 +1,5 @@
 /**
- * A process whose two tasks contend for locks and leaderships among faults. It pauses or dies now and then while it holds one.
+ * A process whose tasks contend for locks and leaderships among faults. It pauses or dies now and then while it holds one.
  */
 
 import { type Client, type ClientError, type Lease, op } from "@quorate/client";
@@ -10,6 +10,19 @@ import { driftShare, type Tenure } from "./holders.ts";
 import { type Held, type HoldRequest, hold, isDeposed, isElection, isService, recipes } from "./recipes.ts";
 
 const never = (): Promise<never> => new Promise(() => undefined);
+
+const ttlSecondsMax = 3;
+
+type Holder = {
+  readonly name: string;
+  readonly who: string;
+  readonly held: Held;
+  /** `held.lease`, if this holder reads it. */
+  readonly own: Lease | null;
+  /** Whether the key was put under that lease. */
+  readonly isFixed: boolean;
+  readonly ttlSeconds: number;
+};
 
 export class Contender {
   /** What each unfinished request is doing. */
@@ -35,14 +48,15 @@ export class Contender {
     this.sharesLease = round.random.chance(500_000);
   }
 
-  /** Resolves when both tasks have finished, or the process is dead. A shared lease stays alive until the round ends. */
+  /** Resolves when all tasks have finished, or the process is dead. A shared lease stays alive until the round ends. */
   async run(): Promise<void> {
+    const { round } = this;
     const task = async (): Promise<void> => {
-      const { round } = this;
       for (let thinkMs = 500; ; thinkMs = 2500) {
         await round.pace(thinkMs, this.application);
         if (!round.isActive) return;
-        await this.contend();
+        const tasks = round.random.chance(100_000) ? round.random.between(3, 12) : 1;
+        await Promise.all(Array.from({ length: tasks }, () => this.contend()));
       }
     };
     await Promise.race([Promise.all([task(), task()]), this.death.promise]);
@@ -68,12 +82,14 @@ export class Contender {
     const cancel = limit === "abort" ? application.clock.setTimer(() => abort.abort(), limitMs) : null;
     const request: HoldRequest = {
       ...{ recipe, name: round.prefix + name, value: who, signal: abort.signal },
-      ...(lease === null ? { ttlSeconds: random.between(1, 3) } : { lease }),
+      ...(lease === null ? { ttlSeconds: random.between(1, ttlSecondsMax) } : { lease }),
       ...(limit === "timeout" ? { waitMs: limitMs } : {}),
     };
     const granted = contention.holders.request(name, who);
     const sinceMs = application.clock.now();
     const got: { held?: Held; isLost?: boolean } = {};
+    // Reading `lease` takes a lock off the client's lease.
+    const readsLease = lease !== null || isService(recipe) || random.chance(300_000);
     this.report(who, `waits for ${name} by ${recipe}${lease === null ? "" : " on a shared lease"}`);
     const outcome = await round.attempt(
       hold(this.client, request, async (held) => {
@@ -82,14 +98,21 @@ export class Contender {
         this.report(who, `holds ${name} with the token ${token}`);
         round.mark(`granted by ${recipe}`);
         contention.noteValue(token, isElection(recipe) ? who : "");
-        const position = contention.positions.get(Buffer.from(held.key).toString()) ?? token;
+        const entry = `${Buffer.from(held.key).toString()}=${isElection(recipe) ? who : ""}`;
+        // The tasks of a client have the same key in turn, so only a value tells them apart.
+        const isKnown = isService(recipe) || isElection(recipe);
+        const position = (isKnown ? contention.positions.get(entry) : undefined) ?? token;
         // A service rejects a waiting call that is no longer authenticated. The client logs in, and queues again.
         const isRepeated = isService(recipe) && round.features.auth !== "off" && token > position;
         if (lease === null && position !== token && !isRepeated)
           round.failUnlessRolledBack("XL4", `${who} was queued at ${position}, and granted at ${token}`);
-        await this.work(name, who, held, granted(token, held.lease.ttlSeconds));
+        const own = readsLease ? held.lease : null;
+        const isFixed = lease !== null || isService(recipe);
+        const holder = { name, who, held, own, isFixed, ttlSeconds: own?.ttlSeconds ?? ttlSecondsMax };
+        await this.work(holder, granted(token, holder.ttlSeconds));
         got.isLost = held.signal.aborted;
-        if (got.isLost) this.checkLost(who, held.lease);
+        if (got.isLost) await this.checkLost(holder);
+        got.isLost = held.signal.aborted;
       }),
     );
     cancel?.();
@@ -129,7 +152,7 @@ export class Contender {
   private checkWaitError(who: string, request: HoldRequest, error: ClientError, waitedMs: number): void {
     const { round } = this;
     round.mark(`wait ended by ${error.code}`);
-    if (error.code === "lease-lost" && request.lease !== undefined) this.checkLost(who, request.lease);
+    if (error.code === "lease-lost" && request.lease !== undefined) this.checkExpired(who, request.lease);
     const isEarly = error.code === "lock-timeout" && waitedMs + 2 < (request.waitMs ?? Infinity);
     const isUnasked =
       error.code === "canceled" && error.serverText === "" && request.signal?.aborted !== true;
@@ -140,7 +163,8 @@ export class Contender {
       );
   }
 
-  private async work(name: string, who: string, held: Held, tenure: Tenure): Promise<void> {
+  private async work(holder: Holder, tenure: Tenure): Promise<void> {
+    const { who, held } = holder;
     const { round, application } = this;
     const { random } = round;
     // `isHeld` aborts an overdue signal, so a holder that tests the signal must not call it.
@@ -161,7 +185,7 @@ export class Contender {
       return never();
     }
     if (mishap < 20 && round.isActive) {
-      const pauseMs = random.pick([random.below(2000), held.lease.ttlSeconds * 1000 + 900]);
+      const pauseMs = random.pick([random.below(2000), holder.ttlSeconds * 1000 + 900]);
       round.note(`${who} pauses for ${pauseMs} ms`);
       round.mark("holder paused");
       const woken = stay(1);
@@ -171,13 +195,14 @@ export class Contender {
       await woken;
       await stay(1);
     }
-    if (held.proclaim !== undefined && random.chance(500_000)) await this.proclaim(name, who, held);
-    else await this.write(name, who, held);
+    if (held.proclaim !== undefined && random.chance(500_000)) await this.proclaim(holder);
+    else await this.write(holder);
     await stay(random.between(1, 150));
   }
 
   /** Writes its token to a guarded resource, and reads the queue in the same transaction. */
-  private async write(name: string, who: string, held: Held): Promise<void> {
+  private async write(holder: Holder): Promise<void> {
+    const { name, who, held } = holder;
     const { round, contention } = this;
     const token = held.fencingToken;
     const resource = `${round.prefix}resource/${name}`;
@@ -187,13 +212,14 @@ export class Contender {
     if (outcome.kind !== "ok") return;
     const result = outcome.value;
     const { keyValues } = result.results[0];
-    for (const one of keyValues)
-      if (!contention.positions.has(one.keyText()))
-        contention.positions.set(one.keyText(), one.createRevision);
+    for (const one of keyValues) {
+      const entry = `${one.keyText()}=${one.text()}`;
+      if (!contention.positions.has(entry)) contention.positions.set(entry, one.createRevision);
+    }
     if (!result.succeeded) {
       if (keyValues.some(({ createRevision }) => createRevision === token))
         round.failUnlessRolledBack("XL3", `a guarded write of ${who} was rejected although its key exists`);
-      return this.checkLost(who, held.lease);
+      return this.checkLost(holder);
     }
     const first = keyValues[0]?.createRevision;
     const previous = Number(result.results[1]?.text() ?? 0);
@@ -204,27 +230,39 @@ export class Contender {
       );
   }
 
-  private async proclaim(name: string, who: string, held: Held): Promise<void> {
+  private async proclaim(holder: Holder): Promise<void> {
+    const { name, who, held } = holder;
     const { round } = this;
     const value = `${who}#2`;
     const proclaimed = await round.attempt(held.proclaim?.(value) ?? never());
-    if (proclaimed.kind !== "ok" && isDeposed(proclaimed.error)) return this.checkLost(who, held.lease);
+    if (proclaimed.kind !== "ok" && isDeposed(proclaimed.error)) return this.checkLost(holder);
     const read = await round.attempt(this.client.leader(round.prefix + name));
     if (read.kind !== "ok") return;
     const leader = read.value;
     if (leader !== null) this.contention.noteLeader(name, leader);
-    if (leader?.createRevision !== held.fencingToken) return this.checkLost(who, held.lease);
+    if (leader?.createRevision !== held.fencingToken) return this.checkLost(holder);
     const possible = { ok: [value], refused: [who], unknown: [who, value] }[proclaimed.kind];
-    if (!possible.includes(leader.text()) || leader.lease !== held.lease.id)
+    if (!possible.includes(leader.text()) || ![leaseOf(held.key), holder.own?.id].includes(leader.lease))
       round.failUnlessRolledBack(
         "XL7",
         `after a proclamation (${proclaimed.kind}), ${who} has the value ${leader.text()} under the lease ${leader.lease}`,
       );
   }
 
-  /** The contender has lost its position. Nobody deletes others' keys here, so its lease must be over by its own clock. */
-  private checkLost(who: string, lease: Lease): void {
-    this.round.mark("position lost");
+  /** The contender has lost its position. Nobody deletes others' keys here, so one of its leases must be over. */
+  private async checkLost({ who, held, own, isFixed }: Holder): Promise<void> {
+    const { round } = this;
+    round.mark("position lost");
+    if (isFixed && own !== null) return this.checkExpired(who, own);
+    if (!held.isHeld() && /^lease \w+ is lost/.test((held.signal.reason as Error).message)) return;
+    for (const id of [leaseOf(held.key), ...(own === null ? [] : [own.id])]) {
+      const info = await round.attempt(this.client.leaseInfo(id));
+      if (info.kind !== "ok" || info.value.ttl <= 0) return;
+    }
+    round.failUnlessRolledBack("XL1", `${who} has lost its position, although its leases exist`);
+  }
+
+  private checkExpired(who: string, lease: Lease): void {
     if (lease.remainingMs() > lease.ttlSeconds * 1000 * driftShare)
       this.round.failUnlessRolledBack(
         "XL1",
@@ -243,4 +281,9 @@ export class Contender {
     if (outcome.kind === "ok" && outcome.value)
       round.failUnlessRolledBack("XL3", `${who} wrote under ${name} after releasing it`);
   }
+}
+
+/** The ID of the lease under which a queue key was put. */
+function leaseOf(key: Uint8Array): bigint {
+  return BigInt(`0x${Buffer.from(key).toString().split("/").at(-1)}`);
 }

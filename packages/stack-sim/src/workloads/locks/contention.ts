@@ -15,7 +15,7 @@ const patienceMs = 30_000;
 export class Contention {
   readonly round: Round;
   readonly holders: Holders;
-  /** The create revision at which each key was first seen in a queue. */
+  /** The create revision at which each `key=value` was first seen in a queue. */
   readonly positions = new Map<string, number>();
   /** Whose value each token's key has; empty for a lock. */
   private readonly owners = new Map<number, string>();

@@ -9,6 +9,7 @@ import { Contender } from "./contender.ts";
 import { Contention, names } from "./contention.ts";
 import { checkOrder, checkServices } from "./healed-queue.ts";
 import { Observer } from "./observer.ts";
+import { checkProgress } from "./progress.ts";
 
 export const locksWorkload: Workload = {
   name: "locks",
@@ -70,6 +71,8 @@ async function checkHealed(
   let attempts = 0;
   for (const script of round.random.chance(300_000) ? [checkOrder, checkServices] : [checkOrder])
     await round.insist(() => script(contention, client, `${round.prefix}script${++attempts}`));
+  if (round.random.chance(400_000))
+    await round.insist(() => checkProgress(contention, `${round.prefix}script${++attempts}`));
   await round.insist(() => client.delete({ prefix: round.prefix }));
 }
 

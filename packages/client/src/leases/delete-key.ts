@@ -1,0 +1,34 @@
+/**
+ * Deletes a key under a lease that lives on. The same key may be put again, so each deletion names a create revision: a
+ * late copy of the request must not delete the next key.
+ */
+
+import type { Caller, CallOptions } from "../calls/caller.ts";
+import { get } from "../keys/kv.ts";
+import { op } from "../keys/operation.ts";
+import { beginTxn, compare } from "../keys/txn.ts";
+import type { Lease } from "./lease.ts";
+
+/** Deletes the key if it still has this create revision. Throws ClientError. */
+export async function deleteKey(
+  caller: Caller,
+  key: Uint8Array,
+  createRevision: number,
+  options: CallOptions,
+): Promise<void> {
+  await beginTxn(caller)
+    .if(compare.createRevision(key).equals(createRevision))
+    .do(op.delete(key))
+    .commit({ ...options, repeatable: true });
+}
+
+/** Deletes the key if it is under the lease, and no task of this process uses it once it has been read. Throws ClientError. */
+export async function deleteUnusedKey(
+  caller: Caller,
+  lease: Lease,
+  key: Uint8Array,
+  isUsed: () => boolean,
+): Promise<void> {
+  const found = await get(caller, key, {});
+  if (found?.lease === lease.id && !isUsed()) await deleteKey(caller, key, found.createRevision, {});
+}
