@@ -1,6 +1,6 @@
 /**
  * Measures the start of `join()`, singleton failover, and the cost of locks and rate limits beside Redis:
- * `npm run bench -- coordination [--only start|failover|cost] [--rounds N] [--ttl-seconds N]`.
+ * `npm run bench -- coordination [--only start|failover|locks|cost] [--rounds N] [--ttl-seconds N]`.
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
@@ -15,6 +15,7 @@ import { isInstalled } from "@quorate/testkit";
 import { startTestbed } from "@quorate/testkit/fixtures/processes";
 import { UsageError } from "../command-line.ts";
 import { type LoadResult, loads } from "./loads.ts";
+import { measureLocks } from "./locks.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup, type ReplicaProcess, startReplica } from "./replica-group.ts";
 
@@ -208,10 +209,14 @@ async function measureCost(scratch: string): Promise<void> {
   }
 }
 
-const parts = Object.entries({ start: measureStart, failover: measureFailover, cost: measureCost }).filter(
-  ([name]) => name === (values.only ?? name),
-);
-if (parts.length === 0) throw new UsageError(`--only must be start, failover or cost, not "${values.only}"`);
+const parts = Object.entries({
+  start: measureStart,
+  failover: measureFailover,
+  locks: () => measureLocks(entry, rounds),
+  cost: measureCost,
+}).filter(([name]) => name === (values.only ?? name));
+if (parts.length === 0)
+  throw new UsageError(`--only must be start, failover, locks or cost, not "${values.only}"`);
 if (![rounds, ttlSeconds].every((value) => Number.isInteger(value) && value >= 1 && value <= 1_000))
   throw new UsageError("--rounds and --ttl-seconds must be integers from 1 to 1000");
 if (!existsSync(entry))
