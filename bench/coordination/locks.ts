@@ -42,7 +42,7 @@ async function measureFree(client: Client, endpoints: readonly string[], rounds:
       if (count >= 0) timesMs.push(performance.now() - startMs);
     }
   const totals = async (): Promise<[number, number]> => [
-    Number((await client.maintenance.status()).raftIndex),
+    (await client.maintenance.status()).raftIndex,
     await requestsAt(endpoints),
   ];
   const putMs = median(rows[0]?.timesMs ?? []);

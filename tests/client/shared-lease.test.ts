@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { after, before, suite, type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
-import { type Client, type ClientOptions, connect, type Hold } from "@quorate/client";
+import { type Client, type ClientError, type ClientOptions, connect, type Hold } from "@quorate/client";
 import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
@@ -111,7 +111,9 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
           clients.flatMap((client) => range(50).map(() => acquire(client, "tried", { waitMs: 0 }))),
         );
         const winner = tries.findIndex(({ status }) => status === "fulfilled");
-        const codes = tries.flatMap((one) => (one.status === "rejected" ? [one.reason.code] : []));
+        const codes = tries.flatMap((one) =>
+          one.status === "rejected" ? [(one.reason as ClientError).code] : [],
+        );
         assert.deepEqual(codes, Array(99).fill(refusal));
         void (tries[winner] as PromiseFulfilledResult<Held>).value.release();
         await (await acquire(clients[winner < 50 ? 0 : 1] as Client, "tried", { waitMs: 0 })).release();
@@ -146,7 +148,9 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
         const [client, proxy] = await openThroughProxy(context);
         await proxy.stop();
         const results = await Promise.allSettled(range(1_000).map(() => acquire(client, "outage")));
-        assert.ok(results.every((one) => one.status === "rejected" && one.reason.isTransient));
+        assert.ok(
+          results.every((one) => one.status === "rejected" && (one.reason as ClientError).isTransient),
+        );
         await proxy.start();
         await until(() =>
           client.get("any").then(
@@ -169,6 +173,21 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
         await other.put(stored.key, stored.value, { lease: stored.lease });
         await (await acquire(other, "audit")).release();
         kept.throwIfLost();
+      });
+
+      test(`the holder of a ${kind} notices a restore that has its lease but not its key`, async (context) => {
+        await using restored = await start();
+        const [client, proxy] = await openThroughProxy(context);
+        const held = await acquire(client, "restored", { ttlSeconds: 4 });
+        const [stored] = await other.getAll(prefixOf("restored"));
+        const operator = await open(context, { endpoints: restored.endpoints });
+        await operator.lease({ ttlSeconds: 600, id: stored?.lease ?? 0n });
+        const redirected = Object.assign(new Proxy(restored.endpoints[0] ?? ""), { port: proxy.port });
+        await proxy.stop();
+        await redirected.start();
+        context.after(() => redirected.stop());
+        if (!held.signal.aborted) await once(held.signal, "abort");
+        assert.throws(held.throwIfLost, { code: /lost$/ });
       });
 
       test(`a ${kind} is granted although the client's lease was revoked`, async (context) => {

@@ -264,7 +264,8 @@ export class Semaphore {
     }
   }
 
-  private async waitInQueue({ key, createRevision, lease }: QueueKey, wait: Wait): Promise<boolean> {
+  private async waitInQueue(queueKey: QueueKey, wait: Wait): Promise<boolean> {
+    const { key, createRevision, lease } = queueKey;
     const { queue, coordinator } = this;
     const { mirror } = queue;
     const isGone = (): boolean => mirror.get(key)?.createRevision !== createRevision;
@@ -273,6 +274,7 @@ export class Semaphore {
     const ended = new AbortController();
     const { signal } = ended;
     const stops = [wait.signal, lease.signal].map((source) => onAbort(source, () => ended.abort()));
+    queueKey.onGone = () => ended.abort();
     const leftMs = Math.max(0, wait.endMs - coordinator.clock.now());
     await mirror.until(() => isDecided() || mirror.error?.code === "permission-denied", leftMs, signal);
     for (const stop of stops) stop();
@@ -299,15 +301,17 @@ export class Semaphore {
       releasing ??= this.withdraw(queueKey, turn).then(finish);
       return releasing;
     };
+    queueKey.onGone = () => {
+      end(lostError(subject, new Error("its key was deleted")));
+      void release();
+    };
     const watchKey = async (): Promise<void> => {
       const { mirror } = this.queue;
       await mirror.until(() => mirror.revision >= createRevision, Number.POSITIVE_INFINITY, hold.signal);
       const isGone = (): boolean => mirror.get(key)?.createRevision !== createRevision;
-      if (hold.signal.aborted || !(await mirror.until(isGone, Number.POSITIVE_INFINITY, hold.signal))) return;
-      end(lostError(subject, new Error("its key was deleted")));
-      await release();
+      if (await mirror.until(isGone, Number.POSITIVE_INFINITY, hold.signal)) queueKey.onGone();
     };
-    const cancelTimer = this.coordinator.clock.setTimer(watchKey, watchAfterMs);
+    const cancelTimer = this.coordinator.clock.setTimer(() => void watchKey(), watchAfterMs);
     onAbort(hold.signal, () => {
       cancelTimer();
       if (lease.signal.aborted) void release();

@@ -4,6 +4,7 @@
  * Such a lease may be renewed for ever, so it does not clean up after a single user. Three things do: a user repeats
  * its deletion until the outcome is known; a user that is in doubt retires the lease, which is then revoked after its
  * last use; and a regular audit deletes the keys that no user owns, such as those of a late request or a restored backup.
+ * The audit also reports keys that a restore has removed, which no watch shows.
  */
 
 import { LeaseTimeToLiveRequest, leaseService } from "@quorate/etcd-api";
@@ -18,8 +19,11 @@ import { type Lease, type LeaseHub, releaseTimeoutMs } from "./lease.ts";
 /** One user's share of a lease, which is kept alive until all uses have ended. */
 export type LeaseUse = {
   readonly lease: Lease;
-  /** Protects a key from the audit, from before it is put. Returns the function that undoes this, as `end` does. */
-  own(key: Bytes): () => void;
+  /**
+   * Protects a key from the audit, from before it is put. The audit calls `onMissing` if it has not seen the key. Returns
+   * the function that undoes this, as `end` does.
+   */
+  own(key: Bytes, onMissing?: () => Promise<void>): () => void;
   /** Keeps the lease from later users, and has it revoked after its last use. */
   retire(): void;
   /** If this is the only use, retires the lease and returns true: it may then get any other keys. */
@@ -93,6 +97,8 @@ export class SharedLeases {
   }
 }
 
+type Owner = { readonly onMissing: (() => Promise<void>) | undefined };
+
 class SharedLease {
   isRetired = false;
   private readonly caller: Caller;
@@ -100,7 +106,7 @@ class SharedLease {
   private lease: Lease;
   private suspended: { readonly untilMs: number; readonly resume: () => Lease } | null = null;
   private uses = 0;
-  private readonly owners = new Map<string, number>();
+  private readonly owners = new Map<string, Set<Owner>>();
   private isTakenOver = false;
   private auditAtMs: number;
   /** Cancels the next audit while the lease is in use, and otherwise its suspension. */
@@ -134,14 +140,13 @@ class SharedLease {
     let hasEnded = false;
     return {
       lease,
-      own(key) {
+      own(key, onMissing) {
         const id = keyId(toBytes(key));
-        owners.set(id, (owners.get(id) ?? 0) + 1);
+        const owner = { onMissing };
+        const all = owners.get(id) ?? new Set();
+        owners.set(id, all.add(owner));
         const disown = (): void => {
-          if (!owned.delete(disown)) return;
-          const count = (owners.get(id) ?? 0) - 1;
-          if (count > 0) owners.set(id, count);
-          else owners.delete(id);
+          if (owned.delete(disown) && all.delete(owner) && all.size === 0) owners.delete(id);
         };
         owned.add(disown);
         return disown;
@@ -188,11 +193,14 @@ class SharedLease {
   private async audit(): Promise<void> {
     const { caller, lease } = this;
     const request = LeaseTimeToLiveRequest.create({ id: lease.id, keys: true });
+    const missing = new Map(this.owners);
     const { keys } = await caller.unary(leaseService.methods.leaseTimeToLive, request, { once: true });
     for (const key of keys) {
       const isUsed = (): boolean => this.isTakenOver || this.owners.has(keyId(key));
+      missing.delete(keyId(key));
       if (!isUsed()) await deleteUnusedKey(caller, lease, key, isUsed);
     }
+    for (const all of missing.values()) for (const { onMissing } of all) await onMissing?.();
   }
 
   private setTimer(delayMs: number, callback: () => void): void {

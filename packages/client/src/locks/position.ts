@@ -87,12 +87,14 @@ export function holdPosition(
       signal,
       onAbort(lost, () => lose(lost.reason)),
     );
-  const watchKey = async (): Promise<void> => {
-    if (!(await isDeleted(caller, watches, key, fencingToken, signal)) || signal.aborted) return;
+  queueKey.onGone = () => {
+    if (signal.aborted) return;
     ended.abort(goneError(key));
     void queueKey.forget();
     turn.leave();
   };
+  const watchKey = (): void =>
+    void isDeleted(caller, watches, key, fencingToken, signal).then((isGone) => isGone && queueKey.onGone());
   const separateLease = (use: LeaseUse): Lease => {
     isUnderOwn = use.takeOver();
     if (isUnderOwn) return lease;

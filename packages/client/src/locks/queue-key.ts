@@ -6,6 +6,7 @@ import { pause } from "@quorate/foundation";
 import { backOffMs } from "../backoff.ts";
 import type { Caller, CallOptions, InnerOptions } from "../calls/caller.ts";
 import { toClientError } from "../client-error.ts";
+import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
@@ -23,6 +24,8 @@ export class QueueKey {
   createRevision = 0;
   /** A put had an unknown outcome, so a copy of it may still arrive. */
   isInDoubt = false;
+  /** Called if the lease's audit finds that the key no longer exists. */
+  onGone: () => void = () => undefined;
   private readonly caller: Caller;
   private readonly use: LeaseUse;
   private isDeleting = false;
@@ -33,7 +36,7 @@ export class QueueKey {
     this.use = use;
     this.key = key;
     this.lease = use.lease;
-    use.own(key);
+    use.own(key, () => this.verify());
   }
 
   /** The options of a transaction that puts the key if it is missing. */
@@ -76,6 +79,12 @@ export class QueueKey {
     // The key may be another task's from now on.
     this.isInDoubt = false;
     return this.use.end();
+  }
+
+  private async verify(): Promise<void> {
+    const { createRevision } = this;
+    if (createRevision > 0 && (await get(this.caller, this.key, {}))?.createRevision !== createRevision)
+      this.onGone();
   }
 
   /** The create revision of the key, or 0. */

@@ -160,15 +160,16 @@ class Contender {
       options.lease === undefined
         ? await deps.sharedLeases.use(ttlSeconds, { signal: this.ending.signal })
         : null;
-    const lease = shared?.lease ?? (options.lease as Lease);
+    const lease = (shared?.lease ?? options.lease) as Lease;
     const key = joinBytes(this.prefix, toBytes(lease.id.toString(16)));
     const isUsed = (): boolean => localQueues.get(lease)?.has(keyId(this.prefix)) ?? false;
     const use: LeaseUse = shared ?? useGivenLease(caller, lease, key, isUsed);
     const queueKey = new QueueKey(caller, use, key);
+    queueKey.onGone = () => this.abort(goneError(key));
     const forget = onAbort(lease.signal, () => this.abort(lease.signal.reason));
     const turn = {
-      setSettled: (isSettled: boolean) => turns.forEach((each) => void each.setSettled(isSettled)),
-      leave: () => turns.toReversed().forEach((each) => void each.leave()),
+      setSettled: (isSettled: boolean) => turns.forEach((each) => each.setSettled(isSettled)),
+      leave: () => turns.toReversed().forEach((each) => each.leave()),
     };
     try {
       await this.takeTurn(lease);
