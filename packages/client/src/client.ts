@@ -21,7 +21,9 @@ import { ClientError, closedError } from "./client-error.ts";
 import { Coordinator } from "./coordination/coordinator.ts";
 import { Counter } from "./coordination/counter.ts";
 import { RateLimiter, type RateLimitOptions } from "./coordination/rate-limiter.ts";
-import { type Job, Schedule, type ScheduleOptions } from "./coordination/schedule/schedule.ts";
+import type { Job } from "./coordination/schedule/local-run.ts";
+import { Schedule } from "./coordination/schedule/schedule.ts";
+import type { ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
 import { Semaphore, type SemaphoreOptions } from "./coordination/semaphore.ts";
 import { SharedMap, type SharedMapOptions } from "./coordination/shared-map.ts";
 import { Singleton, type SingletonOptions, type SingletonTask } from "./coordination/singleton.ts";
@@ -324,12 +326,13 @@ export class Client implements AsyncDisposable {
   /**
    * Closes the client. Singletons, schedules and permits are stopped first, and pass to other replicas, and waiters
    * leave the queues of locks and elections. Then watches end without an error and pending calls fail with `closed`.
-   * Leases from `lease` and those of held locks are not revoked.
+   * Leases from `lease` and those of held locks are not revoked. For a job or a singleton's task that awaits it, it
+   * resolves at once, and the client closes when that has ended.
    */
   async close(): Promise<void> {
     const stopping = this.coordinator.stop();
-    if (stopping !== null) await stopping;
-    this.destroy();
+    if (stopping === null) return this.destroy();
+    await this.coordinator.jobs.waitUnlessAwaited(stopping.then(() => this.destroy()));
   }
 
   /**

@@ -5,11 +5,12 @@
 import { hostname } from "node:os";
 import type { Clock } from "@quorate/foundation";
 import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
-import { checkInteger, checkText } from "./arguments.ts";
+import { checkFunction, checkInteger, checkText } from "./arguments.ts";
 import type { Random } from "./backoff.ts";
 import type { Connection } from "./calls/connection.ts";
 import { conceal } from "./calls/token.ts";
 import { ClientError } from "./client-error.ts";
+import type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
 import { type FormerClock, toClock } from "./former-clock.ts";
 
 /** TLS certificates and server verification. Certificates and keys are PEM, as text or bytes. */
@@ -52,6 +53,11 @@ export type CoordinationOptions = {
    * that run without automatic compaction. Default: the client never compacts.
    */
   readonly keepRevisions?: number;
+  /**
+   * For metrics: called with a schedule's name for each attempt that has succeeded or failed on this replica, and for the lost
+   * attempts and skipped slots that it records. So each is reported by one replica.
+   */
+  readonly onRun?: (schedule: string, run: ScheduleRun) => unknown;
 };
 
 /** Options of `connect`. */
@@ -100,7 +106,7 @@ export const clientOptionNames: OptionNames<ClientOptions> = {
   watchRequiresLeader: true,
   watchBufferEventsMax: true,
   watchBufferBytesMax: true,
-  coordination: { prefix: true, replica: true, ttlSeconds: true, keepRevisions: true },
+  coordination: { prefix: true, replica: true, ttlSeconds: true, keepRevisions: true, onRun: true },
   onEvent: true,
   clock: true,
   random: true,
@@ -128,7 +134,8 @@ export type Settings = {
   readonly clock: Clock;
   readonly random: Random;
   readonly dial: Dial;
-  readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions">> & {
+  readonly coordination: Required<Omit<CoordinationOptions, "keepRevisions" | "onRun">> & {
+    readonly onRun: CoordinationOptions["onRun"];
     readonly keepRevisions: number | null;
   };
   readonly hasEventListener: boolean;
@@ -175,7 +182,9 @@ function resolveCoordination(options: CoordinationOptions): Settings["coordinati
     replica = `${hostname()}:${process.pid}`,
     ttlSeconds = 10,
     keepRevisions,
+    onRun,
   } = options;
+  if (onRun !== undefined) checkFunction("coordination.onRun", onRun);
   checkText("coordination.prefix", prefix, 200);
   return {
     prefix: prefix.endsWith("/") ? prefix : `${prefix}/`,
@@ -183,6 +192,7 @@ function resolveCoordination(options: CoordinationOptions): Settings["coordinati
     ttlSeconds: checkInteger("coordination.ttlSeconds", ttlSeconds, 1, 86_400),
     keepRevisions:
       keepRevisions === undefined ? null : checkInteger("coordination.keepRevisions", keepRevisions, 100),
+    onRun,
   };
 }
 

@@ -10,7 +10,13 @@ import {
   type RunOutcome,
   type ScheduleRules,
 } from "../src/coordination/schedule/schedule-rules.ts";
-import { parseState, type ScheduleState } from "../src/coordination/schedule/schedule-state.ts";
+import {
+  formatState,
+  parseState,
+  type ScheduleState,
+  withPause,
+  withRequest,
+} from "../src/coordination/schedule/schedule-state.ts";
 import { Slots } from "../src/coordination/schedule/slots.ts";
 
 const minute = 60_000;
@@ -48,11 +54,13 @@ function scheduler(
       isAlive: () => true,
       ...view,
     });
-    state = parseState(JSON.stringify(next.state));
-    return next.claimed === null ? null : `${next.claimed.slot / minute}#${next.claimed.attempt}`;
+    state = parseState(formatState(next.state));
+    return next.claimed === null
+      ? null
+      : `${next.claimed.slot % 1_000 === 0 ? "" : "~"}${Math.round(next.claimed.slot / minute)}#${next.claimed.attempt}`;
   }
   return {
-    /** The attempt that starts at this time, as `SLOT#ATTEMPT`. */
+    /** The attempt that starts at this time, as `SLOT#ATTEMPT`, with `~` in front if it was requested. */
     at: (atMinute: number) => step(atMinute, {}),
     /** The same, when the running attempts end at this time. */
     end: (atMinute: number, status: RunOutcome["status"] = "succeeded") =>
@@ -62,6 +70,12 @@ function scheduler(
           ? { isAlive: () => false }
           : { outcomeOf: () => ({ status, detail: "", endedAt: atMinute * minute }) },
       ),
+    setPaused: (isPaused: boolean) => {
+      state = withPause(state ?? assert.fail(), isPaused);
+    },
+    request: (atMinute: number) => {
+      state = withRequest(state ?? assert.fail(), atMinute * minute);
+    },
     state: () => state ?? assert.fail(),
   };
 }
@@ -176,4 +190,48 @@ test("after a restore, only at-least-once repeats the slots that a replica has s
   const once = scheduler({ missed: "all" }, backup.state(), 0, 30);
   assert.deepEqual([once.at(35), once.state().cursor, once.at(40)], [null, 30 * minute, "40#1"]);
   assert.equal(scheduler({ missed: "all", delivery: "at-least-once" }, backup.state(), 0, 30).at(35), "20#1");
+});
+
+test("a pause holds back slots and further attempts, and its slots count as missed", () => {
+  const { at, end, setPaused } = scheduler({ delivery: "at-least-once", missed: "all", overlap: "wait" });
+  assert.equal(at(10), "10#1");
+  setPaused(true);
+  assert.deepEqual([end(11, "failed"), at(25)], [null, null]);
+  setPaused(false);
+  assert.deepEqual([at(25), end(25), end(25)], ["10#2", "20#1", null]);
+});
+
+test("requests that wait together share one run, which follows the run in progress, also during a pause", () => {
+  const { at, end, request, setPaused } = scheduler({ overlap: "wait" });
+  assert.equal(at(10), "10#1");
+  setPaused(true);
+  request(11);
+  request(12);
+  assert.deepEqual([at(13), end(14), end(15), at(20)], [null, "~11#1", null, null]);
+});
+
+test("requests get different slots even if the clock is set back, and none of the expression's", () => {
+  const { at, end, request, state } = scheduler();
+  at(0);
+  for (const atMinute of [5, 5, 4]) {
+    request(atMinute);
+    at(5);
+    end(5);
+  }
+  assert.deepEqual(
+    state().history.map(({ slot }) => slot - 5 * minute),
+    [3, 2, 1],
+  );
+});
+
+test("stored records open whole: one of release 557648e, and a paused one with a request", () => {
+  const run = '"slot":600000,"attempt":1,"replica":"a","startedAt":600002';
+  const fields = (cursor: number, next: number | null): string =>
+    `"version":1,"cron":"*/10 * * * *","timezone":"UTC","cursor":${cursor},"next":${next},"active":[],"history":[{${run},"status":"failed","detail":"no luck","endedAt":600009}]`;
+  const released = `{${fields(600_000, 1_200_000)}}`;
+  const paused = `{${fields(253_370_764_800_000, null)},"request":{"slot":660001,"isClaimed":false},"paused":{"cursor":600000,"next":1200000}}`;
+  const state = parseState(released) ?? assert.fail();
+  assert.equal(formatState(state), released);
+  assert.equal(formatState(withPause(withRequest(state, 11 * minute), true)), paused);
+  assert.deepEqual(parseState(paused), { ...withRequest(state, 11 * minute), isPaused: true });
 });

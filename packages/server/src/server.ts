@@ -11,6 +11,7 @@ import type { StoreMember } from "@quorate/store-member";
 import type { AuditSink } from "./auth/audit.ts";
 import type { Keyring } from "./encryption/keyring.ts";
 import type { MemberHealth } from "./health/member-health.ts";
+import type { ScheduleMetrics } from "./metrics/schedule-metrics.ts";
 import { etcdError } from "./protocol/error-table.ts";
 import type { ServerLog } from "./server-log.ts";
 import type { Callers } from "./services/callers.ts";
@@ -62,6 +63,11 @@ export class Server {
   /** The service registry, for other front ends. */
   get registry(): RegistryApi {
     return this.deps.registry.api;
+  }
+
+  /** The metrics of the schedules of `join()`. @internal */
+  get schedules(): ScheduleMetrics {
+    return this.deps.schedules;
   }
 
   /** The memory budget that all front ends share. @internal */
@@ -147,6 +153,7 @@ type ServerDeps = {
   readonly health: MemberHealth;
   readonly callers: Callers;
   readonly registry: RegistryHost;
+  readonly schedules: ScheduleMetrics;
   readonly keyring: Keyring | null;
   /** Consul's API and DNS, if they are enabled. */
   readonly consul: { stop(): Promise<void> } | null;

@@ -13,6 +13,7 @@ import { SharedLeases } from "../leases/shared-leases.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageOf } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
+import { RunningJobs } from "./running-jobs.ts";
 
 /** The first part of a primitive's keys, after the client's prefix. */
 export type Kind = "singleton" | "schedule" | "semaphore" | "map" | "counter" | "rate-limit";
@@ -39,6 +40,7 @@ export class Coordinator {
   readonly leases: LeaseHub;
   readonly sharedLeases: SharedLeases;
   readonly history: HistoryLimit;
+  readonly jobs: RunningJobs;
   readonly clock: Clock;
   readonly random: Random;
   /** This process in the dashboard and in lists of holders and runs. */
@@ -59,6 +61,7 @@ export class Coordinator {
     this.leases = new LeaseHub(caller, trustedTtlShare);
     this.sharedLeases = new SharedLeases(caller, this.leases);
     this.history = new HistoryLimit(caller);
+    this.jobs = new RunningJobs(clock);
     this.clock = clock;
     this.random = random;
     this.replica = coordination.replica;

@@ -26,6 +26,8 @@ export type MirrorOptions = {
   readonly probeEveryMs: number;
   /** Awaited before the changes become visible in the mirror. Must not throw. */
   readonly beforeChanges?: (changes: readonly KeyChange[]) => Promise<void>;
+  /** Called at the moment at which the changes have become visible. */
+  readonly afterChanges?: (changes: readonly KeyChange[]) => void;
   /** Called after changes, confirmations and errors. */
   readonly onUpdate?: () => void;
 };
@@ -214,6 +216,7 @@ export class Mirror {
       else this.entries.set(keyId(key), keyValue);
     }
     this.revision = revision;
+    this.options.afterChanges?.(changes);
     this.confirmReached();
   }
 

@@ -71,7 +71,7 @@ export class Singleton implements AsyncDisposable {
       stopTimeoutMs: checkInteger("stopTimeoutMs", options.stopTimeoutMs ?? 5_000, 0),
     };
     this.onError = checkErrorListener(options.onError);
-    const remove = coordinator.add("jobs", this);
+    const remove = coordinator.add("jobs", { stop: () => this.end() });
     this.running = this.run().finally(remove);
   }
 
@@ -80,14 +80,21 @@ export class Singleton implements AsyncDisposable {
     return this.position?.isHeld() ?? false;
   }
 
-  /** Aborts the task's signal, waits for the task to end, and hands over to the next replica. Never rejects. */
+  /**
+   * Aborts the task's signal, waits for the task to end, and hands over to the next replica. If the task itself awaits it, it
+   * resolves at once, and the handover follows when the task has ended. Never rejects.
+   */
   stop(): Promise<void> {
-    this.stopping.abort();
-    return this.running;
+    return this.coordinator.jobs.waitUnlessAwaited(this.end(), this);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  private end(): Promise<void> {
+    this.stopping.abort();
+    return this.running;
   }
 
   private async run(): Promise<void> {
@@ -139,8 +146,8 @@ export class Singleton implements AsyncDisposable {
     const forget = onAbort(stopped, () => end(stoppedError(this.subject)));
     let hasFailed = false;
     this.position = position;
-    const call = async (): Promise<unknown> => position.isHeld() && !hold.signal.aborted && this.task(hold);
-    const finished = call().catch((error: unknown) => {
+    const call = (): unknown => position.isHeld() && !hold.signal.aborted && this.task(hold);
+    const finished = this.coordinator.jobs.call(this, call).catch((error: unknown) => {
       if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return;
       hasFailed = true;
       end(new ClientError("closed", `${this.subject} has failed`, { cause: error }));

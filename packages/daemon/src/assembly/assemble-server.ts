@@ -266,7 +266,18 @@ async function assemble(
     teardown.add(() => backups?.stop());
     const peerScheme = settings.peerTls === null ? "http" : "https";
     const server = new Server(
-      { rpc, budget, peerScheme, health, callers, registry, keyring, consul, teardown },
+      {
+        rpc,
+        budget,
+        peerScheme,
+        health,
+        callers,
+        registry,
+        keyring,
+        consul,
+        teardown,
+        schedules: http.schedules,
+      },
       storeMember,
     );
     await consul?.open(server);

@@ -19,9 +19,9 @@ import {
   writeU32be,
 } from "@quorate/bytes";
 import type { ClusterStatus } from "./cluster-status.ts";
-import type { CallRequest, CallResponse } from "./messages.ts";
+import type { CallRequest, CallResponse, ScheduleSample } from "./messages.ts";
 
-/** What the ends tell each other besides calls. A caller sends only empty notes, each of which gets one in return. */
+/** What the ends tell each other besides calls. Each note of a caller gets one in return. */
 export type Note = {
   /** The member's name. */
   readonly name?: string;
@@ -34,6 +34,8 @@ export type Note = {
   readonly isInvited?: boolean;
   /** The member stops. The caller should finish its calls, and close the link. */
   readonly isDismissed?: boolean;
+  /** From a guest, for the member's metrics. A caller's other notes are empty. */
+  readonly sample?: ScheduleSample;
 };
 
 export type LinkMessage =

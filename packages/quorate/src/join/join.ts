@@ -6,7 +6,7 @@ import nodeCluster from "node:cluster";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
-import type { Client } from "@quorate/client";
+import type { Client, Schedule, ScheduleRun } from "@quorate/client";
 import { nodeVersionProblem } from "@quorate/foundation";
 import { warnOfUnknownOptions } from "@quorate/foundation/options";
 import { systemClock } from "@quorate/foundation/system-clock";
@@ -63,16 +63,23 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   }
   const destroy = client.destroy.bind(client);
   const close = client.close.bind(client);
+  const schedule = client.schedule.bind(client);
   void member.failed.then(async (error) => {
     destroy(error);
     await stopMember();
     systemClock.afterTask(() => (options.onError ?? rethrow)(error));
   });
   let isLeaving: boolean | undefined;
+  let isDestroyed = false;
   member.onStatus = () => options.onStatus?.(member.status);
   return Object.assign(client, {
     urls,
     status: () => member.status,
+    schedule(...args: Parameters<Client["schedule"]>): Schedule {
+      const created = schedule(...args);
+      member.noteSchedule({ schedule: created.name, status: "created", latenessMs: null });
+      return created;
+    },
     async close(closeOptions: { readonly leave?: boolean } = {}): Promise<void> {
       // It may be the listener of a signal, and get that one's name.
       const given = typeof closeOptions === "object" && closeOptions !== null ? closeOptions : {};
@@ -86,6 +93,8 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
       isLeaving ??= leave;
       member.depart(leave);
       await close();
+      // A job is awaiting this call. The client closes when that job has ended, and then stops the member.
+      if (!isDestroyed) return;
       await stopMember();
       const { handoverFailure } = member;
       member.handoverFailure = null;
@@ -99,6 +108,7 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
         );
     },
     destroy(cause?: Error): void {
+      isDestroyed = true;
       destroy(cause);
       void stopMember();
     },
@@ -131,9 +141,18 @@ function warnInClusterWorker(): void {
 
 async function createClient(member: MemberHandle, options: JoinOptions): Promise<Client> {
   const { createEmbeddedClient } = await import("@quorate/client/embedded");
+  const { checkFunction } = await import("@quorate/client/arguments");
   const { coordination, credentials, requestTimeoutMs, onEvent, name, server } = options;
   // The member compacts every five minutes, which under load is too late for a small quota.
   const mayCompact = server?.autoCompaction === undefined && credentials === undefined;
+  if (coordination?.onRun !== undefined) checkFunction("coordination.onRun", coordination.onRun);
+  const onRun = (schedule: string, run: ScheduleRun): unknown => {
+    const { status, attempt, startedAt, slot } = run;
+    const isFirst = attempt === 1 && status !== "lost";
+    const latenessMs = isFirst ? Math.max(0, startedAt.getTime() - slot.getTime()) : null;
+    member.noteSchedule({ schedule, status, latenessMs });
+    return coordination?.onRun?.(schedule, run);
+  };
   return createEmbeddedClient(
     member.channel,
     {
@@ -144,6 +163,7 @@ async function createClient(member: MemberHandle, options: JoinOptions): Promise
         ...(name === undefined ? {} : { replica: name }),
         ...(mayCompact ? { keepRevisions: keptRevisions } : {}),
         ...coordination,
+        onRun,
       },
     },
     () => (member.status.state === "unavailable" ? member.status.message : ""),

@@ -8,7 +8,7 @@ import type { ServerLog } from "@quorate/server";
 import { type ClusterStatus, withoutMember } from "./cluster-status.ts";
 import { JoinError, type JoinErrorCode } from "./join-error.ts";
 import { inJoinTerms } from "./join-terms.ts";
-import { type FromThread, Outbox, type ThreadData, type ToThread } from "./messages.ts";
+import { type FromThread, Outbox, type ScheduleSample, type ThreadData, type ToThread } from "./messages.ts";
 import { isWaiting, standardErrorLog } from "./standard-error-log.ts";
 import { ThreadChannel } from "./thread-channel.ts";
 
@@ -83,6 +83,11 @@ export class MemberHandle {
   /** Begins to hand over. The member serves calls until {@link stop}. */
   depart(isPermanent: boolean): void {
     this.outbox.send({ kind: "depart", isPermanent });
+  }
+
+  /** Adds to the member's metrics. */
+  noteSchedule(sample: ScheduleSample): void {
+    this.outbox.send({ kind: "schedule", sample });
   }
 
   /** Stops the member gracefully, and resolves when its thread has ended. */

@@ -6,7 +6,7 @@ import type { MessagePort, Worker } from "node:worker_threads";
 import type { StartServerSettings } from "@quorate/daemon/embedded";
 import type { FailureReason } from "@quorate/foundation/log-events";
 import { systemClock } from "@quorate/foundation/system-clock";
-import type { LogLevel } from "@quorate/server";
+import type { LogLevel, Server } from "@quorate/server";
 import type { ClusterStatus } from "./cluster-status.ts";
 
 /** What the thread is started with. */
@@ -40,10 +40,14 @@ export type CallResponse = { readonly id: number } & (
     }
 );
 
+/** What the application's schedules add to the member's metrics. */
+export type ScheduleSample = Parameters<Server["schedules"]["note"]>[0];
+
 /** `depart` begins the handover, and `stop` follows when the application has made its last call. */
 export type ToThread =
   | CallRequest
   | { readonly kind: "depart"; readonly isPermanent: boolean }
+  | { readonly kind: "schedule"; readonly sample: ScheduleSample }
   | { readonly kind: "stop" };
 
 export type FromThread =

@@ -143,6 +143,7 @@ export class Replica {
     this.member = member;
     this.checkpointLeases = () => storeMember.checkpointLeases();
     if (this.isLeaving !== null) member.handover?.begin(this.isLeaving);
+    this.links.onSample = (sample) => server.schedules.note(sample);
     router.route(calls);
     client.end();
     this.refresh();

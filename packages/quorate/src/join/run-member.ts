@@ -35,6 +35,7 @@ const context: OwnerContext = {
   directory,
   departure: departure.promise,
   signal: stopping.signal,
+  samples: { send: () => undefined },
 };
 const loadOwner = () => import("./run-owner.ts");
 
@@ -43,6 +44,7 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
     // The replica must see a departure before the stop that follows it.
     if (request.kind === "stop") queueMicrotask(() => stopping.abort());
     else if (request.kind === "depart") departure.resolve(request.isPermanent);
+    else if (request.kind === "schedule") context.samples.send(request.sample);
     else application.receive(request);
   }
 });
@@ -83,6 +85,7 @@ async function visit(): Promise<boolean> {
     outbox.send({ kind: "health", status });
     if (note.urls !== undefined) outbox.send({ kind: "ready", urls: note.urls });
   });
+  context.samples.send = (sample) => upstream.link.note({ sample });
   const leave = (): void => upstream.link.close();
   stopping.signal.addEventListener("abort", leave);
   if (stopping.signal.aborted) leave();

@@ -18,7 +18,7 @@ import { defaultMemoryBudgetBytes, loggerFor, type ServerLog } from "@quorate/se
 import type { CallRouter } from "./call-router.ts";
 import type { ReplicaStatus } from "./cluster-status.ts";
 import { inJoinTerms } from "./join-terms.ts";
-import type { FromThread, Outbox, ThreadData } from "./messages.ts";
+import type { FromThread, Outbox, ScheduleSample, ThreadData } from "./messages.ts";
 import { Replica, type ReplicaDeps } from "./replica.ts";
 import type { SharedDirectory } from "./shared-directory.ts";
 
@@ -30,6 +30,8 @@ export type OwnerContext = ThreadData & {
   readonly departure: Promise<boolean>;
   /** Aborted when the application needs the member no more. */
   readonly signal: AbortSignal;
+  /** Where the application's samples go. */
+  readonly samples: { send: (sample: ScheduleSample) => void };
 };
 
 /** Marks the data of a member that was started without peers. It is part of the stored format. */
@@ -81,6 +83,7 @@ export async function runOwner(context: OwnerContext): Promise<void> {
     if (error !== null)
       write("configuration-note", `other processes cannot share this member: ${error.message}`);
   }
+  context.samples.send = (sample) => replica.links.onSample(sample);
   void context.departure.then((isPermanent) => replica.depart(isPermanent));
   signal.addEventListener("abort", () => replica.stop());
   if (signal.aborted) return;

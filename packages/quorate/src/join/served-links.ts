@@ -6,11 +6,14 @@ import type { Socket } from "node:net";
 import { type Clock, pause } from "@quorate/foundation";
 import { CallLink, type Note } from "./call-link.ts";
 import { type CallRouter, retirementMs } from "./call-router.ts";
+import type { ScheduleSample } from "./messages.ts";
 
 /** A guest is a process with the same data directory. */
 export type LinkKind = "guest" | "client";
 
 export class ServedLinks {
+  /** Receives the samples of guests. */
+  onSample: (sample: ScheduleSample) => void = () => undefined;
   private readonly router: CallRouter;
   private readonly clock: Clock;
   /** The links whose callers have spoken, in the order in which they are invited. */
@@ -36,6 +39,7 @@ export class ServedLinks {
       if (message.kind === "note") {
         link.note(this.links.has(link) ? {} : this.greeting());
         this.links.set(link, kind);
+        if (kind === "guest" && message.note.sample !== undefined) this.onSample(message.note.sample);
       } else if (message.kind !== "status") caller.receive(message);
     });
     this.all.add(link);

@@ -17,6 +17,7 @@ import { MetricSet } from "../metrics/metric-set.ts";
 import { ProcessMetrics } from "../metrics/process-metrics.ts";
 import { collectDefaultMetrics, Registry } from "../metrics/prometheus.ts";
 import { RegistryMetrics } from "../metrics/registry-metrics.ts";
+import { ScheduleMetrics } from "../metrics/schedule-metrics.ts";
 import { type AdmittedRequest, OperatorRoutes } from "../operator/operator-routes.ts";
 import type { OperatorService } from "../operator/operator-service.ts";
 import { etcdError } from "../protocol/error-table.ts";
@@ -34,6 +35,7 @@ export class ServerHttp {
   readonly registry: RegistryMetrics;
   readonly dashboard: Dashboard;
   readonly backups: BackupMetrics;
+  readonly schedules: ScheduleMetrics;
   private readonly instruments: Instruments;
   private readonly settings: ServerSettings;
   private readonly health: MemberHealth;
@@ -65,6 +67,7 @@ export class ServerHttp {
     this.registry = new RegistryMetrics(this.metricSet, instruments.clock);
     this.dashboard = new Dashboard(this.metricSet, instruments, credentialsOf);
     this.backups = new BackupMetrics(this.metricSet);
+    this.schedules = new ScheduleMetrics(this.metricSet);
     this.calls = new CallMetrics({
       metricSet: this.metricSet,
       isExtensive: settings.metrics === "extensive",

@@ -3,7 +3,7 @@
  * store accepts one result.
  */
 
-import { type ActiveRun, type PastRun, runId, type ScheduleState } from "./schedule-state.ts";
+import { type ActiveRun, isRequested, type PastRun, runId, type ScheduleState } from "./schedule-state.ts";
 import type { Slots } from "./slots.ts";
 
 /** The options that decide what runs. `ScheduleOptions` documents them. */
@@ -53,18 +53,15 @@ const activeMax = 64;
 const retryDelayMsMin = 1_000;
 const retryDelayMsMax = 60_000;
 
+/** The record of a schedule that has missed nothing up to `cursor`. */
+export function newState({ cron, timezone, slots }: ScheduleRules, cursor: number): ScheduleState {
+  return { version: 1, cron, timezone, cursor, next: slots.next(cursor), active: [], history: [] };
+}
+
 /** Computes a replica's next write. `stored` is null if the schedule is new. */
 export function nextStep(stored: ScheduleState | null, rules: ScheduleRules, view: ReplicaView): Step {
   const { cron, timezone, slots } = rules;
-  let state = stored ?? {
-    version: 1,
-    cron,
-    timezone,
-    cursor: Math.max(view.sinceMs, view.doneMs),
-    next: null,
-    active: [],
-    history: [],
-  };
+  let state = stored ?? newState(rules, Math.max(view.sinceMs, view.doneMs));
   // A new expression has missed nothing before it was deployed.
   const isOwn = state.cron === cron && state.timezone === timezone;
   const before = isOwn ? state : { ...state, cron, timezone, cursor: Math.max(state.cursor, view.sinceMs) };
@@ -144,7 +141,7 @@ function claim(
     lease,
     retryAt: null,
   });
-  const retry = state.active.find(({ retryAt }) => retryAt !== null && retryAt <= nowMs);
+  const retry = retriesOf(state).find(({ retryAt }) => retryAt !== null && retryAt <= nowMs);
   if (retry !== undefined) {
     const claimed = start(retry.slot, retry.attempt + 1);
     return {
@@ -152,8 +149,16 @@ function claim(
       claimed,
     };
   }
-  const first = isBlocked(state, rules) ? null : rules.slots.next(state.cursor);
-  if (first === null || first > nowMs) return { state, claimed: null };
+  const first = firstSlot(state, rules);
+  const isDue = first !== null && first <= nowMs;
+  const { request } = state;
+  // Whichever has waited longer goes first, so that neither can starve the other.
+  if (request?.isClaimed === false && !isBlocked(state, rules) && !(isDue && first < request.slot)) {
+    const claimed = start(request.slot, 1);
+    const active = [...state.active, claimed];
+    return { state: { ...state, active, request: { ...request, isClaimed: true } }, claimed };
+  }
+  if (!isDue) return { state, claimed: null };
   const slot = rules.missed === "all" ? first : (rules.slots.last(state.cursor, nowMs) ?? first);
   const reason = "no replica could run it in time";
   if (rules.missed === "skip" && nowMs - slot > rules.graceMs)
@@ -196,11 +201,18 @@ function isBlocked({ active }: ScheduleState, { overlap }: ScheduleRules): boole
   return active.length >= (overlap === "allow" ? activeMax : 1);
 }
 
+/** The slot that can be claimed next; null if none can. */
+function firstSlot(state: ScheduleState, rules: ScheduleRules): number | null {
+  return state.isPaused === true || isBlocked(state, rules) ? null : rules.slots.next(state.cursor);
+}
+
+/** A pause holds back further attempts, unless they belong to a requested run or are in its way. */
+function retriesOf({ active, isPaused, request }: ScheduleState): readonly ActiveRun[] {
+  return isPaused === true && request?.isClaimed !== false ? active.filter(isRequested) : active;
+}
+
 function wakeTime(state: ScheduleState, rules: ScheduleRules): number | null {
-  const times = [
-    ...state.active.map(({ retryAt }) => retryAt),
-    isBlocked(state, rules) ? null : rules.slots.next(state.cursor),
-  ];
+  const times = [...retriesOf(state).map(({ retryAt }) => retryAt), firstSlot(state, rules)];
   const due = times.filter((time) => time !== null);
   return due.length === 0 ? null : Math.min(...due);
 }

@@ -1,5 +1,6 @@
 /**
- * The record of a schedule in the store. Times are milliseconds since 1970.
+ * The record of a schedule in the store, and the changes that an operator can make to it. Times are milliseconds since
+ * 1970. The dashboard's page runs this file too, so it imports nothing.
  */
 
 /** An attempt that a replica has claimed, or one that waits to be retried. */
@@ -30,7 +31,25 @@ export type PastRun = {
   readonly detail: string;
 };
 
-/** Format 1. Every change is a compare-and-swap of the whole record. */
+/** One attempt of a slot, or slots that were skipped. */
+export type ScheduleRun = {
+  readonly slot: Date;
+  /** From 1; 0 for skipped slots. */
+  readonly attempt: number;
+  /** The `coordination.replica` of its client. */
+  readonly replica: string;
+  /** `lost`: its replica died or was stopped, so the job may have done any part of its work. */
+  readonly status: "running" | "succeeded" | "failed" | "lost" | "skipped";
+  readonly startedAt: Date;
+  readonly endedAt: Date | null;
+  /** The error of a failed attempt, or why slots were skipped; otherwise empty. */
+  readonly detail: string;
+};
+
+/**
+ * Format 1. Every change is a compare-and-swap of the whole record. Replicas keep the fields that they do not know, as
+ * those of release 557648e do with the optional ones.
+ */
 export type ScheduleState = {
   readonly version: 1;
   readonly cron: string;
@@ -42,23 +61,83 @@ export type ScheduleState = {
   readonly active: readonly ActiveRun[];
   /** Newest first. */
   readonly history: readonly PastRun[];
+  /** No slot is claimed while this is true. {@link formatState} stores it in another way. */
+  readonly isPaused?: boolean;
+  /** The latest request for an extra run. Its slot is never a whole second, as those of an expression are. */
+  readonly request?: { readonly slot: number; readonly isClaimed: boolean };
 };
+
+/** A paused record has a cursor that no clock reaches, which also stops the replicas that know nothing of pauses. */
+type StoredState = Omit<ScheduleState, "isPaused"> & {
+  readonly paused?: Pick<ScheduleState, "cursor" | "next">;
+};
+
+const pausedCursor = Date.UTC(9999, 0);
+
+/** The names of a schedule's keys, after `PREFIX schedule/NAME/`. */
+export const scheduleKeys = {
+  state: "state",
+  /** The start of the keys of the replicas that run the schedule. */
+  candidates: "candidate/",
+  claim: (run: Pick<ActiveRun, "slot" | "attempt">): string => `run/${runId(run)}`,
+} as const;
 
 /** Names an attempt in its key, which exists while its runner's lease does. */
 export function runId({ slot, attempt }: Pick<ActiveRun, "slot" | "attempt">): string {
   return `${slot}-${attempt}`;
 }
 
+/** Converts an attempt to its public form. */
+export function toRun(
+  run: Omit<PastRun, "status" | "endedAt"> &
+    Pick<ScheduleRun, "status"> & { readonly endedAt: number | null },
+): ScheduleRun {
+  const { slot, attempt, replica, status, startedAt, endedAt, detail } = run;
+  return {
+    ...{ slot: new Date(slot), attempt, replica, status, startedAt: new Date(startedAt) },
+    ...{ endedAt: endedAt === null ? null : new Date(endedAt), detail },
+  };
+}
+
+/** Whether a run was requested, rather than named by the expression. */
+export function isRequested({ slot }: Pick<ActiveRun, "slot">): boolean {
+  return slot % 1_000 !== 0;
+}
+
+/** Adds a request for an extra run. Returns the given record if a request is still waiting. */
+export function withRequest(state: ScheduleState, nowMs: number): ScheduleState {
+  if (state.request?.isClaimed === false) return state;
+  const slot = Math.max(Math.floor(nowMs), (state.request?.slot ?? 0) + 1);
+  return { ...state, request: { slot: isRequested({ slot }) ? slot : slot + 1, isClaimed: false } };
+}
+
+/** Pauses or resumes a schedule. Returns the given record if that changes nothing. */
+export function withPause(state: ScheduleState, isPaused: boolean): ScheduleState {
+  return (state.isPaused ?? false) === isPaused ? state : { ...state, isPaused };
+}
+
+/** The text to store. */
+export function formatState({ isPaused, ...state }: ScheduleState): string {
+  const { cursor, next } = state;
+  const stored: StoredState =
+    isPaused === true ? { ...state, cursor: pausedCursor, next: null, paused: { cursor, next } } : state;
+  return JSON.stringify(stored);
+}
+
 /** Returns null for a text that is damaged or has a later format. */
 export function parseState(text: string): ScheduleState | null {
   try {
-    const state = JSON.parse(text) as ScheduleState;
+    const { paused, ...rest } = JSON.parse(text) as StoredState;
+    const state: ScheduleState =
+      paused === undefined ? rest : { ...rest, cursor: paused.cursor, next: paused.next, isPaused: true };
     const isRun = (run: ActiveRun | PastRun): boolean =>
       [run.slot, run.attempt, run.startedAt].every(Number.isSafeInteger);
+    const isTime = (time: number): boolean =>
+      Number.isSafeInteger(time) && !Number.isNaN(new Date(time).getTime());
     const isValid =
       state.version === 1 &&
-      Number.isSafeInteger(state.cursor) &&
-      !Number.isNaN(new Date(state.cursor).getTime());
+      isTime(state.cursor) &&
+      (state.request === undefined || isTime(state.request.slot));
     return isValid && state.active.every(isRun) && state.history.every(isRun) ? state : null;
   } catch {
     return null;

@@ -3,7 +3,6 @@
  */
 
 import { Cron, CronPattern } from "croner";
-import { checkText } from "../../arguments.ts";
 import { ClientError } from "../../client-error.ts";
 
 const cachedMax = 8;
@@ -19,10 +18,8 @@ export class Slots {
 
   /** Throws ClientError `invalid`. */
   constructor(expression: string, timezone: string, nowMs: number) {
-    checkText("a cron expression", expression, 200);
-    checkText("timezone", timezone, 100);
     try {
-      if (timezone !== "UTC") Intl.DateTimeFormat("en", { timeZone: timezone });
+      if (timezone !== "UTC") offsetFormat(timezone);
     } catch (cause) {
       throw new ClientError("invalid", `"${timezone}" is not a time zone`, {
         remedy: 'use an IANA name such as "Europe/Berlin"',
@@ -81,6 +78,14 @@ export class Slots {
 const dayMs = 86_400_000;
 const offsetFormats = new Map<string, Intl.DateTimeFormat>();
 
+/** Throws RangeError if there is no such zone. */
+function offsetFormat(timeZone: string): Intl.DateTimeFormat {
+  const format =
+    offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
+  offsetFormats.set(timeZone, format);
+  return format;
+}
+
 /** Finds slots that a change to daylight saving time skips. The library loses those in the last hour of a day. */
 class SkippedTimes {
   /** Counts in local time as if it were UTC. */
@@ -89,9 +94,7 @@ class SkippedTimes {
 
   constructor(expression: string, timeZone: string) {
     this.local = new Cron(expression, { utcOffset: 0, ...syntax });
-    this.format =
-      offsetFormats.get(timeZone) ?? new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });
-    offsetFormats.set(timeZone, this.format);
+    this.format = offsetFormat(timeZone);
   }
 
   /** The moment of the change if it skips the first slot after `afterMs`; otherwise null. */

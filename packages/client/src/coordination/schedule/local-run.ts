@@ -1,0 +1,124 @@
+/**
+ * One attempt of a slot on this replica, from the call of the job to its outcome.
+ */
+
+import { onAbort } from "../../abort.ts";
+import { ClientError } from "../../client-error.ts";
+import type { Lease } from "../../leases/lease.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { messageOf } from "../errors.ts";
+import { createHold, type Hold, isCausedByAbort, type OwnedHold } from "../hold.ts";
+import type { ScheduleSettings } from "./schedule-options.ts";
+import type { RunOutcome } from "./schedule-rules.ts";
+import type { ActiveRun, RunStatus } from "./schedule-state.ts";
+
+/** What a scheduled job gets. */
+export type JobContext = Hold & {
+  /** The planned time, or that of `runNow`. It is the same in every attempt, so it can serve as an idempotency key. */
+  readonly slot: Date;
+  /** From 1. Only `at-least-once` has further attempts. */
+  readonly attempt: number;
+};
+
+/** The work of a schedule. It should stop when the signal is aborted. */
+export type Job = (context: JobContext) => unknown;
+
+/** What the runs of one schedule have in common. */
+export type RunDeps = {
+  readonly coordinator: Coordinator;
+  readonly subject: string;
+  readonly settings: ScheduleSettings;
+  readonly job: Job;
+  /** Aborted when the schedule has stopped. */
+  readonly closed: AbortSignal;
+  readonly report: (error: unknown) => void;
+};
+
+/** A claim in the store. */
+export type Claim = { readonly key: string; readonly fencingToken: number; readonly lease: Lease };
+
+/** A run without a timeout is reported when it has taken this long, and holds up a later slot. */
+const overdueMs = 60_000;
+const detailLengthMax = 200;
+
+/** See the top of this file. */
+export class LocalRun {
+  readonly run: ActiveRun;
+  /** Null until the job has returned or timed out. */
+  outcome: RunOutcome | null = null;
+  readonly finished: Promise<RunOutcome>;
+  private readonly deps: RunDeps;
+  private readonly lease: Lease;
+  private readonly owned: OwnedHold;
+  private readonly resolve: (outcome: RunOutcome) => void;
+
+  /** Calls the job. */
+  constructor(deps: RunDeps, run: ActiveRun, { key, fencingToken, lease }: Claim) {
+    this.run = run;
+    this.deps = deps;
+    this.lease = lease;
+    this.owned = createHold(`a run of ${deps.subject}`, key, fencingToken, lease);
+    ({ promise: this.finished, resolve: this.resolve } = Promise.withResolvers<RunOutcome>());
+    // A job that ignores a lost hold still keeps this replica from claiming, so the timer outlasts that.
+    const cancelTimer = this.watchDuration();
+    void this.finished.then(onAbort(deps.closed, cancelTimer)).then(cancelTimer);
+    void this.call();
+  }
+
+  /** Aborts the job's signal. */
+  abort(reason: ClientError): void {
+    this.owned.end(reason);
+  }
+
+  private async call(): Promise<void> {
+    const { deps, run } = this;
+    const { hold } = this.owned;
+    try {
+      await deps.job({ ...hold, slot: new Date(run.slot), attempt: run.attempt });
+      this.finish("succeeded", "");
+    } catch (error) {
+      if (hold.signal.aborted && isCausedByAbort(error, hold.signal)) return this.finish("lost", "");
+      deps.report(error);
+      this.finish("failed", messageOf(error));
+    }
+  }
+
+  private finish(status: RunStatus, detail: string, reason?: ClientError): void {
+    if (this.outcome !== null) return;
+    const { coordinator, subject, report } = this.deps;
+    const { signal } = this.owned.hold;
+    // Reading the clock aborts the signal of a lease that has expired.
+    this.lease.isHeld();
+    this.outcome = {
+      // A job that returns after an abort may have left its work unfinished.
+      status: signal.aborted ? "lost" : status,
+      detail: detail.slice(0, detailLengthMax),
+      endedAt: coordinator.wallMs(),
+    };
+    if (signal.aborted) report(signal.reason);
+    this.abort(reason ?? new ClientError("closed", `this run of ${subject} has ended`));
+    this.resolve(this.outcome);
+  }
+
+  /** Reports a run that takes too long, and ends it if it has a limit. Returns the function that cancels this. */
+  private watchDuration(): () => void {
+    const { coordinator, settings, report } = this.deps;
+    const { timeoutMs, rules } = settings;
+    const subject = (): string =>
+      `the run of ${this.deps.subject} for ${new Date(this.run.slot).toISOString()}`;
+    if (timeoutMs !== undefined)
+      return coordinator.clock.setTimer(() => {
+        const error = new ClientError("timeout", `${subject()} has exceeded timeoutMs, ${timeoutMs} ms`);
+        report(error);
+        this.finish("failed", error.message, error);
+      }, timeoutMs);
+    const nowMs = coordinator.wallMs();
+    const nextMs = rules.overlap === "allow" ? null : rules.slots.next(nowMs);
+    if (nextMs === null) return () => undefined;
+    const remedy = "no later slot runs until it ends; set timeoutMs to limit runs";
+    return coordinator.clock.setTimer(
+      () => report(new ClientError("busy", `${subject()} is still running`, { remedy })),
+      Math.max(overdueMs, nextMs - nowMs),
+    );
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * What the schedules of one client share: a mirror of their keys, batches of writes, and the event loop's time.
+ */
+
+import type { ClientError } from "../../client-error.ts";
+import type { KeyValue } from "../../keys/key-value.ts";
+import type { Coordinator } from "../coordinator.ts";
+import { type KeyChange, Mirror } from "../mirror.ts";
+import { WriteBatcher } from "./write-batcher.ts";
+
+const probeEveryMs = 5_000;
+/** How many schedules take a step in one event-loop iteration. */
+const stepsPerSlice = 32;
+const noKeys: ReadonlyMap<string, KeyValue> = new Map();
+const decoder = new TextDecoder();
+
+/** See the top of this file. A schedule is named by the prefix of its keys. */
+export class ScheduleHub {
+  readonly writes: WriteBatcher;
+  private readonly coordinator: Coordinator;
+  private readonly root: string;
+  private readonly listeners = new Map<string, Set<() => void>>();
+  private readonly keys = new Map<string, Map<string, KeyValue>>();
+  /** Open while a schedule follows it. */
+  private mirror: Mirror | null = null;
+  private readonly waiting: (() => void)[] = [];
+  private steps = 0;
+
+  private constructor(coordinator: Coordinator) {
+    this.coordinator = coordinator;
+    this.root = `${coordinator.caller.settings.coordination.prefix}schedule/`;
+    this.writes = new WriteBatcher(coordinator);
+  }
+
+  static of(coordinator: Coordinator): ScheduleHub {
+    return coordinator.share("schedules", () => new ScheduleHub(coordinator));
+  }
+
+  get isLoaded(): boolean {
+    return (this.mirror?.revision ?? 0) > 0;
+  }
+
+  /** Why the keys are not loaded yet, if that is known. */
+  get loadError(): ClientError | null {
+    return this.isLoaded ? null : (this.mirror?.error ?? null);
+  }
+
+  /** The keys of a schedule at one revision, by the rest of their names. */
+  keysOf(prefix: string): ReadonlyMap<string, KeyValue> {
+    return this.keys.get(prefix) ?? noKeys;
+  }
+
+  /** Calls the listener when the schedule's keys change, are loaded, or fail to load. Returns the function that cancels this. */
+  follow(prefix: string, listener: () => void): () => void {
+    const listeners = this.listeners.get(prefix) ?? new Set();
+    this.listeners.set(prefix, listeners.add(listener));
+    this.mirror ??= this.open();
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.listeners.delete(prefix);
+      if (this.listeners.size > 0) return;
+      this.mirror?.close();
+      this.mirror = null;
+      this.keys.clear();
+    };
+  }
+
+  /** Resolves when the caller may take a step, so that many schedules with one slot do not stall the event loop. */
+  async admit(): Promise<void> {
+    if (this.steps++ < stepsPerSlice) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    if (this.waiting.push(resolve) === 1) this.planSlice();
+    await promise;
+  }
+
+  private planSlice(): void {
+    const { clock } = this.coordinator;
+    const runSlice = (): void => {
+      const admitted = this.waiting.splice(0, stepsPerSlice);
+      this.steps = admitted.length;
+      if (this.waiting.length > 0) this.planSlice();
+      for (const resolve of admitted) resolve();
+    };
+    if (clock.defer === undefined) clock.setTimer(runSlice, 0);
+    else clock.defer(runSlice);
+  }
+
+  private open(): Mirror {
+    let wasLoaded = false;
+    return new Mirror(this.coordinator, this.root, {
+      probeEveryMs,
+      afterChanges: (changes) => this.apply(changes),
+      onUpdate: () => {
+        if (!wasLoaded) for (const prefix of this.listeners.keys()) this.notify(prefix);
+        wasLoaded = this.isLoaded;
+      },
+    });
+  }
+
+  private apply(changes: readonly KeyChange[]): void {
+    for (const { key, keyValue } of changes) {
+      const text = decoder.decode(key);
+      const prefix = text.slice(0, text.indexOf("/", this.root.length) + 1);
+      const keys = this.keys.get(prefix) ?? new Map<string, KeyValue>();
+      if (keyValue === null) keys.delete(text.slice(prefix.length));
+      else keys.set(text.slice(prefix.length), keyValue);
+      if (keys.size === 0) this.keys.delete(prefix);
+      else this.keys.set(prefix, keys);
+      this.notify(prefix);
+    }
+  }
+
+  private notify(prefix: string): void {
+    for (const listener of this.listeners.get(prefix) ?? []) listener();
+  }
+}

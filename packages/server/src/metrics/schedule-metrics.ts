@@ -1,0 +1,47 @@
+/**
+ * Metrics of the schedules that run in the application of a `join()` replica.
+ */
+
+import { bucketsBy, countsBy, type MetricSet } from "./metric-set.ts";
+
+/** An attempt that has ended, skipped slots, or the creation of a schedule. */
+export type ScheduleSample = {
+  readonly schedule: string;
+  readonly status: string;
+  /** From the slot until the job's start; null unless it is a first attempt that ran in this application. */
+  readonly latenessMs: number | null;
+};
+
+const statuses = ["succeeded", "failed", "lost", "skipped"];
+const latenessBounds = [0.05, 0.25, 1, 5, 60];
+/** Further schedules share the empty name. */
+const namesMax = 200;
+
+/** See the top of this file. */
+export class ScheduleMetrics {
+  private readonly names = new Set<string>();
+  private readonly runs = countsBy(["schedule", "status"], []);
+  private readonly lateness = bucketsBy(["schedule"], latenessBounds);
+
+  constructor(metricSet: MetricSet) {
+    metricSet.counter(
+      "quorate_schedule_runs_total",
+      "Attempts of scheduled jobs that have ended, and skips.",
+      () => this.runs,
+    );
+    metricSet.histogram(
+      "quorate_schedule_lateness_seconds",
+      "Time from a slot until the start of its first attempt.",
+      () => this.lateness,
+    );
+  }
+
+  /** Any status but those of an ended attempt only starts the series at zero, so that rates include the first increment. */
+  note({ schedule, status, latenessMs }: ScheduleSample): void {
+    if (this.names.size < namesMax) this.names.add(schedule);
+    const label = this.names.has(schedule) ? schedule : "";
+    for (const known of statuses) this.runs.of(label, known).count += Number(known === status);
+    const lateness = this.lateness.of(label);
+    if (latenessMs !== null) lateness.observe(latenessMs / 1_000);
+  }
+}

@@ -1,0 +1,290 @@
+/** Schedules on several replicas: their cost in log entries, their claims under a shared lease, pauses, requests and stops. */
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { type TestContext, test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import {
+  type Client,
+  type ClientOptions,
+  connect,
+  type JobContext,
+  op,
+  type Schedule,
+} from "@quorate/client";
+import { systemClock } from "@quorate/foundation/system-clock";
+import { until } from "@quorate/testkit";
+import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
+import { onBothServers } from "./both-servers.ts";
+
+const dayMs = 86_400_000;
+const daily = "0 2 * * *";
+const firstSlotMs = Date.parse("2030-01-02T02:00Z");
+/** A test that waits for one of these has failed. */
+const hourMs = 3_600_000;
+
+/** A wall clock that moves only when it is set. Sleeps until a slot are short, and so is a wait for another replica, unless `isPatient`. */
+function manualTime(isPatient = false) {
+  const time = {
+    wallMs: firstSlotMs - dayMs / 2,
+    clock: {
+      ...systemClock,
+      wallNow: (): number => time.wallMs,
+      now: (): number => systemClock.now() / (isPatient ? 1_000 : 1),
+      setTimer: (callback: () => void, delayMs: number) =>
+        systemClock.setTimer(callback, delayMs === 30_000 ? 10 : delayMs),
+    },
+  };
+  return time;
+}
+
+onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
+  /** Starts a store of its own for a test. */
+  async function setUp(context: TestContext, isPatient = false) {
+    const cluster = await start();
+    const time = manualTime(isPatient);
+    const clients: Client[] = [];
+    context.after(() => {
+      for (const client of clients) client.destroy();
+      return cluster.stop();
+    });
+    async function open(replica: string, options: Partial<ClientOptions> = {}): Promise<Client> {
+      const coordination = { replica, ttlSeconds: 3_600, ...options.coordination };
+      clients.push(
+        await connect({ endpoints: cluster.endpoints, clock: time.clock, ...options, coordination }),
+      );
+      return clients.at(-1) ?? assert.fail();
+    }
+    const observer = await open("observer");
+    const keysOf = (name: string, kind: string) => observer.getAll(`/quorate/schedule/${name}/${kind}/`);
+    return {
+      ...{ time, open, observer, keysOf, url: cluster.endpoints[0] ?? "" },
+      replicas: await Promise.all(["a", "b", "c"].map((replica) => open(replica))),
+      entries: async () => (await observer.maintenance.status()).raftIndex,
+      untilListed: (name: string, count: number) =>
+        until(async () => (await keysOf(name, "candidate")).length === count),
+      statuses: async (name: string): Promise<string[]> => {
+        const state = (await observer.get(`/quorate/schedule/${name}/state`))?.json() as {
+          history: { status: string }[];
+        };
+        return state.history.map(({ status }) => status);
+      },
+    };
+  }
+
+  test("a daily run on three replicas costs two log entries, also after its replica has stopped", async (context) => {
+    const { time, replicas, entries, untilListed, statuses } = await setUp(context, true);
+    let ran: Schedule | undefined;
+    for (const client of replicas) {
+      const schedule: Schedule = client.schedule("cost", daily, () => (ran = schedule));
+    }
+    await untilListed("cost", 3);
+    for (const day of [0, 1, 2]) {
+      if (day === 2) await ran?.stop();
+      // Each replica's watch shares its connection, and so has caught up.
+      for (const client of replicas) await client.put("barrier", "");
+      const before = await entries();
+      time.wallMs = firstSlotMs + day * dayMs;
+      await until(async () => (await statuses("cost")).length > day);
+      assert.equal((await entries()) - before, 2);
+    }
+  });
+
+  test("a slot runs although the replicas that would try first have died", async (context) => {
+    const { time, replicas, keysOf, untilListed } = await setUp(context);
+    const ran = Promise.withResolvers<string>();
+    for (const client of replicas)
+      client.schedule("dead", daily, () => ran.resolve(client.coordination.replica));
+    await untilListed("dead", 3);
+    const { replica: last } = ((await keysOf("dead", "candidate")).at(-1)?.json() ?? {}) as {
+      replica?: string;
+    };
+    for (const client of replicas) if (client.coordination.replica !== last) client.destroy();
+    time.wallMs = firstSlotMs;
+    assert.equal(await ran.promise, last);
+  });
+
+  test("200 schedules with one slot each run once, and share log entries and a lease", async (context) => {
+    const { time, replicas, observer, entries } = await setUp(context, true);
+    const names = Array.from({ length: 200 }, (_, index) => `many-${index}`);
+    const ran: string[] = [];
+    const schedules = replicas.flatMap((client) =>
+      names.map((name) => client.schedule(name, daily, () => ran.push(name))),
+    );
+    await until(async () => (await observer.count({ prefix: "/quorate/schedule/" })) === 4 * names.length);
+    const before = await entries();
+    time.wallMs = firstSlotMs;
+    await until(() => ran.length >= names.length);
+    assert.ok((await entries()) - before < 2 * names.length);
+    await Promise.all(schedules.map((schedule) => schedule.stop()));
+    assert.deepEqual(ran.toSorted(), names.toSorted());
+    assert.equal((await observer.leaseIds()).length, 3);
+    assert.equal(await observer.count({ prefix: "/quorate/schedule/" }), names.length);
+  });
+
+  test("a client that has a schedule twice runs each slot once", async (context) => {
+    const { time, observer, untilListed, statuses } = await setUp(context);
+    let runs = 0;
+    const schedules = [0, 1].map(() => observer.schedule("twice", daily, () => runs++));
+    await untilListed("twice", 2);
+    time.wallMs = firstSlotMs;
+    await until(async () => (await statuses("twice")).length > 0);
+    await Promise.all(schedules.map((schedule) => schedule.stop()));
+    assert.equal(runs, 1);
+  });
+
+  test("a claim whose response is lost starts its job once", async (context) => {
+    const { time, open, url, untilListed, statuses } = await setUp(context);
+    const proxy = new Proxy(url);
+    await proxy.start();
+    context.after(() => proxy.stop());
+    const client = await open("proxied", { endpoints: [proxy.url] });
+    let runs = 0;
+    client.schedule("response", daily, () => runs++, { onError: () => undefined });
+    await untilListed("response", 1);
+    proxy.cutsLeft = 1;
+    time.wallMs = firstSlotMs;
+    await until(async () => (await statuses("response")).length > 0);
+    assert.deepEqual([runs, await statuses("response")], [1, ["succeeded"]]);
+  });
+
+  test("a stop leaves no claim under a lease that lives on, even if the job ignores its signal", async (context) => {
+    const { observer, keysOf } = await setUp(context);
+    observer.schedule("other", daily, () => undefined);
+    const started = Promise.withResolvers<void>();
+    const hang = (): Promise<void> => new Promise(() => started.resolve());
+    const schedule = observer.schedule("stuck", daily, hang, { stopTimeoutMs: 0 });
+    await schedule.runNow();
+    await started.promise;
+    await schedule.stop();
+    await until(
+      async () => (await keysOf("stuck", "run")).length + (await keysOf("stuck", "candidate")).length === 0,
+    );
+    assert.equal((await observer.leaseIds()).length, 1);
+  });
+
+  test("a claim that comes back after its job has ended is recorded as lost, and not run again", async (context) => {
+    const { observer, replicas, keysOf, statuses } = await setUp(context);
+    const backup: Awaited<ReturnType<Client["getAll"]>>[] = [];
+    const job = async () => backup.push(await observer.getAll("/quorate/schedule/restored/"));
+    await observer.schedule("restored", daily, job).runNow();
+    await until(async () => (await statuses("restored")).length > 0);
+    // This replica has seen the end once it has started a later run.
+    await new Promise((resolve) => void observer.schedule("later", daily, resolve).runNow());
+    const puts = (backup[0] ?? []).map(({ key, value, lease }) => op.put(key, value, { lease }));
+    await replicas[0]
+      ?.txn()
+      .do(...puts)
+      .commit();
+    await until(async () => (await keysOf("restored", "run")).length === 0);
+    assert.deepEqual([backup.length, await statuses("restored")], [1, ["lost"]]);
+  });
+
+  test("a pause holds on all replicas and outlasts them, and runNow runs during it", async (context) => {
+    const { time, replicas, open, statuses } = await setUp(context);
+    const slots: number[] = [];
+    const job = ({ slot }: JobContext) => slots.push(slot.getTime());
+    const [first] = replicas.map((client) => client.schedule("paused", daily, job, { missed: "latest" }));
+    await first?.pause();
+    await replicas[0]?.close();
+    time.wallMs = firstSlotMs + 5;
+    const schedule = (await open("later")).schedule("paused", daily, job, { missed: "latest" });
+    const requested = await schedule.runNow();
+    await until(async () => (await statuses("paused")).length > 0);
+    const { isPaused, next } = await schedule.status();
+    assert.deepEqual([slots, isPaused, next?.getTime()], [[requested.getTime()], true, firstSlotMs]);
+    await schedule.resume();
+    await until(() => slots.length === 2);
+    assert.deepEqual([slots[1], (await schedule.status()).isPaused], [firstSlotMs, false]);
+    await schedule.stop();
+    await assert.rejects(schedule.runNow(), { code: "closed" });
+  });
+
+  test("onRun gets each failed, succeeded and skipped run once", async (context) => {
+    const { time, open, untilListed } = await setUp(context);
+    const seen: string[] = [];
+    const job = ({ slot }: JobContext): void => assert.ok(slot.getTime() > firstSlotMs);
+    for (const replica of ["x", "y"]) {
+      const client = await open(replica, {
+        coordination: { onRun: (name, { status }) => seen.push(`${name} ${status}`) },
+      });
+      client.schedule("seen", daily, job, { onError: () => undefined });
+    }
+    await untilListed("seen", 2);
+    for (const [index, offsetMs] of [0, dayMs, 2 * dayMs + hourMs].entries()) {
+      time.wallMs = firstSlotMs + offsetMs;
+      await until(() => seen.length > index);
+    }
+    assert.deepEqual(seen, ["seen failed", "seen succeeded", "seen skipped"]);
+  });
+
+  const waysToAwait: Readonly<Record<string, (stop: () => Promise<void>) => Promise<unknown>>> = {
+    directly: (stop) => stop(),
+    "after other work": (stop) => nextTurn().then(() => Promise.all([stop(), nextTurn()])),
+    "through a callback": (stop) => new Promise((resolve) => setImmediate(() => void stop().then(resolve))),
+  };
+
+  test("a job or a task that awaits its own stop, or its client's close, continues and ends as usual", async (context) => {
+    const { open, observer, statuses } = await setUp(context);
+    const errors: Error[] = [];
+    const options = { stopTimeoutMs: hourMs, onError: (error: Error) => errors.push(error) };
+    for (const [way, awaitIt] of Object.entries(waysToAwait))
+      for (const method of ["stop", "close"]) {
+        const name = `${method} ${way}`;
+        const [first, second] = [await open("job"), await open("task")];
+        const schedule: Schedule = first.schedule(
+          name,
+          daily,
+          () => awaitIt(() => (method === "stop" ? schedule.stop() : first.close())),
+          options,
+        );
+        await schedule.runNow().catch(() => undefined);
+        await until(async () => (await statuses(name)).length > 0);
+        assert.deepEqual(await statuses(name), ["succeeded"]);
+        const returned = Promise.withResolvers<unknown>();
+        const singleton: AsyncDisposable = second.singleton(
+          name,
+          async () =>
+            returned.resolve(
+              await awaitIt(async () => (method === "stop" ? singleton : second)[Symbol.asyncDispose]()),
+            ),
+          options,
+        );
+        await returned.promise;
+        await until(async () => (await observer.count({ prefix: "/quorate/singleton/" })) === 0);
+        if (method === "close")
+          await until(() =>
+            first.get("key").then(
+              () => false,
+              () => true,
+            ),
+          );
+      }
+    assert.deepEqual(errors, []);
+  });
+
+  test("a stop from outside waits for a job that has stopped its own schedule, and so does another job", async (context) => {
+    const { observer, statuses } = await setUp(context);
+    const [stoppedItself, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const job = async ({ signal }: JobContext): Promise<void> => {
+      await schedule.stop();
+      stoppedItself.resolve();
+      await Promise.race([finish.promise, once(signal, "abort")]);
+    };
+    const schedule = observer.schedule("own", daily, job, { stopTimeoutMs: hourMs });
+    await schedule.runNow();
+    await stoppedItself.promise;
+    const fromOutside = schedule.stop().then(() => statuses("own"));
+    const [waiting, fromOtherJob] = [Promise.withResolvers<void>(), Promise.withResolvers<string[]>()];
+    const otherJob = async (): Promise<void> => {
+      waiting.resolve();
+      await schedule.stop();
+      fromOtherJob.resolve(await statuses("own"));
+    };
+    await observer.schedule("other", daily, otherJob).runNow();
+    await waiting.promise;
+    await observer.put("a round trip", "later");
+    finish.resolve();
+    assert.deepEqual(await Promise.all([fromOutside, fromOtherJob.promise]), [["succeeded"], ["succeeded"]]);
+  });
+});

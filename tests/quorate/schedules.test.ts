@@ -1,0 +1,53 @@
+/** Schedules on `join()`: their metrics, and a job that closes its own replica. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { join } from "@quorate/quorate";
+import { scratch, until } from "@quorate/testkit";
+
+const yearly = "0 2 1 1 *";
+const options = { log: { write: () => undefined }, name: "one" };
+
+test("/metrics counts the runs of the member's process and of those that share it", {
+  timeout: 60_000,
+}, async (context) => {
+  const dataDir = scratch(context);
+  const seen: string[] = [];
+  const coordination = { onRun: (name: string) => seen.push(name) };
+  await using owner = await join({ ...options, dataDir, clientPort: 0, coordination });
+  await using guest = await join({ ...options, dataDir, clientPort: 0 });
+  owner.schedule("idle", yearly, () => undefined);
+  await owner.schedule('good "one"', yearly, () => undefined).runNow();
+  await guest.schedule("bad", yearly, () => assert.fail(), { onError: () => undefined }).runNow();
+  const lines = [
+    'quorate_schedule_runs_total{schedule="idle",status="failed"} 0',
+    'quorate_schedule_runs_total{schedule="good \\"one\\"",status="succeeded"} 1',
+    'quorate_schedule_runs_total{schedule="bad",status="failed"} 1',
+    'quorate_schedule_lateness_seconds_count{schedule="bad"} 1',
+  ];
+  await until(async () => {
+    const text = await (await fetch(`${owner.urls[0]}/metrics`)).text();
+    return lines.every((line) => text.includes(`\n${line}\n`));
+  });
+  assert.deepEqual(seen, ['good "one"']);
+});
+
+test("a job that awaits close() is recorded as succeeded before the member stops", {
+  timeout: 60_000,
+}, async (context) => {
+  const dataDir = scratch(context);
+  const cluster = await join({ ...options, dataDir });
+  const continued = Promise.withResolvers<unknown>();
+  const job = async (): Promise<void> => {
+    await cluster.close();
+    continued.resolve(await cluster.put("key", "the member still runs"));
+  };
+  await cluster
+    .schedule("last", yearly, job, { stopTimeoutMs: 3_600_000, onError: continued.reject })
+    .runNow();
+  await continued.promise;
+  await until(() => cluster.status().message === "this replica is closed");
+  await using again = await join({ ...options, dataDir });
+  const { runs } = await again.schedule("last", yearly, () => undefined).status();
+  assert.equal(runs[0]?.status, "succeeded");
+});
