@@ -36,6 +36,8 @@ export const coordinationWorkload: Workload = {
     XP15: "a rate limit's writes are bounded",
     XP16: "primitives report only documented errors",
     XP17: "a closed client leaves nothing running",
+    XP18: "a paused schedule claims no slot",
+    XP19: "requested runs start, and no others",
   },
   async run(round) {
     const { random } = round;

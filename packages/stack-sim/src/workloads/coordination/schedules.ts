@@ -1,8 +1,9 @@
 /**
- * One schedule on every replica, with random options and a job that is at times slow or fails.
+ * One schedule on every replica, with random options and a job that is at times slow or fails. Replicas also pause and
+ * resume it, request extra runs, and stop it and start it again.
  */
 
-import type { JobContext, ScheduleOptions } from "@quorate/client";
+import type { JobContext, Schedule, ScheduleOptions } from "@quorate/client";
 import type { Round } from "../../run/round.ts";
 import { untilHealed } from "../../run/until-healed.ts";
 import { slotsBetween, type Timetable } from "./calendar.ts";
@@ -25,6 +26,16 @@ export class ScheduleUsers implements PrimitiveUsers {
    */
   private sinceMs = 0;
   private isStored = false;
+  /** The slots that `runNow` has returned, and those of requested runs that have started. */
+  private readonly requested = new Set<number>();
+  private readonly startedRequests = new Set<number>();
+  private requestCalls = 0;
+  /** The calls of `resume` that may still take effect, and all that have begun. */
+  private resumesInDoubt = 0;
+  private resumeCalls = 0;
+  /** The first slot that was not claimed when the schedule was known to be paused; null if it may be running. */
+  private pausedFromMs: number | null = null;
+  private readonly schedules = new Map<Replica, Schedule>();
 
   constructor(round: Round, name: string, timetable: Timetable) {
     const { random } = round;
@@ -45,6 +56,26 @@ export class ScheduleUsers implements PrimitiveUsers {
   }
 
   async use(replica: Replica): Promise<void> {
+    const { round, name } = this;
+    const { random } = round;
+    if (!this.isStored) this.sinceMs = Math.max(this.sinceMs, replica.wallMs());
+    this.start(replica);
+    for (await replica.think(500); replica.isBusy && !this.isStored; await replica.think(500)) {
+      const state = await round.attempt(replica.client.get(`${round.prefix}schedule/${name}/state`));
+      if (state.kind === "ok" && state.value !== null) this.isStored = true;
+    }
+    const actions = [
+      (schedule: Schedule) => this.requestRun(replica, schedule),
+      (schedule: Schedule) => this.pauseForAWhile(replica, schedule),
+      (schedule: Schedule) => this.restart(replica, schedule),
+    ];
+    await replica.repeat(random.pick([2_000, 6_000, 30_000]), async () => {
+      const schedule = this.schedules.get(replica);
+      if (schedule !== undefined) await random.pick(actions)(schedule);
+    });
+  }
+
+  private start(replica: Replica): void {
     const { round, name, timetable, options } = this;
     let running = 0;
     const job = async (context: JobContext): Promise<void> => {
@@ -56,27 +87,71 @@ export class ScheduleUsers implements PrimitiveUsers {
         running--;
       }
     };
-    if (!this.isStored) this.sinceMs = Math.max(this.sinceMs, replica.wallMs());
-    replica.client.schedule(name, timetable.cron, (context) => replica.track(job(context)), {
+    const schedule = replica.client.schedule(name, timetable.cron, (context) => replica.track(job(context)), {
       ...options,
       timezone: timetable.timezone,
       graceMs: 1500,
       attemptsMax: 100,
       stopTimeoutMs: 500,
-      onError: (error) => replica.checkError(`schedule ${name}`, error, ["lost"]),
+      onError: (error) => replica.checkError(`schedule ${name}`, error, ["lost", "closed"]),
     });
-    for (await replica.think(500); replica.isBusy && !this.isStored; await replica.think(500)) {
-      const state = await round.attempt(replica.client.get(`${round.prefix}schedule/${name}/state`));
-      if (state.kind === "ok" && state.value !== null) this.isStored = true;
+    this.schedules.set(replica, schedule);
+  }
+
+  /** An orderly stop, while the client and its lease live on. */
+  private async restart(replica: Replica, schedule: Schedule): Promise<void> {
+    replica.note(`stops ${this.name}`);
+    this.round.mark("schedule stopped");
+    await schedule.stop();
+    await replica.think(this.round.random.pick([0, 1500]));
+    if (!replica.hasEnded) this.start(replica);
+  }
+
+  private async requestRun(replica: Replica, schedule: Schedule): Promise<void> {
+    this.requestCalls++;
+    const slot = await replica.attempt(`runNow of ${this.name}`, schedule.runNow(), ["busy"]);
+    if (slot.kind === "ok") this.requested.add(slot.value.getTime());
+  }
+
+  private async pauseForAWhile(replica: Replica, schedule: Schedule): Promise<void> {
+    const { round, resumeCalls } = this;
+    const isCertain = this.resumesInDoubt === 0;
+    const paused = await replica.attempt(`pause of ${this.name}`, schedule.pause(), ["busy"]);
+    const status = await replica.attempt(`status of ${this.name}`, schedule.status());
+    if (paused.kind === "ok" && status.kind === "ok" && isCertain && this.resumeCalls === resumeCalls) {
+      if (!status.value.isPaused) round.failUnlessRolledBack("XP18", `${this.subject} has lost its pause`);
+      this.pausedFromMs ??= status.value.next?.getTime() ?? null;
+      round.mark("schedule paused");
     }
+    await replica.think(round.random.below(2500));
+    await this.resume(replica, schedule);
+  }
+
+  private async resume(replica: Replica, schedule: Schedule): Promise<void> {
+    this.pausedFromMs = null;
+    this.resumeCalls++;
+    this.resumesInDoubt++;
+    const { kind } = await replica.attempt(`resume of ${this.name}`, schedule.resume(), ["busy", "closed"]);
+    if (kind === "ok") this.resumesInDoubt--;
   }
 
   async checkHealed(replicas: readonly Replica[]): Promise<void> {
     const { round, timetable, options, completed } = this;
+    // A pause may still be on its way, so every check resumes first.
+    const untilResumed = (invariant: string, problem: () => string | null): Promise<void> =>
+      untilHealed(round, invariant, async () => {
+        for (const [replica, schedule] of this.schedules)
+          if (replica === replicas[0]) await this.resume(replica, schedule);
+        return problem();
+      });
     const nowMs = Math.max(...replicas.map((replica) => replica.wallMs()));
     if (options.delivery === "at-least-once" && options.missed === "all" && options.overlap !== "skip") {
-      await untilHealed(round, "XP6", async () => {
-        const due = slotsBetween(timetable, Math.min(this.sinceMs, ...completed), nowMs);
+      await untilResumed("XP6", () => {
+        const due = slotsBetween(
+          timetable,
+          Math.min(this.sinceMs, ...[...completed].filter((slot) => timetable.isSlot(slot))),
+          nowMs,
+        );
         const missed = due.find((slot) => !completed.has(slot));
         return missed === undefined
           ? null
@@ -84,10 +159,16 @@ export class ScheduleUsers implements PrimitiveUsers {
       });
     } else if (slotsBetween(timetable, nowMs + 60_000, nowMs + 70_000).length > 1) {
       const { size } = completed;
-      await untilHealed(round, "XP3", async () =>
-        completed.size > size ? null : `${this.subject} does not run`,
-      );
+      await untilResumed("XP3", () => (completed.size > size ? null : `${this.subject} does not run`));
     }
+    // With at-most-once, a request is lost if its replica dies between the claim and the start.
+    if (options.delivery === "at-most-once") return;
+    await untilResumed("XP19", () => {
+      const missed = [...this.requested].find((slot) => !completed.has(slot));
+      return missed === undefined
+        ? null
+        : `${this.subject} has not completed the run that was requested at ${new Date(missed).toISOString()}`;
+    });
   }
 
   private async run(replica: Replica, context: JobContext): Promise<void> {
@@ -101,9 +182,16 @@ export class ScheduleUsers implements PrimitiveUsers {
     round.mark(attempt === 1 ? `${this.name} slot started` : "slot repeated");
     if (attempts.has(run)) fail("XP4", `which ${attempts.get(run)} has run`);
     if (attempt > 1 && this.options.delivery === "at-most-once") fail("XP4", "despite at-most-once");
-    if (!this.timetable.isSlot(slot.getTime())) fail("XP5", "which is not a slot");
-    if (attempt === 1 && slot.getTime() > replica.highestWallMs)
-      fail("XP5", "before its clock has reached that time");
+    if (slot.getMilliseconds() !== 0) {
+      round.mark("requested run started");
+      if (this.startedRequests.add(slot.getTime()).size > this.requestCalls)
+        fail("XP19", "without a request");
+    } else {
+      if (!this.timetable.isSlot(slot.getTime())) fail("XP5", "which is not a slot");
+      if (attempt === 1 && slot.getTime() > replica.highestWallMs)
+        fail("XP5", "before its clock has reached that time");
+      if (slot.getTime() >= (this.pausedFromMs ?? Number.POSITIVE_INFINITY)) fail("XP18", "during a pause");
+    }
     attempts.set(run, replica.name);
     this.isStored = true;
     const isTroubled = round.isActive && attempt <= 2;
