@@ -1,6 +1,6 @@
 /**
  * Measures the start of `join()`, singleton failover, and the cost of locks and rate limits beside Redis:
- * `npm run bench -- coordination [--only start|failover|locks|cost] [--rounds N] [--ttl-seconds N]`.
+ * `npm run bench -- coordination [--only start|failover|locks|schedules|cost] [--rounds N] [--ttl-seconds N]`.
  * It needs `npm run build` first, and `/proc`. The Redis columns need `redis-server` and an npm registry.
  */
 
@@ -18,6 +18,7 @@ import { type LoadResult, loads } from "./loads.ts";
 import { measureLocks } from "./locks.ts";
 import { installRedisPackages, startRedis } from "./redis.ts";
 import { ReplicaGroup, type ReplicaProcess, startReplica } from "./replica-group.ts";
+import { measureSchedules } from "./schedules.ts";
 
 const { values } = parseArgs({
   options: {
@@ -213,10 +214,11 @@ const parts = Object.entries({
   start: measureStart,
   failover: measureFailover,
   locks: () => measureLocks(entry, rounds),
+  schedules: (folder: string) => measureSchedules(folder, rounds),
   cost: measureCost,
 }).filter(([name]) => name === (values.only ?? name));
 if (parts.length === 0)
-  throw new UsageError(`--only must be start, failover, locks or cost, not "${values.only}"`);
+  throw new UsageError(`--only must be start, failover, locks, schedules or cost, not "${values.only}"`);
 if (![rounds, ttlSeconds].every((value) => Number.isInteger(value) && value >= 1 && value <= 1_000))
   throw new UsageError("--rounds and --ttl-seconds must be integers from 1 to 1000");
 if (!existsSync(entry))

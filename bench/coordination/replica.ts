@@ -7,6 +7,7 @@ import type { Client, Singleton } from "@quorate/client";
 import type * as Quorate from "@quorate/quorate";
 import { serveCalls } from "../remote-process.ts";
 import { type Contender, measureLoad, quorateContender, redisContender } from "./loads.ts";
+import { scheduleCommands } from "./schedule-load.ts";
 
 /** What the replica coordinates through. */
 export type Backend =
@@ -62,6 +63,8 @@ const commands = {
     await client.close();
     return startMs;
   },
+
+  ...scheduleCommands(() => client),
 
   load: (name: string, durationMs: number) => measureLoad(contender, name, durationMs),
 };
