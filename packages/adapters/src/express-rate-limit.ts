@@ -119,8 +119,7 @@ export class QuorateStore {
 
   /** Returns null, and warns once, if the error only says that the window has too many keys. */
   private countAlone(error: unknown): null {
-    if (!(error instanceof Error && "remedy" in error && String(error.remedy).includes("keysMax")))
-      throw error;
+    if (!(error instanceof Error && "exceeded" in error && error.exceeded === "keysMax")) throw error;
     if (!this.hasWarned)
       process.emitWarning(`${error.message}. Until then, each replica counts further keys alone`, {
         code: "QUORATE_COORDINATION",

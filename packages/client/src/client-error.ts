@@ -84,6 +84,8 @@ export type ClientErrorDetails = {
   readonly compactRevision?: number | undefined;
   /** Whether a retry may succeed later or at another endpoint. */
   readonly isTransient?: boolean | undefined;
+  /** The option whose limit was exceeded, such as `keysMax`. */
+  readonly exceeded?: string | undefined;
   readonly cause?: unknown;
 };
 
@@ -106,6 +108,8 @@ export class ClientError extends Error {
   readonly compactRevision: number;
   /** Whether a retry may succeed later or at another endpoint. */
   readonly isTransient: boolean;
+  /** The option whose limit was exceeded, such as `keysMax`; empty for other errors. */
+  readonly exceeded: string;
 
   constructor(code: ClientErrorCode, message: string, details: ClientErrorDetails = {}) {
     const remedy = details.remedy ?? "";
@@ -119,6 +123,7 @@ export class ClientError extends Error {
     this.remedy = remedy;
     this.compactRevision = details.compactRevision ?? 0;
     this.isTransient = details.isTransient ?? false;
+    this.exceeded = details.exceeded ?? "";
   }
 }
 

@@ -14,7 +14,8 @@ import {
 import { Auth } from "./administration/auth.ts";
 import { Cluster } from "./administration/cluster.ts";
 import { Maintenance } from "./administration/maintenance.ts";
-import { Caller, type CallOptions } from "./calls/caller.ts";
+import { checkOptions, type Rules, rule } from "./arguments.ts";
+import { Caller, type CallOptions, callRules } from "./calls/caller.ts";
 import type { DuplexStream } from "./calls/connection.ts";
 import { type SessionListener, type SessionOptions, StreamSession } from "./calls/stream-session.ts";
 import { ClientError, closedError } from "./client-error.ts";
@@ -53,9 +54,17 @@ import {
 import { type Lock, type LockOptions, lock, withLock } from "./locks/lock.ts";
 import type { QueueDeps } from "./locks/queue.ts";
 import type { Settings } from "./settings.ts";
-import type { WatchOptions } from "./watches/subscription.ts";
+import { checkWatchOptions, type WatchOptions } from "./watches/subscription.ts";
 import { Watch, type WatchResponsesOptions, watchResponses } from "./watches/watch.ts";
 import { WatchHub } from "./watches/watch-hub.ts";
+
+const leaseRules: Rules<LeaseOptions> = {
+  ttlSeconds: true,
+  id: rule.id,
+  onRegrant: rule.function,
+  ...callRules,
+};
+const leaseInfoRules = { withKeys: rule.flag, ...callRules };
 
 /** A client of one cluster, created by `connect`. Its methods throw only ClientError. */
 export class Client implements AsyncDisposable {
@@ -152,6 +161,7 @@ export class Client implements AsyncDisposable {
 
   /** Watches keys. Errors are thrown by the iteration. */
   watch(options: WatchOptions): Watch {
+    checkWatchOptions(options);
     return new Watch(this.watches, options);
   }
 
@@ -164,6 +174,7 @@ export class Client implements AsyncDisposable {
     request: WatchCreateRequest,
     options: WatchResponsesOptions = {},
   ): AsyncGenerator<WatchResponse, void, undefined> {
+    checkOptions("watchResponses", options, { signal: rule.signal, onInterrupted: rule.function });
     return watchResponses(this.caller, this.watches, request, options);
   }
 
@@ -176,17 +187,20 @@ export class Client implements AsyncDisposable {
   }
 
   /** Grants a lease and keeps it alive until it is revoked, lost, or the client closed. */
-  lease(options: LeaseOptions): Promise<Lease> {
+  async lease(options: LeaseOptions): Promise<Lease> {
+    checkOptions("lease", options, leaseRules);
+    rule.integer("the option ttlSeconds of lease", options.ttlSeconds);
     return this.leases.grant(options);
   }
 
   /** Reads the state of a lease. `ttl` is -1 if the server does not know the lease. */
-  leaseInfo(
+  async leaseInfo(
     id: bigint,
     options: CallOptions & { readonly withKeys?: boolean } = {},
   ): Promise<LeaseTimeToLiveResponse> {
+    rule.id("the ID of a lease", id);
     const request = LeaseTimeToLiveRequest.create({ id, keys: options.withKeys ?? false });
-    return this.rpc(leaseService.methods.leaseTimeToLive, request, options);
+    return this.caller.checked(leaseService.methods.leaseTimeToLive, request, options, leaseInfoRules);
   }
 
   /** Lists the IDs of all leases known to a member. */
@@ -197,7 +211,9 @@ export class Client implements AsyncDisposable {
   }
 
   /** Revokes any lease and deletes its keys. Succeeds if the lease does not exist. */
-  revokeLease(id: bigint, options: CallOptions = {}): Promise<void> {
+  async revokeLease(id: bigint, options: CallOptions = {}): Promise<void> {
+    rule.id("the ID of a lease", id);
+    checkOptions("revokeLease", options, callRules);
     return revokeLease(this.caller, id, options);
   }
 
@@ -285,7 +301,7 @@ export class Client implements AsyncDisposable {
     request: Request,
     options: CallOptions = {},
   ): Promise<Response> {
-    return this.caller.unary(method, request, options);
+    return this.caller.checked(method, request, options);
   }
 
   /** Makes any server-streaming call. There is no timeout by default. */
@@ -294,6 +310,7 @@ export class Client implements AsyncDisposable {
     request: Request,
     options: CallOptions = {},
   ): AsyncGenerator<Response, void, undefined> {
+    checkOptions("rpcStream", options, callRules);
     return this.caller.serverStream(method, request, options);
   }
 
@@ -301,10 +318,11 @@ export class Client implements AsyncDisposable {
    * Opens any bidirectional stream. The stream is not resumed and ends with its connection. `timeoutMs` limits only the
    * time to connect. The member must have a leader unless `requiresLeader` is false.
    */
-  rpcDuplex<Request extends object, Response extends object>(
+  async rpcDuplex<Request extends object, Response extends object>(
     method: Method<Request, Response>,
     options: CallOptions = {},
   ): Promise<{ readonly endpoint: string; readonly stream: DuplexStream<Request, Response> }> {
+    checkOptions("rpcDuplex", options, callRules);
     return this.caller.duplex(method, options);
   }
 
@@ -314,12 +332,14 @@ export class Client implements AsyncDisposable {
     listener: SessionListener<Request, Response>,
     options: SessionOptions = {},
   ): StreamSession<Request, Response> {
+    checkOptions("rpcSession", options, { prefersLeader: rule.flag });
     return new StreamSession(this.caller, method, listener, options);
   }
 
   /** Resolves when one of the endpoints is reachable. */
   async ready(options: CallOptions = {}): Promise<void> {
     if (this.caller.lifetime.aborted) throw closedError();
+    checkOptions("ready", options, callRules);
     await this.caller.connect(options);
   }
 

@@ -6,36 +6,43 @@
  */
 
 import { experimental, Metadata, status } from "@grpc/grpc-js";
+import { ClientError } from "@quorate/client";
 import { nobodyToCall } from "./calling/caller.ts";
 import type { ServiceInstance } from "./instance.ts";
 import type { Registry } from "./registry.ts";
+import type { ServiceOptions } from "./service.ts";
 
 type Listener = experimental.ResolverListener;
 
 /** Round robin, unless the client's own options override it. */
 const serviceConfig = { loadBalancingConfig: [{ round_robin: {} }], methodConfig: [] };
 
-/** Makes this process's gRPC clients resolve `SCHEME:///SERVICE` through a registry. Default scheme: `quorate`. */
+/**
+ * Makes this process's gRPC clients resolve `SCHEME:///SERVICE` through a registry. Default scheme: `quorate`. A query
+ * selects instances: `?tag=canary&meta.version=2`.
+ */
 export function resolveGrpc(registry: Registry, scheme = "quorate"): void {
   experimental.registerResolver(
     scheme,
     class ServiceResolver implements experimental.Resolver {
       private readonly name: string;
+      private readonly selection: ServiceOptions;
       private readonly listener: Listener;
       private unsubscribe: (() => void) | null = null;
 
       static getDefaultAuthority({ path }: experimental.GrpcUri): string {
-        return path;
+        return path.replace(/\?.*/, "");
       }
 
       constructor({ path }: experimental.GrpcUri, listener: Listener) {
-        this.name = path;
+        this.name = path.replace(/\?.*/, "");
+        this.selection = readSelection(path.slice(this.name.length));
         this.listener = listener;
       }
 
       updateResolution(): void {
         // The library does not accept a result synchronously.
-        this.unsubscribe ??= registry.service(this.name).subscribe(async (instances) => {
+        this.unsubscribe ??= registry.service(this.name, this.selection).subscribe(async (instances) => {
           await Promise.resolve();
           if (this.unsubscribe !== null) tell(this.name, instances, this.listener);
         });
@@ -47,6 +54,19 @@ export function resolveGrpc(registry: Registry, scheme = "quorate"): void {
       }
     },
   );
+}
+
+function readSelection(query: string): ServiceOptions {
+  if (query === "") return {};
+  const parameters = new URLSearchParams(query);
+  const others = [...parameters].filter(([name]) => name !== "tag");
+  const unknown = others.find(([name]) => !name.startsWith("meta."));
+  if (unknown !== undefined)
+    throw new ClientError("invalid", `a gRPC target has the unknown parameter "${unknown[0]}"`, {
+      remedy: "use tag or meta.KEY",
+    });
+  const meta = Object.fromEntries(others.map(([name, value]) => [name.slice("meta.".length), value]));
+  return { tags: parameters.getAll("tag"), meta };
 }
 
 function tell(service: string, instances: readonly ServiceInstance[], listener: Listener): void {

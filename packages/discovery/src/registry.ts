@@ -3,14 +3,14 @@
  */
 
 import { type Client, ClientError } from "@quorate/client";
-import { warnOfUnknownOptions } from "@quorate/foundation/options";
+import { checkOptions, rule } from "@quorate/client/arguments";
 import type { Backend } from "./backends/backend.ts";
 import { openBackend } from "./backends/open-backend.ts";
 import { ListFile } from "./discovering/list-file.ts";
 import { ServiceList } from "./discovering/service-list.ts";
 import { type Departure, type DepartureOptions, depart } from "./registering/departure.ts";
 import { type RegisterOptions, Registration, registerOptionNames } from "./registering/registration.ts";
-import { Service, type ServiceOptions } from "./service.ts";
+import { Service, type ServiceOptions, serviceRules } from "./service.ts";
 import { type Context, makeContext, type RegistryOptions } from "./settings.ts";
 
 /** Options of `leaveOnSignal`. */
@@ -18,6 +18,8 @@ export type SignalOptions = DepartureOptions & {
   /** Default `["SIGTERM"]`. */
   readonly signals?: readonly NodeJS.Signals[];
 };
+
+const departureRules = { drainMs: rule.number, finish: rule.function, finishMs: rule.number };
 
 /** One namespace of a registry, created by {@link openRegistry}. Its methods throw only ClientError. */
 export class Registry implements AsyncDisposable {
@@ -46,7 +48,7 @@ export class Registry implements AsyncDisposable {
    */
   async register(options: RegisterOptions): Promise<Registration> {
     if (this.closing.signal.aborted) throw new ClientError("closed", "the registry is closed");
-    warnOfUnknownOptions("register", options, registerOptionNames);
+    checkOptions("register", options, registerOptionNames);
     const registration = new Registration(
       this.context,
       () => this.backend(),
@@ -67,7 +69,10 @@ export class Registry implements AsyncDisposable {
    * Returns the handle for discovering a service. It is cached by name and options, so it may be requested per call.
    */
   service(name: string, options: ServiceOptions = {}): Service {
-    const key = JSON.stringify({ name, ...options }, ["name", ...Object.keys(options).sort()]);
+    rule.text("the name of a service", name);
+    checkOptions("service", options, serviceRules);
+    const properties = [...Object.keys(options), ...Object.keys(options.meta ?? {})];
+    const key = JSON.stringify([name, options], properties.sort());
     const known = this.services.get(key);
     if (known !== undefined) return known.service;
     const { cacheDir, namespace, client } = this.context;
@@ -81,9 +86,11 @@ export class Registry implements AsyncDisposable {
   }
 
   /**
-   * Graceful shutdown: drains this process's instances, finishes running calls, deregisters and closes. Never throws.
+   * Graceful shutdown: drains this process's instances, finishes running calls, deregisters and closes. Throws only
+   * for invalid options.
    */
   async leave(options: DepartureOptions = {}): Promise<Departure> {
+    checkOptions("leave", options, departureRules);
     const departure = await depart([...this.registrations], options, this.context.clock);
     await this.close();
     return departure;
@@ -94,6 +101,8 @@ export class Registry implements AsyncDisposable {
    * Returns a function that removes the signal handlers.
    */
   leaveOnSignal({ signals = ["SIGTERM"], ...options }: SignalOptions = {}): () => void {
+    checkOptions("leaveOnSignal", options, departureRules);
+    rule.texts("the option signals", signals);
     let isLeaving = false;
     const listener = (_: NodeJS.Signals, number: number): void => {
       if (isLeaving) process.exit(128 + number);

@@ -2,6 +2,8 @@
  * A service as its callers use it: the list of instances, load balancing, and calls with failover.
  */
 
+import { ClientError } from "@quorate/client";
+import { checkOptions, type Rules, rule } from "@quorate/client/arguments";
 import { pause } from "@quorate/foundation";
 import { type CallOptions, ServiceCaller, type Work } from "./calling/caller.ts";
 import { type Balance, Chooser } from "./calling/chooser.ts";
@@ -12,6 +14,10 @@ import type { Context } from "./settings.ts";
 
 /** Options of `service`. */
 export type ServiceOptions = {
+  /** Selects the instances that have all of these tags. */
+  readonly tags?: readonly string[];
+  /** Selects the instances whose metadata has all of these values. */
+  readonly meta?: Readonly<Record<string, string>>;
   /** The caller's zone; default: the zone in the registry's options. */
   readonly zone?: string;
   /** The load-balancing policy; default `weighted`. */
@@ -24,10 +30,40 @@ export type ServiceOptions = {
   readonly listTimeoutMs?: number;
 };
 
-/** One service. Iterate over it for its instances, now and after each change. */
+export const serviceRules: Rules<ServiceOptions> = {
+  tags: rule.texts,
+  meta(name, meta: object) {
+    if (typeof meta !== "object" || Symbol.iterator in meta)
+      throw new ClientError("invalid", `${name} must be a plain object, such as { track: "canary" }`);
+    for (const [key, value] of Object.entries(meta)) rule.text(`"${key}" in ${name}`, value);
+  },
+  zone: rule.text,
+  balance: rule.choice("weighted", "least-pending"),
+  dialTimeoutMs: rule.number,
+  timeoutMs: rule.number,
+  listTimeoutMs: rule.number,
+};
+
+const attemptRules = {
+  isIdempotent: rule.flag,
+  timeoutMs: rule.number,
+  triesMax: rule.number,
+  signal: rule.signal,
+};
+const callRules: Rules<CallOptions> = { ...attemptRules, isFault: rule.function, isFailure: rule.function };
+const fetchRules: Rules<FetchOptions> = {
+  ...attemptRules,
+  method: rule.text,
+  headers: true,
+  body: true,
+  agent: true,
+};
+
+/** One service, or the instances of it that the options select. Iterate over it for its instances, now and after each change. */
 export class Service implements AsyncIterable<readonly ServiceInstance[]> {
   readonly name: string;
   private readonly list: ServiceList;
+  private readonly select: (instances: readonly ServiceInstance[]) => readonly ServiceInstance[];
   private readonly chooser: Chooser;
   private readonly caller: ServiceCaller;
   private readonly dialTimeoutMs: number;
@@ -42,6 +78,13 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     const { service } = list;
     this.name = service;
     this.list = list;
+    const [tags, meta] = [[...(options.tags ?? [])], Object.entries(options.meta ?? {})];
+    const conditions = [...tags.map((tag) => `the tag ${tag}`), ...meta.map((entry) => entry.join("="))];
+    const matches = (instance: ServiceInstance): boolean =>
+      tags.every((tag) => instance.tags.includes(tag)) &&
+      meta.every(([key, value]) => instance.meta[key] === value);
+    this.select = (instances) => (conditions.length === 0 ? instances : instances.filter(matches));
+    const title = conditions.length === 0 ? service : `${service} with ${conditions.join(" and ")}`;
     this.dialTimeoutMs = dialTimeoutMs;
     this.listTimeoutMs = listTimeoutMs;
     this.ended = ended;
@@ -53,8 +96,8 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
       onEject: ({ id }) => emit({ type: "instance-ejected", service, id }),
       onRestore: ({ id }) => emit({ type: "instance-restored", service, id }),
     });
-    this.caller = new ServiceCaller({ service, chooser: this.chooser, timeoutMs, clock, random });
-    list.subscribe(async (instances) => {
+    this.caller = new ServiceCaller({ service: title, chooser: this.chooser, timeoutMs, clock, random });
+    this.subscribe(async (instances) => {
       const lastPickMs = this.chooser.update(instances);
       // A call to a recently picked instance may still be connecting, which takes at most this long.
       const waitMs = lastPickMs + dialTimeoutMs - clock.now();
@@ -64,7 +107,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
 
   /** All known instances in any state, sorted by ID. Empty until the first list arrives. */
   instances(): readonly ServiceInstance[] {
-    return this.list.instances;
+    return this.select(this.list.instances);
   }
 
   /** How stale the list may be, in milliseconds; Infinity if there is no list yet. */
@@ -96,17 +139,20 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
    * the last attempt, or ClientError `unavailable` (no instance is available), `timeout` or `canceled`.
    */
   async call<T>(work: Work<T>, options: CallOptions<T> = {}): Promise<T> {
-    if (this.ageMs === Number.POSITIVE_INFINITY) await this.list.ready(this.listTimeoutMs);
-    return this.caller.call(work, options);
+    rule.function("the work of a call", work);
+    checkOptions<CallOptions<T>>("call", options, callRules);
+    return this.run(work, options);
   }
 
   /**
    * Sends an HTTP request to an instance and returns a `fetch` response. Idempotent HTTP methods count as idempotent
    * calls. The timeout covers the response headers.
    */
-  fetch(path: string, options: FetchOptions = {}): Promise<Response> {
+  async fetch(path: string, options: FetchOptions = {}): Promise<Response> {
+    rule.text("the path of a fetch", path);
+    checkOptions("fetch", options, fetchRules);
     let former: Response | null = null;
-    return this.call(async (instance, signal) => {
+    return this.run(async (instance, signal) => {
       // Its connection is free again.
       await former?.body?.cancel();
       former = await sendHttp(instance, path, options, this.dialTimeoutMs, signal);
@@ -119,7 +165,8 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
    * listener to finish.
    */
   subscribe(listener: (instances: readonly ServiceInstance[]) => void | Promise<void>): () => void {
-    return this.list.subscribe(listener);
+    rule.function("the listener", listener);
+    return this.list.subscribe((instances) => listener(this.select(instances)));
   }
 
   /**
@@ -132,7 +179,7 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
     const lists: (readonly ServiceInstance[])[] = [];
     /** Confirms the lists that the loop has not gone through yet. */
     const waiting: (() => void)[] = [];
-    const unsubscribe = this.list.subscribe((instances) => {
+    const unsubscribe = this.subscribe((instances) => {
       const { promise, resolve } = Promise.withResolvers<void>();
       lists[0] = instances;
       waiting.push(resolve);
@@ -156,5 +203,10 @@ export class Service implements AsyncIterable<readonly ServiceInstance[]> {
       unsubscribe();
       this.ended.removeEventListener("abort", end);
     }
+  }
+
+  private async run<T>(work: Work<T>, options: CallOptions<T>): Promise<T> {
+    if (this.ageMs === Number.POSITIVE_INFINITY) await this.list.ready(this.listTimeoutMs);
+    return this.caller.call(work, options);
   }
 }

@@ -18,6 +18,8 @@ export type {
   Counter,
   Hold,
   JobContext,
+  Leadership,
+  Lock,
   Permit,
   RateLimiter,
   Schedule,

@@ -25,6 +25,7 @@ import {
   PermissionType,
   UserAddOptions,
 } from "@quorate/etcd-api";
+import { checkChoice } from "../arguments.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import { type Bytes, type Selection, toWireRange } from "../keys/selection.ts";
 
@@ -46,67 +47,67 @@ export class Auth {
 
   /** Enables authentication. A user `root` with the role `root` must exist. */
   async enable(options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.authEnable, AuthEnableRequest.create(), options);
+    await this.caller.checked(methods.authEnable, AuthEnableRequest.create(), options);
   }
 
   async disable(options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.authDisable, AuthDisableRequest.create(), options);
+    await this.caller.checked(methods.authDisable, AuthDisableRequest.create(), options);
   }
 
   status(options: CallOptions = {}): Promise<AuthStatusResponse> {
-    return this.caller.unary(methods.authStatus, AuthStatusRequest.create(), options);
+    return this.caller.checked(methods.authStatus, AuthStatusRequest.create(), options);
   }
 
   /** Adds a user. A user without a password can authenticate only by certificate. */
   async addUser(name: string, password: string | null, options: CallOptions = {}): Promise<void> {
     const how = UserAddOptions.create({ noPassword: password === null });
     const request = AuthUserAddRequest.create({ name, password: password ?? "", options: how });
-    await this.caller.unary(methods.userAdd, request, options);
+    await this.caller.checked(methods.userAdd, request, options);
   }
 
   /** The roles of a user. */
   async user(name: string, options: CallOptions = {}): Promise<readonly string[]> {
-    return (await this.caller.unary(methods.userGet, AuthUserGetRequest.create({ name }), options)).roles;
+    return (await this.caller.checked(methods.userGet, AuthUserGetRequest.create({ name }), options)).roles;
   }
 
   async users(options: CallOptions = {}): Promise<readonly string[]> {
-    return (await this.caller.unary(methods.userList, AuthUserListRequest.create(), options)).users;
+    return (await this.caller.checked(methods.userList, AuthUserListRequest.create(), options)).users;
   }
 
   async deleteUser(name: string, options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.userDelete, AuthUserDeleteRequest.create({ name }), options);
+    await this.caller.checked(methods.userDelete, AuthUserDeleteRequest.create({ name }), options);
   }
 
   async changePassword(name: string, password: string, options: CallOptions = {}): Promise<void> {
     const request = AuthUserChangePasswordRequest.create({ name, password });
-    await this.caller.unary(methods.userChangePassword, request, options);
+    await this.caller.checked(methods.userChangePassword, request, options);
   }
 
   async grantRole(user: string, role: string, options: CallOptions = {}): Promise<void> {
     const request = AuthUserGrantRoleRequest.create({ user, role });
-    await this.caller.unary(methods.userGrantRole, request, options);
+    await this.caller.checked(methods.userGrantRole, request, options);
   }
 
   async revokeRole(name: string, role: string, options: CallOptions = {}): Promise<void> {
     const request = AuthUserRevokeRoleRequest.create({ name, role });
-    await this.caller.unary(methods.userRevokeRole, request, options);
+    await this.caller.checked(methods.userRevokeRole, request, options);
   }
 
   async addRole(name: string, options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.roleAdd, AuthRoleAddRequest.create({ name }), options);
+    await this.caller.checked(methods.roleAdd, AuthRoleAddRequest.create({ name }), options);
   }
 
   /** The permissions of a role. */
   async role(role: string, options: CallOptions = {}): Promise<readonly Permission[]> {
-    return (await this.caller.unary(methods.roleGet, AuthRoleGetRequest.create({ role }), options)).perm;
+    return (await this.caller.checked(methods.roleGet, AuthRoleGetRequest.create({ role }), options)).perm;
   }
 
   async roles(options: CallOptions = {}): Promise<readonly string[]> {
-    return (await this.caller.unary(methods.roleList, AuthRoleListRequest.create(), options)).roles;
+    return (await this.caller.checked(methods.roleList, AuthRoleListRequest.create(), options)).roles;
   }
 
   async deleteRole(role: string, options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.roleDelete, AuthRoleDeleteRequest.create({ role }), options);
+    await this.caller.checked(methods.roleDelete, AuthRoleDeleteRequest.create({ role }), options);
   }
 
   /** Grants a role a permission on keys. */
@@ -116,9 +117,10 @@ export class Auth {
     selection: Bytes | Selection,
     options: CallOptions = {},
   ): Promise<void> {
+    checkChoice("the permission", permission, ["read", "write", "readwrite"]);
     const perm = Permission.create({ permType: permissionTypes[permission], ...toWireRange(selection) });
     const request = AuthRoleGrantPermissionRequest.create({ name: role, perm });
-    await this.caller.unary(methods.roleGrantPermission, request, options);
+    await this.caller.checked(methods.roleGrantPermission, request, options);
   }
 
   /** Revokes the permission that was granted on exactly these keys. */
@@ -128,6 +130,6 @@ export class Auth {
     options: CallOptions = {},
   ): Promise<void> {
     const request = AuthRoleRevokePermissionRequest.create({ role, ...toWireRange(selection) });
-    await this.caller.unary(methods.roleRevokePermission, request, options);
+    await this.caller.checked(methods.roleRevokePermission, request, options);
   }
 }

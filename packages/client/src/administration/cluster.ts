@@ -11,10 +11,13 @@ import {
   MemberRemoveRequest,
   MemberUpdateRequest,
 } from "@quorate/etcd-api";
-import type { Caller, CallOptions } from "../calls/caller.ts";
+import { rule } from "../arguments.ts";
+import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 
 const { methods } = clusterService;
+const listRules = { ...callRules, isLinearizable: rule.flag };
+const addRules = { ...callRules, isLearner: rule.flag };
 
 /** Lists and changes the members. All methods throw ClientError. */
 export class Cluster {
@@ -29,7 +32,7 @@ export class Cluster {
     options: CallOptions & { readonly isLinearizable?: boolean } = {},
   ): Promise<readonly Member[]> {
     const request = MemberListRequest.create({ linearizable: options.isLinearizable ?? true });
-    return (await this.caller.unary(methods.memberList, request, options)).members;
+    return (await this.caller.checked(methods.memberList, request, options, listRules)).members;
   }
 
   /** Adds a member that is yet to be started. A learner has no vote until it is promoted. */
@@ -37,8 +40,9 @@ export class Cluster {
     peerURLs: readonly string[],
     options: CallOptions & { readonly isLearner?: boolean } = {},
   ): Promise<Member> {
+    rule.texts("the peer URLs", peerURLs);
     const request = MemberAddRequest.create({ peerURLs, isLearner: options.isLearner ?? false });
-    const { member } = await this.caller.unary(methods.memberAdd, request, options);
+    const { member } = await this.caller.checked(methods.memberAdd, request, options, addRules);
     if (member === null)
       throw new ClientError("internal", "the response contains no member", { outcome: "unknown" });
     return member;
@@ -46,16 +50,17 @@ export class Cluster {
 
   /** Removes a member permanently. Its ID is never reused. */
   async remove(id: bigint, options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.memberRemove, MemberRemoveRequest.create({ id }), options);
+    await this.caller.checked(methods.memberRemove, MemberRemoveRequest.create({ id }), options);
   }
 
   /** Changes a member's peer URLs. */
   async update(id: bigint, peerURLs: readonly string[], options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.memberUpdate, MemberUpdateRequest.create({ id, peerURLs }), options);
+    rule.texts("the peer URLs", peerURLs);
+    await this.caller.checked(methods.memberUpdate, MemberUpdateRequest.create({ id, peerURLs }), options);
   }
 
   /** Promotes a learner that has caught up to a voter. */
   async promote(id: bigint, options: CallOptions = {}): Promise<void> {
-    await this.caller.unary(methods.memberPromote, MemberPromoteRequest.create({ id }), options);
+    await this.caller.checked(methods.memberPromote, MemberPromoteRequest.create({ id }), options);
   }
 }

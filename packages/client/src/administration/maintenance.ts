@@ -16,7 +16,8 @@ import {
   StatusRequest,
   type StatusResponse,
 } from "@quorate/etcd-api";
-import type { Caller, CallOptions } from "../calls/caller.ts";
+import { checkOptions } from "../arguments.ts";
+import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 
 const { methods } = maintenanceService;
@@ -36,7 +37,7 @@ export class Maintenance {
 
   /** Reads a member's status. */
   status(options: CallOptions = {}): Promise<StatusResponse> {
-    return this.caller.unary(methods.status, StatusRequest.create(), options);
+    return this.caller.checked(methods.status, StatusRequest.create(), options);
   }
 
   /** Reads the status of all endpoints in parallel, without retries. Never rejects. */
@@ -58,6 +59,7 @@ export class Maintenance {
    * advances only as fast as it is consumed.
    */
   snapshot(options: CallOptions = {}): AsyncGenerator<SnapshotResponse, void, undefined> {
+    checkOptions("snapshot", options, callRules);
     return this.caller.serverStream(methods.snapshot, SnapshotRequest.create(), options);
   }
 
@@ -67,18 +69,18 @@ export class Maintenance {
    */
   async defragment(options: CallOptions = {}): Promise<void> {
     const timeoutMs = options.timeoutMs ?? Infinity;
-    await this.caller.unary(methods.defragment, DefragmentRequest.create(), { ...options, timeoutMs });
+    await this.caller.checked(methods.defragment, DefragmentRequest.create(), { ...options, timeoutMs });
   }
 
   /** Hashes a member's keys up to a revision (0: the latest), for comparison with other members. */
   hashKv(revision = 0, options: CallOptions = {}): Promise<HashKVResponse> {
-    return this.caller.unary(methods.hashKV, HashKVRequest.create({ revision }), options);
+    return this.caller.checked(methods.hashKV, HashKVRequest.create({ revision }), options);
   }
 
   /** Lists the active alarms. */
   async alarms(options: CallOptions = {}): Promise<readonly AlarmMember[]> {
     const request = AlarmRequest.create({ action: AlarmAction.GET });
-    return (await this.caller.unary(methods.alarm, request, options)).alarms;
+    return (await this.caller.checked(methods.alarm, request, options)).alarms;
   }
 
   /** Disarms one alarm, or all if none is given. Returns the disarmed alarms. */
@@ -88,7 +90,7 @@ export class Maintenance {
     const disarmed: AlarmMember[] = [];
     for (const { memberID, alarm: type } of raised) {
       const request = AlarmRequest.create({ action: AlarmAction.DEACTIVATE, memberID, alarm: type });
-      disarmed.push(...(await this.caller.unary(methods.alarm, request, options)).alarms);
+      disarmed.push(...(await this.caller.checked(methods.alarm, request, options)).alarms);
     }
     return disarmed;
   }
@@ -99,7 +101,7 @@ export class Maintenance {
   async moveLeader(memberId: bigint, options: CallOptions = {}): Promise<void> {
     const endpoint = options.endpoint ?? (await this.leaderEndpoint(options));
     const request = MoveLeaderRequest.create({ targetID: memberId });
-    await this.caller.unary(methods.moveLeader, request, { ...options, endpoint });
+    await this.caller.checked(methods.moveLeader, request, { ...options, endpoint });
   }
 
   private async leaderEndpoint({ timeoutMs, signal }: CallOptions): Promise<string> {

@@ -5,6 +5,7 @@
 
 import { AuthenticateRequest, authService, type Method, registryService } from "@quorate/etcd-api";
 import { pause } from "@quorate/foundation";
+import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { asUnknown, ClientError, closedError, toClientError } from "../client-error.ts";
 import type { Settings } from "../settings.ts";
@@ -28,6 +29,15 @@ export type CallOptions = {
   readonly repeatable?: boolean | undefined;
   /** Makes a member without a leader reject the call immediately. Default: true for calls that need a leader. */
   readonly requiresLeader?: boolean | undefined;
+};
+
+export const callRules: Rules<CallOptions> = {
+  signal: rule.signal,
+  timeoutMs: rule.number,
+  endpoint: rule.text,
+  once: rule.flag,
+  repeatable: rule.flag,
+  requiresLeader: rule.flag,
 };
 
 /** A call's options with their defaults resolved. */
@@ -115,6 +125,17 @@ export class Caller {
         await this.waitUntilFirst(wasUnknown ? asUnknown(error) : error, failures, tried, plan);
       }
     }
+  }
+
+  /** {@link unary} with a user's options. */
+  async checked<Request extends object, Response extends object>(
+    method: Method<Request, Response>,
+    request: Request,
+    options: CallOptions,
+    rules = callRules,
+  ): Promise<Response> {
+    checkOptions(method.name, options, rules);
+    return this.unary(method, request, options);
   }
 
   /** Sends a request and yields the responses as they are consumed. Not retried after the first. Throws ClientError. */
@@ -291,7 +312,7 @@ export class Caller {
     if (this.lifetime.aborted) throw closedError();
     if (plan.signal?.aborted) throw canceledError(plan.signal, null);
     const cause = starting.map(([, reason]) => reason()).find((reason) => reason !== null) ?? null;
-    const text = `${method.name} was not sent: an earlier watch or lease has not started yet`;
+    const text = `${method.name} was not sent: an earlier watch has not started yet, or a lock's lease is not granted yet`;
     throw new ClientError(cause?.code ?? "timeout", cause === null ? text : `${text}: ${cause.message}`, {
       isTransient: true,
       ...(cause === null ? {} : { cause }),

@@ -22,7 +22,7 @@ export function encodeToBuffer<Request extends object>(method: Method<Request>, 
     const bytes = encode(method.request, request);
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   } catch (cause) {
-    if (!(cause instanceof RangeError)) throw cause;
+    if (!(cause instanceof RangeError || cause instanceof TypeError)) throw cause;
     throw new ClientError("invalid", `${method.name}: ${cause.message}`, { cause });
   }
 }

@@ -3,7 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { checkInteger } from "../arguments.ts";
+import { checkInteger, checkOptions } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { get } from "../keys/kv.ts";
@@ -85,7 +85,9 @@ export class Counter {
    * reserved by adding a batch to the counter, so there are gaps, and a counter for `next` must never be lowered.
    * @throws {ClientError} as `add` does
    */
-  async next({ batchSize = 1_000 }: NextOptions = {}): Promise<number> {
+  async next(options: NextOptions = {}): Promise<number> {
+    checkOptions("a counter's next", options, { batchSize: true });
+    const { batchSize = 1_000 } = options;
     checkInteger("batchSize", batchSize, 1, 1_000_000_000);
     while (this.reservedFrom === this.reservedTo) {
       this.reserving ??= this.add(batchSize)

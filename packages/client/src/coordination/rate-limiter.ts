@@ -9,9 +9,8 @@
 
 import { createHash } from "node:crypto";
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { onAbort } from "../abort.ts";
-import { checkInteger } from "../arguments.ts";
+import { checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { ClientError, closedError } from "../client-error.ts";
 import { grantExpiringLease } from "../keys/expiring-lease.ts";
 import { op } from "../keys/operation.ts";
@@ -51,7 +50,7 @@ export type RateLimitResult = {
   readonly retryAfterMs: number;
 };
 
-const optionNames: OptionNames<RateLimitOptions> = {
+const optionNames: Rules<RateLimitOptions> = {
   limit: true,
   windowMs: true,
   batchSize: true,
@@ -128,7 +127,7 @@ export class RateLimiter {
   constructor(coordinator: Coordinator, name: string, options: RateLimitOptions) {
     this.prefix = `${coordinator.keyOf("rate-limit", name)}/`;
     this.limit = checkInteger("the option limit", options?.limit, 1);
-    warnOfUnknownOptions("rateLimit", options, optionNames);
+    checkOptions("rateLimit", options, optionNames);
     this.windowMs = checkInteger("windowMs", options.windowMs, 100, windowMsMax);
     this.batchSize = checkInteger("batchSize", options.batchSize ?? Math.ceil(this.limit / 10), 1);
     this.keysMax = checkInteger("keysMax", options.keysMax ?? 100_000, 1, 10_000_000);
@@ -149,7 +148,7 @@ export class RateLimiter {
     if (this.current().size >= this.keysMax && !this.buckets.has(stored)) {
       const remedy = "raise keysMax, or shorten the window";
       const text = `${this.subject} is busy: it has seen ${this.keysMax} keys in this window`;
-      throw new ClientError("busy", text, { remedy, isTransient: true });
+      throw new ClientError("busy", text, { remedy, isTransient: true, exceeded: "keysMax" });
     }
     const bucket = this.bucketOf(stored);
     const decision = bucket.waiting.length === 0 ? this.decide(bucket, cost) : null;

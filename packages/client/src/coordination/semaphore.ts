@@ -2,9 +2,8 @@
  * A fair, weighted semaphore.
  */
 
-import type { OptionNames } from "@quorate/foundation/options";
 import { onAbort } from "../abort.ts";
-import { checkFunction, checkInteger, checkOptions, checkSignal } from "../arguments.ts";
+import { checkFunction, checkInteger, checkOptions, checkSignal, type Rules } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
@@ -46,8 +45,8 @@ export type Permit = Hold &
     release(): Promise<void>;
   };
 
-const optionNames: OptionNames<SemaphoreOptions> = { limit: true, ttlSeconds: true };
-const acquireOptionNames: OptionNames<AcquireOptions> = { weight: true, waitMs: true, signal: true };
+const optionNames: Rules<SemaphoreOptions> = { limit: true, ttlSeconds: true };
+const acquireOptionNames: Rules<AcquireOptions> = { weight: true, waitMs: true, signal: true };
 
 /** How long a closing client waits for the work of `run` to end. */
 const stopTimeoutMs = 5_000;

@@ -3,8 +3,7 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
-import { checkFunction, checkInteger, checkOptions, checkText } from "../arguments.ts";
+import { checkFunction, checkInteger, checkOptions, checkText, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { grantExpiringLease, ttlSecondsMax } from "../keys/expiring-lease.ts";
@@ -45,7 +44,7 @@ export type MapChange<Value> = {
   readonly previous: Value | undefined;
 };
 
-const optionNames: OptionNames<SharedMapOptions<unknown>> = {
+const optionNames: Rules<SharedMapOptions<unknown>> = {
   schema: true,
   ttlSeconds: true,
   staleAfterMs: true,
@@ -96,7 +95,7 @@ export class SharedMap<Value, Input = Value> implements Iterable<[string, Value]
   }
 
   private constructor(coordinator: Coordinator, name: string, options: SharedMapOptions<Value, Input>) {
-    warnOfUnknownOptions<SharedMapOptions<unknown>>("map", options, optionNames);
+    checkOptions<SharedMapOptions<unknown>>("map", options, optionNames);
     this.prefix = `${coordinator.keyOf("map", name)}/`;
     if (options.schema !== undefined && typeof options.schema?.["~standard"]?.validate !== "function")
       throw new ClientError(

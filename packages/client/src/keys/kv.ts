@@ -3,9 +3,8 @@
  */
 
 import { CompactionRequest, kvService } from "@quorate/etcd-api";
-import type { OptionNames } from "@quorate/foundation/options";
-import { checkInteger, checkOptions } from "../arguments.ts";
-import type { Caller, CallOptions } from "../calls/caller.ts";
+import { checkInteger, checkOptions, type Rules, rule } from "../arguments.ts";
+import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { grantExpiringLease, ttlSecondsMax } from "./expiring-lease.ts";
 import type { KeyValue } from "./key-value.ts";
@@ -13,21 +12,28 @@ import {
   type DeleteOptions,
   type DeleteResult,
   deleteRequest,
+  deleteRules,
   type PutOptions,
   type PutResult,
   putRequest,
+  putRules,
   type RangeOptions,
   type RangeResult,
   type ReadOptions,
   rangeRequest,
+  rangeRules,
   readDelete,
   readFirst,
   readPut,
   readRange,
+  readRules,
 } from "./operation.ts";
-import { type Bytes, keyAfter, type Selection, toWireRange } from "./selection.ts";
+import { type Bytes, checkSelection, keyAfter, type Selection, toWireRange } from "./selection.ts";
 
 const { methods } = kvService;
+const getRules = { ...readRules, ...callRules };
+const rangeCallRules = { ...rangeRules, ...callRules };
+const removeRules = { ...deleteRules, ...callRules };
 
 /** Reads one key; null if it does not exist. Throws ClientError. */
 export async function get(
@@ -35,6 +41,7 @@ export async function get(
   key: Bytes,
   options: ReadOptions & CallOptions,
 ): Promise<KeyValue | null> {
+  checkOptions("get", options, getRules);
   return readFirst(await caller.unary(methods.range, rangeRequest(key, options), options));
 }
 
@@ -44,6 +51,8 @@ export async function range(
   selection: Selection,
   options: RangeOptions & CallOptions,
 ): Promise<RangeResult> {
+  checkSelection("range", selection);
+  checkOptions("range", options, rangeCallRules);
   return readRange(await caller.unary(methods.range, rangeRequest(selection, options), options));
 }
 
@@ -64,10 +73,7 @@ export type WriteOptions = PutOptions &
     readonly ttlSeconds?: number | undefined;
   };
 
-const writeOptionNames: OptionNames<WriteOptions> = {
-  ...{ lease: true, withPrevious: true, keepValue: true, keepLease: true, ttlSeconds: true },
-  ...{ signal: true, timeoutMs: true, endpoint: true, once: true, repeatable: true, requiresLeader: true },
-};
+const writeRules: Rules<WriteOptions> = { ...putRules, ttlSeconds: true, ...callRules };
 
 /** Like {@link put}, with checked options. Throws ClientError. */
 export async function write(
@@ -76,7 +82,7 @@ export async function write(
   value: Bytes,
   options: WriteOptions,
 ): Promise<PutResult> {
-  checkOptions("put", options, writeOptionNames);
+  checkOptions("put", options, writeRules);
   if (options.ttlSeconds === undefined) return put(caller, key, value, options);
   const { ttlSeconds, ...rest } = options;
   checkInteger("ttlSeconds", ttlSeconds, 1, ttlSecondsMax);
@@ -93,6 +99,8 @@ export async function remove(
   selection: Bytes | Selection,
   options: DeleteOptions & CallOptions,
 ): Promise<DeleteResult> {
+  checkSelection("delete", selection);
+  checkOptions("delete", options, removeRules);
   return readDelete(await caller.unary(methods.deleteRange, deleteRequest(selection, options), options));
 }
 
@@ -104,6 +112,8 @@ export type CompactOptions = CallOptions & {
 
 /** Discards the history before a revision. Throws ClientError, `compacted` if it is already discarded. */
 export async function compact(caller: Caller, revision: number, options: CompactOptions): Promise<void> {
+  rule.integer("the revision of a compaction", revision);
+  checkOptions<CompactOptions>("compact", options, { physical: rule.flag, ...callRules });
   const physical = options.physical ?? false;
   await caller.unary(methods.compact, CompactionRequest.create({ revision, physical }), options);
 }
@@ -115,6 +125,7 @@ export type IterateOptions = CallOptions &
     readonly pageSize?: number;
   };
 
+const iterateRules: Rules<IterateOptions> = { ...getRules, keysOnly: rule.flag, pageSize: rule.integer };
 const defaultPageSize = 1_000;
 
 /**
@@ -126,6 +137,7 @@ export async function* iterate(
   selection: Selection,
   options: IterateOptions,
 ): AsyncGenerator<KeyValue, void, undefined> {
+  checkOptions("iterate", options, iterateRules);
   const { pageSize = defaultPageSize, ...readOptions } = options;
   // As in etcd, zero and negative revisions mean the newest.
   let revision = (options.revision ?? 0) <= 0 ? undefined : options.revision;

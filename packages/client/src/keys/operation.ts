@@ -16,9 +16,10 @@ import {
   SortTarget,
   type TxnResponse,
 } from "@quorate/etcd-api";
+import { checkOptions, type Rules, rule } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 import { KeyValue } from "./key-value.ts";
-import { type Bytes, type Selection, toBytes, toWireRange } from "./selection.ts";
+import { type Bytes, checkSelection, type Selection, toBytes, toWireRange } from "./selection.ts";
 
 /** Options of reads. */
 export type ReadOptions = {
@@ -62,6 +63,30 @@ export type DeleteOptions = {
   /** Also return the deleted key-value pairs. */
   readonly withPrevious?: boolean;
 };
+
+export const readRules: Rules<ReadOptions> = { revision: rule.integer, serializable: rule.flag };
+
+export const rangeRules: Rules<RangeOptions> = {
+  ...readRules,
+  limit: rule.integer,
+  sortBy: rule.choice("key", "version", "createRevision", "modRevision", "value"),
+  order: rule.choice("ascending", "descending"),
+  keysOnly: rule.flag,
+  countOnly: rule.flag,
+  minModRevision: rule.integer,
+  maxModRevision: rule.integer,
+  minCreateRevision: rule.integer,
+  maxCreateRevision: rule.integer,
+};
+
+export const putRules: Rules<PutOptions> = {
+  lease: (name, lease: { id?: unknown }) => rule.id(`${name}, or its id,`, lease.id ?? lease),
+  withPrevious: rule.flag,
+  keepValue: rule.flag,
+  keepLease: rule.flag,
+};
+
+export const deleteRules: Rules<DeleteOptions> = { withPrevious: rule.flag };
 
 /** The result of a range read. */
 export type RangeResult = {
@@ -107,6 +132,7 @@ export type Results<Operations extends readonly Operation<unknown>[]> = {
 export const op = {
   /** Reads one key; null if it does not exist. */
   get(key: Bytes, options: ReadOptions = {}): Operation<KeyValue | null> {
+    checkOptions("op.get", options, readRules);
     const value = rangeRequest(key, options);
     return {
       request: { case: "requestRange", value },
@@ -115,6 +141,8 @@ export const op = {
   },
   /** Reads a range of keys. */
   range(selection: Selection, options: RangeOptions = {}): Operation<RangeResult> {
+    checkSelection("range", selection);
+    checkOptions("op.range", options, rangeRules);
     const value = rangeRequest(selection, options);
     return {
       request: { case: "requestRange", value },
@@ -123,6 +151,11 @@ export const op = {
   },
   /** Writes a key. */
   put(key: Bytes, value: Bytes, options: PutOptions = {}): Operation<PutResult> {
+    if ((options as { ttlSeconds?: number } | null)?.ttlSeconds !== undefined)
+      throw new ClientError("invalid", "a put in a transaction cannot have ttlSeconds", {
+        remedy: "give it a lease",
+      });
+    checkOptions("op.put", options, putRules);
     return {
       request: { case: "requestPut", value: putRequest(key, value, options) },
       read: (response) => readPut(expect(response, "responsePut")),
@@ -130,6 +163,8 @@ export const op = {
   },
   /** Deletes one key or many. */
   delete(selection: Bytes | Selection, options: DeleteOptions = {}): Operation<DeleteResult> {
+    checkSelection("delete", selection);
+    checkOptions("op.delete", options, deleteRules);
     return {
       request: { case: "requestDeleteRange", value: deleteRequest(selection, options) },
       read: (response) => readDelete(expect(response, "responseDeleteRange")),
@@ -170,14 +205,10 @@ export function rangeRequest(selection: Bytes | Selection, options: RangeOptions
 /** The request of a write. */
 export function putRequest(key: Bytes, value: Bytes, options: PutOptions): PutRequest {
   const { lease } = options;
-  if ("ttlSeconds" in options && options.ttlSeconds !== undefined)
-    throw new ClientError("invalid", "a put in a transaction cannot have ttlSeconds", {
-      remedy: "give it a lease",
-    });
   return PutRequest.create({
     key: toBytes(key, "a key"),
     value: toBytes(options.keepValue === true ? (value ?? "") : value, "a value"),
-    lease: typeof lease === "object" ? lease.id : (lease ?? 0n),
+    lease: typeof lease === "bigint" ? lease : (lease?.id ?? 0n),
     prevKv: options.withPrevious ?? false,
     ignoreValue: options.keepValue ?? false,
     ignoreLease: options.keepLease ?? false,

@@ -3,7 +3,8 @@
  */
 
 import { encodeText, prefixEnd as endOfPrefix, noBytes } from "@quorate/bytes";
-import { checkBytes } from "../arguments.ts";
+import { checkBytes, checkOptions } from "../arguments.ts";
+import { ClientError } from "../client-error.ts";
 
 /** The smallest key greater than the given one. */
 export { successorOf as keyAfter } from "@quorate/bytes";
@@ -48,7 +49,30 @@ export function toWireRange(selection: Bytes | Selection): WireRange {
   return { key, rangeEnd: selection.to === undefined ? zeroByte : toBytes(selection.to) };
 }
 
-function isSelection(value: Bytes | Selection): value is Selection {
+/** The rules of the properties that select keys, of which one kind applies. */
+export function selectionRules(selection: Selection): Record<string, true> {
+  if ("key" in selection) return { key: true };
+  return "prefix" in selection ? { prefix: true } : { from: true, to: true };
+}
+
+/** Warns of properties that a selection ignores. Throws ClientError `invalid` if a deletion may lack its end. */
+export function checkSelection(method: string, selection: Bytes | Selection): void {
+  if (!isSelection(selection)) return;
+  const rules = selectionRules(selection);
+  const other = Object.keys(selection).find((name) => !(name in rules));
+  if (other === undefined) return;
+  if (method === "delete" && "from" in rules && (selection as { to?: Bytes }).to === undefined)
+    throw new ClientError(
+      "invalid",
+      `the selection of delete has the unknown property "${other}" and no end`,
+      {
+        remedy: "the end of a range is called to",
+      },
+    );
+  checkOptions<object>(`the selection of ${method}`, selection, rules);
+}
+
+export function isSelection(value: Bytes | Selection): value is Selection {
   return (
     typeof value === "object" && value !== null && ("key" in value || "prefix" in value || "from" in value)
   );

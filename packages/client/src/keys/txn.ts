@@ -12,7 +12,8 @@ import {
   TxnRequest,
   type TxnResponse,
 } from "@quorate/etcd-api";
-import type { Caller, CallOptions } from "../calls/caller.ts";
+import { checkOptions } from "../arguments.ts";
+import { type Caller, type CallOptions, callRules, type InnerOptions } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import { expect, type Operation, op, type Results, revisionOf } from "./operation.ts";
 import { type Bytes, type Selection, toBytes, toWireRange } from "./selection.ts";
@@ -44,16 +45,19 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
 
   /** Adds comparisons: all must hold. */
   if(...compares: readonly Compare[]): Txn<Then, Else> {
+    checkParts("if", compares, "key", "compare");
     return new Txn(this.caller, [...this.compares, ...compares], this.success, this.failure);
   }
 
   /** Adds operations that run if all comparisons hold. */
   do<const Added extends Operations>(...operations: Added): Txn<readonly [...Then, ...Added], Else> {
+    checkParts("do", operations, "request", "op");
     return new Txn(this.caller, this.compares, [...this.success, ...operations] as const, this.failure);
   }
 
   /** Adds operations that run if any comparison fails. */
   else<const Added extends Operations>(...operations: Added): Txn<Then, readonly [...Else, ...Added]> {
+    checkParts("else", operations, "request", "op");
     return new Txn(this.caller, this.compares, this.success, [...this.failure, ...operations] as const);
   }
 
@@ -79,6 +83,8 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
    * consists of serializable reads. Throws ClientError.
    */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
+    // Only this package's own calls have `onUnknown`.
+    if ((options as InnerOptions | null)?.onUnknown === undefined) checkOptions("commit", options, callRules);
     const [first] = this.compares;
     if (first !== undefined && this.success.length + this.failure.length === 0) {
       // etcd evaluates a transaction without operations on the member's local state, which may be stale. One read prevents that.
@@ -103,6 +109,15 @@ export class Txn<Then extends Operations = readonly [], Else extends Operations 
 /** Creates an empty transaction. */
 export function beginTxn(caller: Caller): Txn {
   return new Txn(caller, [], [], []);
+}
+
+/** Rejects an array, a promise from a method of the client, or a comparison without its operator. */
+function checkParts(method: string, parts: readonly unknown[], property: string, source: string): void {
+  if (parts.every((part) => typeof part === "object" && part !== null && property in part)) return;
+  const remedy = "pass each as an argument of its own";
+  throw new ClientError("invalid", `a transaction's ${method} takes only complete results of ${source}`, {
+    remedy,
+  });
 }
 
 function toRequestOp({ request }: Operation<unknown>): RequestOp {

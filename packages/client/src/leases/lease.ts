@@ -4,8 +4,9 @@
 
 import { LeaseGrantRequest, LeaseRevokeRequest, leaseService } from "@quorate/etcd-api";
 import { pause, toError } from "@quorate/foundation";
+import { checkOptions } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
-import type { Caller, CallOptions } from "../calls/caller.ts";
+import { type Caller, type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
 import { LeaseExpiry, type LeaseExpiryListener } from "./lease-expiry.ts";
 import { LeaseStream } from "./lease-stream.ts";
@@ -67,7 +68,8 @@ export class Lease implements AsyncDisposable {
    * replacement lease. Throws ClientError, in which case the lease expires after its time to live, unless another
    * call succeeds. A lease that was lost is left to expire.
    */
-  revoke(options: CallOptions = {}): Promise<void> {
+  async revoke(options: CallOptions = {}): Promise<void> {
+    checkOptions("revoke", options, callRules);
     return this.hub.revoke(this, options);
   }
 

@@ -2,7 +2,8 @@
  * Leader election: one leader at a time, with a value that observers can read.
  */
 
-import type { CallOptions } from "../calls/caller.ts";
+import { checkOptions, rule } from "../arguments.ts";
+import { type CallOptions, callRules } from "../calls/caller.ts";
 import { ClientError } from "../client-error.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import { range } from "../keys/kv.ts";
@@ -49,6 +50,7 @@ export async function campaign(
 
 /** Reads the leader's key and value; null if there is no leader. Throws ClientError. */
 export async function leader(deps: QueueDeps, name: Bytes, options: CallOptions): Promise<KeyValue | null> {
+  checkOptions("leader", options, callRules);
   return (await currentLeader(deps, name, options)).leader;
 }
 
@@ -69,8 +71,10 @@ async function currentLeader(
 export async function* observe(
   deps: QueueDeps,
   name: Bytes,
-  { signal }: ObserveOptions,
+  options: ObserveOptions,
 ): AsyncGenerator<KeyValue | null, void, undefined> {
+  checkOptions("observe", options, { signal: rule.signal });
+  const { signal } = options;
   const prefix = queuePrefix(name);
   let last: KeyValue | null | undefined;
   let isFirst = true;

@@ -10,7 +10,7 @@
 import { joinBytes } from "@quorate/bytes";
 import type { Clock } from "@quorate/foundation";
 import { onAbort } from "../abort.ts";
-import { checkBytes, checkInteger, checkOptions, checkSignal } from "../arguments.ts";
+import { checkBytes, checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
@@ -86,14 +86,13 @@ function checkArguments(name: Bytes, value: Bytes, options: QueueOptions): void 
   checkBytes("the name of a lock or an election", name);
   checkBytes("a leader's value", value);
   checkOptions<QueueOptions>("a lock or an election", options, {
-    ttlSeconds: true,
+    ttlSeconds: rule.integer,
     lease: true,
-    waitMs: true,
-    signal: true,
+    waitMs: (_, waitMs: number) =>
+      (typeof waitMs === "number" && !Number.isNaN(waitMs)) || checkInteger("waitMs", waitMs, 0),
+    signal: rule.signal,
   });
-  checkSignal(options.signal);
-  const { waitMs = 0, lease } = options;
-  if (typeof waitMs !== "number" || Number.isNaN(waitMs)) checkInteger("waitMs", waitMs, 0);
+  const { lease } = options;
   if (lease !== undefined && typeof lease?.throwIfLost !== "function")
     throw new ClientError("invalid", "the option lease must be a result of client.lease(), not its ID");
 }

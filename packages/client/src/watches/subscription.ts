@@ -9,9 +9,10 @@ import {
   type WatchResponse,
   type Event as WireEvent,
 } from "@quorate/etcd-api";
+import { checkOptions, rule } from "../arguments.ts";
 import { ClientError } from "../client-error.ts";
 import { KeyValue } from "../keys/key-value.ts";
-import { type Selection, toWireRange } from "../keys/selection.ts";
+import { isSelection, type Selection, selectionRules, toWireRange } from "../keys/selection.ts";
 
 /** The keys to watch, and the options of the watch. */
 export type WatchOptions = Selection & {
@@ -33,6 +34,21 @@ export type WatchOptions = Selection & {
   /** Closes the watch without an error. */
   readonly signal?: AbortSignal;
 };
+
+const watchRules = {
+  startRevision: rule.integer,
+  withPrevious: rule.flag,
+  without: rule.choice("puts", "deletes"),
+  withProgress: rule.flag,
+  onCompacted: rule.choice("fail", "restart"),
+  signal: rule.signal,
+};
+
+/** Throws ClientError `invalid`. A bare key selects that key. */
+export function checkWatchOptions(options: WatchOptions): void {
+  if (isSelection(options))
+    checkOptions<object>("watch", options, { ...selectionRules(options), ...watchRules });
+}
 
 /** One change of one key. */
 export type WatchEvent = {

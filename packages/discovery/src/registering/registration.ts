@@ -6,13 +6,13 @@
  */
 
 import { backOffMs, ClientError, compare, type Hold } from "@quorate/client";
+import { checkOptions, type Rules, rule } from "@quorate/client/arguments";
 import {
   type RegisteredInstance,
   Registration as RegistrationMessage,
   RegistryCheck,
 } from "@quorate/etcd-api";
 import { pause, toError } from "@quorate/foundation";
-import type { OptionNames } from "@quorate/foundation/options";
 import { type Health, instanceKey } from "@quorate/registry";
 import type { Application, Backend, Incarnation } from "../backends/backend.ts";
 import type { Context } from "../settings.ts";
@@ -78,12 +78,16 @@ export type RegisterOptions = InstanceDescription & {
   readonly timeoutMs?: number;
 };
 
+const descriptionRules: Rules<InstanceDescription> = {
+  ...{ tags: rule.texts, meta: true, weight: true, warningWeight: true, zone: rule.text, addresses: true },
+};
+
 /** For the warning about a misspelled option, which would leave an instance without its checks or its role. */
-export const registerOptionNames: OptionNames<RegisterOptions> = {
-  ...{ service: true, address: true, port: true, id: true, role: true, addresses: true },
-  ...{ tags: true, meta: true, weight: true, warningWeight: true, zone: true },
-  ...{ checks: true, ttlMs: true, stopMs: true, usesOwnTtlChecks: true, initialReport: true },
-  ...{ onLost: true, onRegistered: true, inBackground: true, timeoutMs: true },
+export const registerOptionNames: Rules<RegisterOptions> = {
+  ...{ service: true, address: true, port: true, id: true, role: true },
+  ...descriptionRules,
+  ...{ checks: true, ttlMs: true, stopMs: true, usesOwnTtlChecks: rule.flag, initialReport: true },
+  ...{ onLost: rule.function, onRegistered: rule.function, inBackground: rule.flag, timeoutMs: rule.number },
 };
 
 /** Options of `drain`. */
@@ -244,6 +248,7 @@ export class Registration implements AsyncDisposable {
    * change in any case.
    */
   async update(description: InstanceDescription): Promise<void> {
+    checkOptions("update", description, descriptionRules);
     this.description = { ...this.description, ...description };
     const updated = this.updating.then(async () => {
       await this.claiming;
@@ -257,7 +262,9 @@ export class Registration implements AsyncDisposable {
    * Hides the instance from the service's clients and waits for their confirmation. After that no new calls arrive, and
    * running calls continue. Returns the clients that did not confirm in time. Throws ClientError.
    */
-  async drain({ limitMs = drainMsDefault }: DrainOptions = {}): Promise<readonly string[]> {
+  async drain(options: DrainOptions = {}): Promise<readonly string[]> {
+    checkOptions("drain", options, { limitMs: rule.number });
+    const { limitMs = drainMsDefault } = options;
     this.isLeaving = true;
     // A registration in flight would otherwise be offered after the drain.
     await this.claiming;

@@ -67,19 +67,16 @@ export async function send(
   request: Request,
   options: SendOptions,
 ): Promise<OperationResponse> {
+  const { serializable = false, ...call } = options;
   switch (request.kind) {
-    case "put": {
-      const { serializable: _, ...call } = options;
+    case "put":
       return ofPut(await client.put(request.key, request.value, { ...putOptions(request), ...call }));
-    }
     case "delete-range":
-      return ofDelete(
-        await client.delete(selectionOf(request), { withPrevious: request.prevKv, ...options }),
-      );
+      return ofDelete(await client.delete(selectionOf(request), { withPrevious: request.prevKv, ...call }));
     case "range":
       return ofRange(await client.range(selectionOf(request), { ...rangeOptions(request), ...options }));
     case "txn":
-      return ofTxn(await buildTxn(client, request, options.serializable ?? false).commit(options));
+      return ofTxn(await buildTxn(client, request, serializable).commit(call));
   }
 }
 
@@ -110,9 +107,10 @@ export async function readStream(
   { kind, ...fields }: RangeRequest,
   options: SendOptions,
 ): Promise<OperationResponse> {
-  const request = { ...WireRange.create(), ...fields, serializable: options.serializable ?? false };
+  const { serializable = false, ...call } = options;
+  const request = { ...WireRange.create(), ...fields, serializable };
   let merged = { kind, revision: unreported, kvs: [], more: false, count: 0 } as RangeResponse;
-  const parts = client.rpcStream(kvService.methods.rangeStream, request, options);
+  const parts = client.rpcStream(kvService.methods.rangeStream, request, call);
   for await (const { rangeResponse } of parts) {
     if (rangeResponse === null) continue;
     const { header, kvs, more, count } = rangeResponse;

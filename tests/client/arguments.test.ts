@@ -1,0 +1,70 @@
+/** The client's methods reject arguments that they would misread, and warn of options that they ignore. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { compare, connect, op } from "@quorate/client";
+import { startCluster } from "../support/command-cluster-fixture.ts";
+
+/** A value that the types forbid. */
+const wrong = (value: unknown): never => value as never;
+
+test("an argument that would be misread is rejected by name, and nothing changes", async () => {
+  const cluster = await startCluster(["a"]);
+  await using client = await connect({ endpoints: cluster.members[0].server.urls });
+  const { revision } = await client.put("m", "kept");
+  const cases: [() => unknown, RegExp][] = [
+    [() => client.range({ prefix: "" }, wrong({ order: "desc" })), /order of range must be one of/],
+    [() => client.getAll("", wrong({ limit: "10" })), /limit of range must be an integer, not "10"/],
+    [() => client.get("m", wrong({ serializable: "false" })), /serializable of get must be true or false/],
+    [() => client.get("m", wrong({ timeoutMs: "5000" })), /timeoutMs of get must be a number/],
+    [() => client.get("m", wrong(5)), /options of get must be an object/],
+    [() => client.delete(wrong({ from: "a", end: "b" })), /unknown property "end" and no end/],
+    [() => client.put("m", "", wrong({ lease: "7" })), /lease of put, or its id, must be a bigint/],
+    [() => client.iterate({ prefix: "" }, { pageSize: Number.NaN }).next(), /pageSize of iterate/],
+    [() => client.compact(wrong(undefined)), /revision of a compaction must be an integer/],
+    [() => client.watch(wrong({ key: "m", without: "put" })), /without of watch must be one of/],
+    [() => client.lease(wrong({})), /ttlSeconds of lease must be an integer, not undefined/],
+    [() => client.revokeLease(wrong({ id: 1n })), /ID of a lease must be a bigint/],
+    [() => client.txn().if(wrong([compare.missing("m")])), /if takes only complete results of compare/],
+    [() => client.txn().if(wrong(compare.value("m"))), /if takes only complete results of compare/],
+    [() => client.txn().do(wrong(client.get("m"))), /do takes only complete results of op/],
+    [() => client.txn().commit(wrong({ signal: new AbortController() })), /must be an AbortSignal/],
+    [() => op.range({ prefix: "" }, wrong({ sortBy: "create" })), /sortBy of op.range/],
+    [() => client.auth.grantPermission("role", wrong("rw"), "m"), /permission must be one of/],
+    [() => client.cluster.add(wrong("http://127.0.0.1:1")), /peer URLs must be an array/],
+    [() => client.lock("m", wrong({ ttlSeconds: "15" })), /ttlSeconds of a lock/],
+  ];
+  for (const [call, message] of cases)
+    await assert.rejects(async () => call(), { name: "ClientError", code: "invalid", message });
+  assert.equal((await client.range({ key: "m" })).revision, revision);
+});
+
+test("an unknown option causes one warning, and the call continues", async (context) => {
+  const cluster = await startCluster(["a"]);
+  await using client = await connect({ endpoints: cluster.members[0].server.urls });
+  const warnings: string[] = [];
+  const listener = ({ message }: Error): void => void warnings.push(message.replace(/\. .*/, ""));
+  process.on("warning", listener);
+  context.after(() => process.off("warning", listener));
+  await client.put("key", "value");
+  for (let round = 0; round < 2; round++) {
+    assert.equal((await client.get("key", wrong({ rev: 1 })))?.text(), "value");
+    await client.range(wrong({ prefix: "k", limit: 1 }));
+    await client.delete("other", wrong({ prefix: true }));
+    client.watch(wrong({ prefix: "k", fromRevision: 1 })).close();
+    await client.lease(wrong({ ttlSeconds: 5, onLost: () => undefined }));
+    await client.auth.users(wrong({ timeout: 1 }));
+    await client.counter("count").next(wrong({ batch: 5 }));
+  }
+  await nextTurn();
+  assert.deepEqual(warnings, [
+    'get ignores the unknown option "rev"',
+    'the selection of range ignores the unknown option "limit"',
+    'delete ignores the unknown option "prefix"',
+    'watch ignores the unknown option "fromRevision"',
+    'lease ignores the unknown option "onLost"',
+    'UserList ignores the unknown option "timeout"',
+    'a counter\'s next ignores the unknown option "batch"',
+  ]);
+});
