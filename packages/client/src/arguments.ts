@@ -74,29 +74,29 @@ export type Rules<Options> = { readonly [Name in keyof Options]-?: true | Rule }
 /** The common rules. */
 export const rule = {
   /** Numbers and "true" mean what they say, but "false" would not. */
-  flag(name: string, value: unknown): void {
+  flag: (name: string, value: unknown): void => {
     if (typeof value !== "boolean" && typeof value !== "number" && value !== "true")
       throw new ClientError("invalid", `${name} must be true or false, not ${describe(value)}`);
   },
   /** May be fractional or infinite. */
-  number(name: string, value: unknown): void {
+  number: (name: string, value: unknown): void => {
     if (typeof value !== "number" || Number.isNaN(value))
       throw new ClientError("invalid", `${name} must be a number, not ${describe(value)}`);
   },
-  integer(name: string, value: unknown): void {
+  integer: (name: string, value: unknown): void => {
     if (!Number.isSafeInteger(value))
       throw new ClientError("invalid", `${name} must be an integer, not ${describe(value)}`);
   },
-  text(name: string, value: unknown): void {
+  text: (name: string, value: unknown): void => {
     if (typeof value !== "string")
       throw new ClientError("invalid", `${name} must be a string, not ${describe(value)}`);
   },
   /** The ID of a lease or a member. */
-  id(name: string, value: unknown): void {
+  id: (name: string, value: unknown): void => {
     if (typeof value !== "bigint")
       throw new ClientError("invalid", `${name} must be a bigint, not ${describe(value)}`);
   },
-  texts(name: string, value: unknown): void {
+  texts: (name: string, value: unknown): void => {
     if (!Array.isArray(value))
       throw new ClientError("invalid", `${name} must be an array of strings, not ${describe(value)}`);
     for (const each of value) rule.text(`each of ${name}`, each);

@@ -3,9 +3,8 @@
  */
 
 import { pause } from "@quorate/foundation";
-import { type OptionNames, warnOfUnknownOptions } from "@quorate/foundation/options";
 import { onAbort } from "../abort.ts";
-import { checkFunction, checkInteger } from "../arguments.ts";
+import { checkFunction, checkInteger, checkOptions, type Rules } from "../arguments.ts";
 import { backOffMs } from "../backoff.ts";
 import { ClientError } from "../client-error.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
@@ -30,7 +29,7 @@ export type SingletonOptions = {
   readonly onError?: ErrorListener;
 };
 
-const optionNames: OptionNames<SingletonOptions> = {
+const optionNames: Rules<SingletonOptions> = {
   ttlSeconds: true,
   restartDelayMs: true,
   stopTimeoutMs: true,
@@ -58,7 +57,7 @@ export class Singleton implements AsyncDisposable {
 
   /** Use `client.singleton`. */
   constructor(coordinator: Coordinator, name: string, task: SingletonTask, options: SingletonOptions) {
-    warnOfUnknownOptions("singleton", options, optionNames);
+    checkOptions("singleton", options, optionNames);
     this.key = coordinator.keyOf("singleton", name);
     checkFunction("the task of a singleton", task);
     this.name = name;

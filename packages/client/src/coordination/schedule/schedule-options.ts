@@ -2,8 +2,7 @@
  * The options of a schedule, with their checks and defaults.
  */
 
-import type { OptionNames } from "@quorate/foundation/options";
-import { checkChoice, checkInteger, checkOptions, checkText } from "../../arguments.ts";
+import { checkChoice, checkInteger, checkOptions, checkText, type Rules } from "../../arguments.ts";
 import { type Coordinator, checkErrorListener, type ErrorListener } from "../coordinator.ts";
 import type { ScheduleRules } from "./schedule-rules.ts";
 import { Slots } from "./slots.ts";
@@ -51,7 +50,7 @@ export type ScheduleSettings = {
   readonly onError: ErrorListener | undefined;
 };
 
-const optionNames: OptionNames<ScheduleOptions> = {
+const optionNames: Rules<ScheduleOptions> = {
   timezone: true,
   delivery: true,
   missed: true,
