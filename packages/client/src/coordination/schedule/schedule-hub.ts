@@ -23,6 +23,7 @@ export class ScheduleHub {
   private readonly keys = new Map<string, Map<string, KeyValue>>();
   /** Open while a schedule follows it. */
   private mirror: Mirror | null = null;
+  private readonly urgent: (() => void)[] = [];
   private readonly waiting: (() => void)[] = [];
   private steps = 0;
 
@@ -64,20 +65,26 @@ export class ScheduleHub {
     };
   }
 
-  /** Resolves when the caller may take a step, so that many schedules with one slot do not stall the event loop. */
-  async admit(): Promise<void> {
+  /**
+   * Resolves when the caller may take a step, so that many schedules with one slot do not stall the event loop. The steps that
+   * lead to a job's start are urgent, and go first.
+   */
+  async admit(isUrgent: boolean): Promise<void> {
     if (this.steps++ < stepsPerSlice) return;
     const { promise, resolve } = Promise.withResolvers<void>();
-    if (this.waiting.push(resolve) === 1) this.planSlice();
+    if (this.urgent.length + this.waiting.length === 0) this.planSlice();
+    (isUrgent ? this.urgent : this.waiting).push(resolve);
     await promise;
   }
 
   private planSlice(): void {
     const { clock } = this.coordinator;
+    const { urgent, waiting } = this;
     const runSlice = (): void => {
-      const admitted = this.waiting.splice(0, stepsPerSlice);
+      const admitted = urgent.splice(0, stepsPerSlice);
+      admitted.push(...waiting.splice(0, stepsPerSlice - admitted.length));
       this.steps = admitted.length;
-      if (this.waiting.length > 0) this.planSlice();
+      if (urgent.length + waiting.length > 0) this.planSlice();
       for (const resolve of admitted) resolve();
     };
     if (clock.defer === undefined) clock.setTimer(runSlice, 0);

@@ -144,7 +144,8 @@ export class ScheduleRunner {
     const { closed } = this;
     const { coordinator, subject } = this.deps;
     for (let failures = 0; ; ) {
-      await this.hub.admit();
+      const { candidacy, runs } = this;
+      await this.hub.admit(candidacy?.hasUnseenClaims === true || (runs.size === 0 && candidacy?.rank === 0));
       if (closed.aborted) return;
       try {
         if (!(await this.advance())) return;

@@ -9,10 +9,13 @@ const cachedMax = 8;
 /** As in Vixie cron, listed times such as "0 2,14 * * *" run once across a daylight-saving change. `0/5` is accepted. */
 const syntax = { fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
 
+type Calculation = (afterMs: number) => number | null;
+
 /** The slots of a schedule. */
 export class Slots {
-  private readonly cron: Cron;
-  private readonly skipped: SkippedTimes | null;
+  /** A time zone is expensive, so it is left out of the constructor, which a program may call a thousand times at once. */
+  private readonly prepare: () => Calculation;
+  private calculate: Calculation | null = null;
   /** The latest results, each of which holds for `[afterMs, nextMs)`. A calculation in a time zone takes a quarter of a millisecond. */
   private cached: readonly { readonly afterMs: number; readonly nextMs: number | null }[] = [];
 
@@ -28,15 +31,11 @@ export class Slots {
     }
     const remedy =
       'write minute, hour, day, month and weekday, as in "0 2 * * *", with optional seconds in front';
+    let local: Cron;
     try {
       // The library would take a text with a colon for a date.
       if (expression.includes(":")) throw new Error("it has a colon");
-      const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
-      this.cron = new Cron(expression, { ...zone, ...syntax });
-      this.skipped =
-        timezone === "UTC" || !new CronPattern(expression, undefined, syntax).isFixedTime
-          ? null
-          : new SkippedTimes(expression, timezone);
+      local = new Cron(expression, { utcOffset: 0, ...syntax });
     } catch (cause) {
       throw new ClientError(
         "invalid",
@@ -45,8 +44,15 @@ export class Slots {
       );
     }
     // An expression with a year may be over; that must not keep the program from starting.
-    if (this.next(nowMs) === null && this.next(0) === null)
+    if (local.nextRun(new Date(nowMs)) === null && local.nextRun(new Date(0)) === null)
       throw new ClientError("invalid", `the cron expression "${expression}" matches no date`, { remedy });
+    this.prepare = () => {
+      const zone = timezone === "UTC" ? { utcOffset: 0 } : { timezone };
+      const cron = new Cron(expression, { ...zone, ...syntax });
+      const canBeSkipped = timezone !== "UTC" && new CronPattern(expression, undefined, syntax).isFixedTime;
+      const skipped = canBeSkipped ? new SkippedTimes(local, timezone) : null;
+      return (afterMs) => skipped?.next(afterMs) ?? cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+    };
   }
 
   /** The first slot after `afterMs`; null if there is none. */
@@ -55,7 +61,8 @@ export class Slots {
       (one) => one.afterMs <= afterMs && (one.nextMs === null || afterMs < one.nextMs),
     );
     if (known !== undefined) return known.nextMs;
-    const nextMs = this.skipped?.next(afterMs) ?? this.cron.nextRun(new Date(afterMs))?.getTime() ?? null;
+    this.calculate ??= this.prepare();
+    const nextMs = this.calculate(afterMs);
     this.cached = [{ afterMs, nextMs }, ...this.cached.slice(0, cachedMax - 1)];
     return nextMs;
   }
@@ -92,8 +99,8 @@ class SkippedTimes {
   private readonly local: Cron;
   private readonly format: Intl.DateTimeFormat;
 
-  constructor(expression: string, timeZone: string) {
-    this.local = new Cron(expression, { utcOffset: 0, ...syntax });
+  constructor(local: Cron, timeZone: string) {
+    this.local = local;
     this.format = offsetFormat(timeZone);
   }
 
