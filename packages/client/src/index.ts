@@ -32,13 +32,13 @@ export {
 export { connect, createClient } from "./connect.ts";
 export type { Counter, NextOptions } from "./coordination/counter.ts";
 export type { Hold } from "./coordination/hold.ts";
+export type { SemaphoreRequest } from "./coordination/key-layout.ts";
 export type { RateLimiter, RateLimitOptions, RateLimitResult } from "./coordination/rate-limiter.ts";
 export type { Job, JobContext } from "./coordination/schedule/local-run.ts";
 export type { Schedule, ScheduleStatus } from "./coordination/schedule/schedule.ts";
 export type { ScheduleOptions } from "./coordination/schedule/schedule-options.ts";
 export type { ScheduleRun } from "./coordination/schedule/schedule-state.ts";
 export type { AcquireOptions, Permit, Semaphore, SemaphoreOptions } from "./coordination/semaphore.ts";
-export type { SemaphoreRequest } from "./coordination/semaphore-queue.ts";
 export type { MapChange, MapWriteOptions, SharedMap, SharedMapOptions } from "./coordination/shared-map.ts";
 export type { Singleton, SingletonOptions, SingletonTask } from "./coordination/singleton.ts";
 export type { StandardSchema } from "./coordination/standard-schema.ts";

@@ -13,10 +13,8 @@ import { SharedLeases } from "../leases/shared-leases.ts";
 import { WatchHub } from "../watches/watch-hub.ts";
 import { messageOf } from "./errors.ts";
 import { HistoryLimit } from "./history-limit.ts";
+import { escapeName, type Kind } from "./key-layout.ts";
 import { RunningJobs } from "./running-jobs.ts";
-
-/** The first part of a primitive's keys, after the client's prefix. */
-export type Kind = "singleton" | "schedule" | "semaphore" | "map" | "counter" | "rate-limit";
 
 /** Receives the errors of background work. */
 export type ErrorListener = (error: Error) => unknown;
@@ -159,9 +157,4 @@ export class Coordinator {
 export function checkErrorListener(listener: ErrorListener | undefined): ErrorListener | undefined {
   if (listener !== undefined) checkFunction("onError", listener);
   return listener;
-}
-
-/** A slash in a name would put its keys inside those of another name. */
-export function escapeName(name: string): string {
-  return name.replaceAll("%", "%25").replaceAll("/", "%2F");
 }

@@ -17,8 +17,9 @@ import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { releaseTimeoutMs } from "../leases/lease.ts";
 import { Watch } from "../watches/watch.ts";
-import { type Coordinator, escapeName } from "./coordinator.ts";
+import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain } from "./errors.ts";
+import { counterPrefix } from "./key-layout.ts";
 
 /** Options of `rateLimit`. */
 export type RateLimitOptions = {
@@ -408,7 +409,7 @@ export class RateLimiter {
   }
 
   private prefixOf({ startMs, key }: Bucket): string {
-    return `${this.prefix}${startMs}-${this.windowMs}/${escapeName(key)}/`;
+    return this.prefix + counterPrefix(startMs, this.windowMs, key);
   }
 
   /** A lease that outlives the window. Short windows share one. */

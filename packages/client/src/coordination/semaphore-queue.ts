@@ -6,21 +6,10 @@
  * fits in an outdated copy of the queue still fits.
  */
 
-import type { KeyValue } from "../keys/key-value.ts";
 import { LocalQueue } from "../locks/local-queue.ts";
 import type { Coordinator } from "./coordinator.ts";
+import { readRequests } from "./key-layout.ts";
 import { Mirror } from "./mirror.ts";
-
-/** A request for permits of a semaphore. */
-export type SemaphoreRequest = {
-  /** The `coordination.replica` of its client. */
-  readonly replica: string;
-  readonly weight: number;
-  /** 0 while it waits in this client. */
-  readonly fencingToken: number;
-  /** False while it waits. */
-  readonly isHeld: boolean;
-};
 
 const probeEveryMs = 5_000;
 
@@ -70,37 +59,4 @@ export class SemaphoreQueue {
     }
     return fencingToken <= this.lastGranted;
   }
-}
-
-/** The requests of a semaphore's keys at one revision, oldest first. */
-export function readRequests(keyValues: Iterable<KeyValue>): SemaphoreRequest[] {
-  let total = 0;
-  let lowestLimit = Number.POSITIVE_INFINITY;
-  return [...keyValues]
-    .sort((one, other) => one.createRevision - other.createRevision)
-    .map((keyValue) => {
-      const { replica, weight, limit } = readRequest(keyValue);
-      total += weight;
-      lowestLimit = Math.min(lowestLimit, limit);
-      return { replica, weight, fencingToken: keyValue.createRevision, isHeld: total <= lowestLimit };
-    });
-}
-
-/** Whether a further request would be granted at once. */
-export function hasRoom(keyValues: Iterable<KeyValue>, weight: number, limit: number): boolean {
-  const requests = [...keyValues].map(readRequest);
-  const total = requests.reduce((sum, request) => sum + request.weight, weight);
-  return total <= limit && requests.every((request) => total <= request.limit);
-}
-
-/** A key that another program has written counts as one permit. */
-function readRequest(keyValue: KeyValue): { replica: string; weight: number; limit: number } {
-  try {
-    const { replica, weight, limit } = keyValue.json() as Record<string, unknown>;
-    if (typeof replica === "string" && typeof weight === "number" && typeof limit === "number" && weight > 0)
-      return { replica, weight, limit };
-  } catch {
-    // Not JSON.
-  }
-  return { replica: "", weight: 1, limit: Number.POSITIVE_INFINITY };
 }

@@ -17,7 +17,8 @@ import { QueueKey, watchAfterMs } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { busyError, explain, lostError } from "./errors.ts";
 import { createHold, type Hold } from "./hold.ts";
-import { hasRoom, readRequests, SemaphoreQueue, type SemaphoreRequest } from "./semaphore-queue.ts";
+import { hasRoom, readRequests, type SemaphoreRequest } from "./key-layout.ts";
+import { SemaphoreQueue } from "./semaphore-queue.ts";
 
 /** Options of `semaphore`. */
 export type SemaphoreOptions = {

@@ -1,0 +1,87 @@
+/**
+ * How the keys of the primitives are named and read; a schedule's are in `schedule/schedule-state.ts`. The dashboard's page
+ * runs this file too, so it imports nothing.
+ */
+
+/** The first part of a primitive's keys, after the client's prefix. */
+export type Kind = "singleton" | "schedule" | "semaphore" | "map" | "counter" | "rate-limit";
+
+/** A key in the queue of a singleton or a semaphore. `json` may throw. */
+export type QueueEntry = { readonly createRevision: number; json(): unknown };
+
+/** A request for permits of a semaphore. */
+export type SemaphoreRequest = {
+  /** The `coordination.replica` of its client. */
+  readonly replica: string;
+  readonly weight: number;
+  /** 0 while it waits in this client. */
+  readonly fencingToken: number;
+  /** False while it waits. */
+  readonly isHeld: boolean;
+};
+
+/** A slash in a name would put its keys inside those of another name. */
+export function escapeName(name: string): string {
+  return name.replaceAll("%", "%25").replaceAll("/", "%2F");
+}
+
+/** Reverses {@link escapeName}. */
+export function unescapeName(escaped: string): string {
+  return escaped.replaceAll(/%2F|%25/g, decodeURIComponent);
+}
+
+/** The start of a rate limit's counters for one key in one window, after the limit's name. */
+export function counterPrefix(startMs: number, lengthMs: number, key: string): string {
+  return `${startMs}-${lengthMs}/${escapeName(key)}/`;
+}
+
+/** Reverses {@link counterPrefix}; null for any other key. */
+export function readCounterKey(rest: string): { startMs: number; lengthMs: number; key: string } | null {
+  const [, start, length, key] = /^(\d{1,15})-(\d{1,15})\/([^/]*)/.exec(rest) ?? [];
+  return key === undefined
+    ? null
+    : { startMs: Number(start), lengthMs: Number(length), key: unescapeName(key) };
+}
+
+/** The replica of a singleton's candidate; empty if another program has written the key. */
+export function readReplica(entry: QueueEntry): string {
+  const { replica } = fieldsOf(entry);
+  return typeof replica === "string" ? replica : "";
+}
+
+/** The requests of a semaphore's keys at one revision, oldest first. */
+export function readRequests(keyValues: Iterable<QueueEntry>): SemaphoreRequest[] {
+  let total = 0;
+  let lowestLimit = Number.POSITIVE_INFINITY;
+  return [...keyValues]
+    .sort((one, other) => one.createRevision - other.createRevision)
+    .map((keyValue) => {
+      const { replica, weight, limit } = readRequest(keyValue);
+      total += weight;
+      lowestLimit = Math.min(lowestLimit, limit);
+      return { replica, weight, fencingToken: keyValue.createRevision, isHeld: total <= lowestLimit };
+    });
+}
+
+/** Whether a further request would be granted at once. */
+export function hasRoom(keyValues: Iterable<QueueEntry>, weight: number, limit: number): boolean {
+  const requests = [...keyValues].map(readRequest);
+  const total = requests.reduce((sum, request) => sum + request.weight, weight);
+  return total <= limit && requests.every((request) => total <= request.limit);
+}
+
+/** A key that another program has written counts as one permit. */
+export function readRequest(entry: QueueEntry): { replica: string; weight: number; limit: number } {
+  const { replica, weight, limit } = fieldsOf(entry);
+  if (typeof replica === "string" && typeof weight === "number" && typeof limit === "number" && weight > 0)
+    return { replica, weight, limit };
+  return { replica: "", weight: 1, limit: Number.POSITIVE_INFINITY };
+}
+
+function fieldsOf(entry: QueueEntry): Readonly<Record<string, unknown>> {
+  try {
+    return (entry.json() ?? {}) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
