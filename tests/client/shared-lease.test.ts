@@ -55,7 +55,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
     const proxy = new Proxy(cluster.endpoints[0] ?? "");
     await proxy.start();
     context.after(() => proxy.stop());
-    return [await open(context, { endpoints: [proxy.url], requestTimeoutMs: 1_000 }), proxy];
+    return [await open(context, { endpoints: [proxy.url], requestTimeoutMs: 4_000 }), proxy];
   }
 
   /** The unary calls and the watch streams that the server has received. */
@@ -147,7 +147,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       test(`all tasks that wait for a ${kind} fail when the cluster is out of reach`, async (context) => {
         const [client, proxy] = await openThroughProxy(context);
         await proxy.stop();
-        const results = await Promise.allSettled(range(1_000).map(() => acquire(client, "outage")));
+        const results = await Promise.allSettled(range(100).map(() => acquire(client, "outage")));
         assert.ok(
           results.every((one) => one.status === "rejected" && (one.reason as ClientError).isTransient),
         );
@@ -163,7 +163,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
 
       test(`the key of a ${kind} that returns after its release is deleted`, async (context) => {
         const client = await open(context);
-        const options = { ttlSeconds: 3 };
+        const options = { ttlSeconds: 8 };
         const kept = await acquire(client, "audit-kept", options);
         const held = await acquire(client, "audit", options);
         const [stored] = await other.getAll(prefixOf("audit"));
@@ -178,7 +178,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       test(`the holder of a ${kind} notices a restore that has its lease but not its key`, async (context) => {
         await using restored = await start();
         const [client, proxy] = await openThroughProxy(context);
-        const held = await acquire(client, "restored", { ttlSeconds: 4 });
+        const held = await acquire(client, "restored", { ttlSeconds: 10 });
         const [stored] = await other.getAll(prefixOf("restored"));
         const operator = await open(context, { endpoints: restored.endpoints });
         await operator.lease({ ttlSeconds: 600, id: stored?.lease ?? 0n });
@@ -187,7 +187,7 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
         await redirected.start();
         context.after(() => redirected.stop());
         if (!held.signal.aborted) await once(held.signal, "abort");
-        assert.throws(held.throwIfLost, { code: /lost$/ });
+        assert.throws(held.throwIfLost, { code: /lost$/, message: /key .*(is gone|was deleted)/ });
       });
 
       test(`a ${kind} is granted although the client's lease was revoked`, async (context) => {

@@ -1,5 +1,5 @@
 /**
- * Listening to abort signals that many tasks share.
+ * Cancellation that stays cheap for a hundred thousand waiting tasks.
  */
 
 type Listeners = { readonly all: Set<() => void>; readonly notify: () => void };
@@ -28,4 +28,26 @@ function listen(signal: AbortSignal): Listeners {
   bySignal.set(signal, { all, notify });
   signal.addEventListener("abort", notify, { once: true });
   return { all, notify };
+}
+
+/** An AbortController that creates its signal, which takes more than a kilobyte, only on first use. */
+export class Cancellation {
+  /** Null until it is aborted. */
+  reason: Error | null = null;
+  /** One listener that needs no signal. */
+  listener: ((reason: Error) => void) | null = null;
+  private controller: AbortController | null = null;
+
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (this.reason !== null) this.controller.abort(this.reason);
+    return this.controller.signal;
+  }
+
+  abort(reason: Error): void {
+    if (this.reason !== null) return;
+    this.reason = reason;
+    this.listener?.(reason);
+    this.controller?.abort(reason);
+  }
 }

@@ -2,7 +2,7 @@
  * A fair, weighted semaphore.
  */
 
-import { onAbort } from "../abort.ts";
+import { Cancellation, onAbort } from "../abort.ts";
 import { checkFunction, checkInteger, checkOptions, checkSignal, type Rules } from "../arguments.ts";
 import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, closedError, toClientError } from "../client-error.ts";
@@ -140,7 +140,7 @@ export class Semaphore {
     const { waitMs = Number.POSITIVE_INFINITY, signal } = options;
     checkSignal(signal);
     if (waitMs !== Number.POSITIVE_INFINITY) checkInteger("waitMs", waitMs, 0);
-    const canceled = new AbortController();
+    const canceled = new Cancellation();
     const acquired = Promise.withResolvers<Permit | null>();
     const remove = coordinator.add("rest", {
       async stop() {
@@ -157,7 +157,7 @@ export class Semaphore {
       waitMs,
       endMs: coordinator.clock.now() + waitMs,
       timeoutMs: Math.min(coordinator.caller.settings.requestTimeoutMs, Math.max(callTimeoutMsMin, waitMs)),
-      signal: canceled.signal,
+      cancellation: canceled,
       refusal: () => {
         const permits = weight === 1 ? "a permit" : `${weight} permits`;
         return busyError(
@@ -186,7 +186,7 @@ export class Semaphore {
       if (error.code !== "busy") turn?.fail(error);
       acquired.resolve(null);
       finish();
-      throw canceled.signal.aborted ? canceled.signal.reason : error;
+      throw canceled.reason ?? error;
     } finally {
       forget();
     }
@@ -195,7 +195,7 @@ export class Semaphore {
   /** Joins the store's queue and waits. Resolves to null if the queue position was lost, as after a pause of the process. */
   private async attempt(turn: Turn, wait: Wait): Promise<QueueKey | null> {
     const { caller, clock, sharedLeases } = this.coordinator;
-    const { signal } = wait;
+    const { signal } = wait.cancellation;
     signal.throwIfAborted();
     const timeoutMs = Math.min(wait.timeoutMs, Math.max(callTimeoutMsMin, wait.endMs - clock.now()));
     const use = await sharedLeases.use(this.ttlSeconds, { timeoutMs, signal });
@@ -234,7 +234,8 @@ export class Semaphore {
   ): Promise<boolean | null> {
     const { coordinator, queue, prefix, limit } = this;
     const { key, lease } = queueKey;
-    const { weight, signal } = wait;
+    const { weight } = wait;
+    const { signal } = wait.cancellation;
     const checkRoom = (keyValues: Iterable<KeyValue>): void => {
       if (hasRoom(keyValues, weight, limit)) return;
       queue.roomAt = 0;
@@ -273,13 +274,15 @@ export class Semaphore {
       mirror.revision >= createRevision && (isGone() || queue.isGranted(createRevision));
     const ended = new AbortController();
     const { signal } = ended;
-    const stops = [wait.signal, lease.signal].map((source) => onAbort(source, () => ended.abort()));
+    const stops = [wait.cancellation.signal, lease.signal].map((source) =>
+      onAbort(source, () => ended.abort()),
+    );
     queueKey.onGone = () => ended.abort();
     const leftMs = Math.max(0, wait.endMs - coordinator.clock.now());
     await mirror.until(() => isDecided() || mirror.error?.code === "permission-denied", leftMs, signal);
     for (const stop of stops) stop();
-    if (!isDecided() && !signal.aborted) await mirror.sync(callTimeoutMsMin, wait.signal);
-    wait.signal.throwIfAborted();
+    if (!isDecided() && !signal.aborted) await mirror.sync(callTimeoutMsMin, wait.cancellation.signal);
+    wait.cancellation.signal.throwIfAborted();
     if (mirror.signal.aborted) throw closedError();
     if (isDecided() && !isGone()) return true;
     if (coordinator.clock.now() < wait.endMs || !lease.isHeld()) return false;
@@ -316,10 +319,10 @@ export class Semaphore {
       cancelTimer();
       if (lease.signal.aborted) void release();
     });
-    onAbort(wait.signal, () => end(closedError()));
+    onAbort(wait.cancellation.signal, () => end(closedError()));
     return { ...hold, weight: wait.weight, release, [Symbol.asyncDispose]: release };
   }
 }
 
-/** One call of `acquire`. `signal` is aborted when it is canceled, and later when the client closes. */
+/** One call of `acquire`. `cancellation` is aborted when it is canceled, and later when the client closes. */
 type Wait = LocalRequest & { readonly endMs: number };

@@ -6,7 +6,7 @@
  */
 
 import type { Clock } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
+import type { Cancellation } from "../abort.ts";
 import type { ClientError } from "../client-error.ts";
 
 /** A task's request. A lock has a weight and a limit of 1. */
@@ -19,7 +19,7 @@ export type LocalRequest = {
   /** How long the task would try to reach the cluster. */
   readonly timeoutMs: number;
   /** Ends the wait with its reason. */
-  readonly signal: AbortSignal;
+  readonly cancellation: Cancellation;
 };
 
 /** A task's right to have a key in the store. What the task learns there also decides for those behind it. */
@@ -41,7 +41,6 @@ type Waiter = {
   readonly resolve: (turn: Turn) => void;
   readonly reject: (error: unknown) => void;
   cancelTimer?: () => void;
-  forget?: () => void;
 };
 
 /** See the top of this file. */
@@ -67,17 +66,20 @@ export class LocalQueue {
     return [...this.waiters.values()].map(({ request }) => request);
   }
 
-  /** Resolves when it is the task's turn. Rejects with ClientError, or the reason of the signal. */
+  /** Resolves when it is the task's turn. Rejects with ClientError, or the reason of the cancellation. */
   enter(request: LocalRequest): Promise<Turn> {
     return new Promise((resolve, reject) => {
-      const { waitMs, signal } = request;
+      const { waitMs, cancellation } = request;
+      if (cancellation.reason !== null) {
+        if (this.admitted === 0) this.onEmpty();
+        return reject(cancellation.reason);
+      }
       const waiter: Waiter = { request, number: this.next++, sinceMs: this.clock.now(), resolve, reject };
       this.waiters.set(waiter.number, waiter);
-      waiter.forget = onAbort(signal, () => {
-        this.reject(waiter, signal.reason);
+      cancellation.listener = (reason) => {
+        this.reject(waiter, reason);
         this.advance();
-      });
-      if (signal.aborted) return;
+      };
       if (waitMs <= 0) this.impatient.add(waiter);
       this.advance();
       if (waitMs <= 0 || !Number.isFinite(waitMs) || !this.waiters.has(waiter.number)) return;
@@ -162,6 +164,6 @@ export class LocalQueue {
     this.waiters.delete(waiter.number);
     this.impatient.delete(waiter);
     waiter.cancelTimer?.();
-    waiter.forget?.();
+    waiter.request.cancellation.listener = null;
   }
 }

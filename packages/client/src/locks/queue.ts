@@ -9,7 +9,7 @@
 
 import { joinBytes } from "@quorate/bytes";
 import type { Clock } from "@quorate/foundation";
-import { onAbort } from "../abort.ts";
+import { Cancellation, onAbort } from "../abort.ts";
 import { checkBytes, checkInteger, checkOptions, rule } from "../arguments.ts";
 import type { Caller } from "../calls/caller.ts";
 import { canceledError } from "../calls/endpoint.ts";
@@ -107,7 +107,7 @@ class Contender {
   /** Whether the caller asked not to wait. */
   private readonly isTry: boolean;
   /** Aborted with the error that ends the wait. */
-  private readonly ending = new AbortController();
+  private readonly ending = new Cancellation();
   private readonly turns: Turn[] = [];
 
   constructor(deps: QueueDeps, prefix: Uint8Array, value: Bytes, options: QueueOptions) {
@@ -120,7 +120,7 @@ class Contender {
   }
 
   abort(reason: unknown): void {
-    this.ending.abort(reason);
+    this.ending.abort(toClientError(reason));
   }
 
   async acquire(): Promise<HeldPosition> {
@@ -200,7 +200,7 @@ class Contender {
       waitMs: this.isTry ? 0 : Number.POSITIVE_INFINITY,
       refusal: () => this.lateError(),
       timeoutMs: requestTimeoutMs,
-      signal: this.ending.signal,
+      cancellation: this.ending,
     };
     this.turns.push(await localQueue(owner, keyId(this.prefix), clock).enter(request));
   }
@@ -273,9 +273,9 @@ class Contender {
   /** A request that was canceled reports why. */
   private explain(cause: unknown): ClientError {
     const error = toClientError(cause);
-    const { signal } = this.ending;
-    return signal.aborted && (error.code === "canceled" || error.code === "closed")
-      ? toClientError(signal.reason)
+    const { reason } = this.ending;
+    return reason !== null && (error.code === "canceled" || error.code === "closed")
+      ? toClientError(reason)
       : error;
   }
 
