@@ -13,10 +13,11 @@ const timers = process.getBuiltinModule?.("node:timers") ?? globalThis;
 const { setTimeout, clearTimeout, setImmediate } = timers;
 const hasRealTimers = areTimersReal();
 const now = (Object.getPrototypeOf(performance) as typeof performance).now.bind(performance);
+/** Sinon, whose fakes Jest and Vitest use, marks them with `clock`. */
 const nextTick =
-  process.nextTick.name === "nextTick"
+  process.nextTick.name === "nextTick" && !process.nextTick.hasOwnProperty("clock")
     ? process.nextTick.bind(process)
-    : (callback: () => void) => void Promise.resolve().then(callback);
+    : (task: () => void) => void Promise.resolve().then(task);
 
 /** The system's clock. Its timers accept any delay, and keep the process alive. */
 export const systemClock: Required<Clock> = createSystemClock({ keepsAlive: true });
@@ -58,16 +59,17 @@ function areTimersReal(): boolean {
 }
 
 /** A timer of the JavaScript engine, which no library of fake timers replaces. */
-function setEngineTimer(callback: () => void, delayMs: number, keepsAlive: boolean): CancelTimer {
+function setEngineTimer(onTime: () => void, delayMs: number, keepsAlive: boolean): CancelTimer {
   const cell = new Int32Array(new SharedArrayBuffer(4));
   // The wait alone does not keep the process alive; an open port does.
+  const { MessageChannel } = process.getBuiltinModule("node:worker_threads");
   const port = keepsAlive ? new MessageChannel().port1 : null;
   port?.ref();
   let isCanceled = false;
   const { value } = Atomics.waitAsync(cell, 0, 0, Math.max(1, Math.ceil(delayMs)));
   void Promise.resolve(value).then(() => {
     port?.close();
-    if (!isCanceled) callback();
+    if (!isCanceled) onTime();
   });
   return () => {
     isCanceled = true;
