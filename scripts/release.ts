@@ -13,6 +13,7 @@ import { tmpdir } from "node:os";
 import { basename, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { clientPackageName } from "./package/client-package.ts";
+import { inlinedListFile } from "./package/inlined-libraries.ts";
 
 const root = resolve(import.meta.dirname, "..");
 const outputDir = join(root, "release");
@@ -68,13 +69,18 @@ function billOfMaterials(packageName: string): string {
     const { inlinedDependencies } = JSON.parse(
       readFileSync(join(folder, "node_modules", packageName, "package.json"), "utf8"),
     ) as { readonly inlinedDependencies?: Readonly<Record<string, string>> };
-    if (inlinedDependencies !== undefined)
-      subject.components = Object.entries(inlinedDependencies).map(([inlined, inlinedVersion]) => ({
-        type: "library",
-        name: inlined,
-        version: inlinedVersion,
-        purl: `pkg:npm/${inlined.replace("@", "%40")}@${inlinedVersion}`,
-      }));
+    const inlinedPackages =
+      inlinedDependencies === undefined
+        ? (JSON.parse(
+            readFileSync(join(folder, "node_modules", packageName, "dist", inlinedListFile), "utf8"),
+          ) as readonly Record<"name" | "version", string>[])
+        : Object.entries(inlinedDependencies).map(([name, version]) => ({ name, version }));
+    subject.components = inlinedPackages.map(({ name: inlined, version: inlinedVersion }) => ({
+      type: "library",
+      name: inlined,
+      version: inlinedVersion,
+      purl: `pkg:npm/${inlined.replace("@", "%40")}@${inlinedVersion}`,
+    }));
     const folderRef = bill.metadata.component["bom-ref"];
     bill.metadata.component = subject;
     bill.components = bill.components.filter((component) => component !== subject);

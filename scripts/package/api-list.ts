@@ -41,9 +41,27 @@ export function readApiList(root: string): readonly Subpath[] {
 export function packageExports(subpaths: readonly Subpath[]): Readonly<Record<string, unknown>> {
   const built = subpaths.map(({ specifier, output }) => [
     specifier.replace("quorate", "."),
-    { types: `./dist/types/${output}.d.ts`, default: `./dist/${output}.js` },
+    {
+      types: `./dist/types/${output}.d.ts`,
+      // Node and bundlers match these two for `require` as well.
+      "module-sync": `./dist/${output}.js`,
+      module: `./dist/${output}.js`,
+      require: `./dist/${output}.cjs`,
+      default: `./dist/${output}.js`,
+    },
   ]);
   return { ...(Object.fromEntries(built) as object), "./package.json": "./package.json" };
+}
+
+/** The fields of package.json for TypeScript's `node10` resolution, which `module: commonjs` implies and which ignores `exports`. */
+export function packageTypes(exports: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
+  const typesOf = (key: string): string | undefined =>
+    (exports[key] as { readonly types?: string } | undefined)?.types;
+  const subpaths = Object.keys(exports).filter((key) => key !== "." && typesOf(key) !== undefined);
+  return {
+    types: typesOf("."),
+    typesVersions: { "*": Object.fromEntries(subpaths.map((key) => [key.slice(2), [typesOf(key)]])) },
+  };
 }
 
 function readSubpath(root: string, file: string): Subpath {

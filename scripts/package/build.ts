@@ -10,6 +10,7 @@ import { join, relative, resolve, sep } from "node:path";
 import { readApi } from "./api.ts";
 import { bundle } from "./bundle.ts";
 import { buildClientPackage } from "./client-package.ts";
+import { writeCommonJs } from "./commonjs.ts";
 import { writeDeclarations } from "./declarations.ts";
 import { bundledModules, writeEntries } from "./entries.ts";
 import { readModules } from "./workspace.ts";
@@ -36,6 +37,7 @@ async function buildPackage(): Promise<void> {
   const { status, stdout } = spawnSync(process.execPath, args, { encoding: "utf8" });
   if (status !== 0) throw new Error(`the declarations could not be made:\n${stdout}`);
   writeDeclarations(join(outputDir, "types"), subpaths, readModules(root));
+  await writeCommonJs(outputDir, subpaths);
   if (!isForDependents)
     await buildClientPackage(root, join(root, "dist-client"), subpaths, join(outputDir, "types"));
 }

@@ -1,30 +1,52 @@
 /**
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
- * share, with source maps. Dependencies from npm stay dependencies.
+ * share. Dependencies from npm stay dependencies, except for the inlined libraries.
  *
  * `quorate serve` and the member of `join()` are bundled separately. Shared parts contain whatever any entry uses, and a server that loaded them would start
  * more slowly.
  */
 
 import { execFileSync } from "node:child_process";
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type BuildOptions, build, type OnLoadArgs, type OnLoadResult, type Plugin } from "esbuild";
+import { fileOf, inlinedLibraries, linkLibraries, writeLibraries } from "./inlined-libraries.ts";
 import { lazyImports } from "./lazy-imports.ts";
+import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
 import { readDependencies, readPeers } from "./workspace.ts";
 
 const root = resolve(import.meta.dirname, "../..");
+const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
 /** The oldest Node that the package runs on. */
 export const target = "node22";
 /** The module that identifies the build. In a checkout it exports null. */
 const buildModule = join(root, "packages/cli/src/packaged-build.ts");
 /** The modules that build a web page from its sources; the package gets the finished HTML instead. */
-const playgroundModule = join(root, "packages/playground/src/built-page.ts");
-const pageModules = new Set([join(root, "packages/dashboard/src/built-page.ts"), playgroundModule]);
+const pageModules = new Map(
+  ["dashboard", "playground"].map((name) => [
+    join(root, `packages/${name}/src/built-page.ts`),
+    `./page-${name}.cjs`,
+  ]),
+);
 
-/** Each page is built once, for all bundles. */
-const pages = new Map<string, Promise<string>>();
+/** All bundles share one file for each page. */
+const linkPages: Plugin = {
+  name: "pages",
+  setup(setup) {
+    setup.onResolve({ filter: /\/playground-asset\.ts$/ }, () => ({
+      path: "./page-playground.cjs",
+      external: true,
+    }));
+    setup.onResolve({ filter: /\/built-page\.ts$/ }, ({ path, resolveDir }) => {
+      const file = pageModules.get(resolve(resolveDir, path));
+      return file === undefined ? null : { path: file, external: true };
+    });
+  },
+};
+
+/** Every entry that needs the traced files reaches this module. */
+const lmdbModule = join(root, "packages/store/src/backend/lmdb-file.ts");
 
 /** The entry of `quorate serve`. */
 const serveModule = join(root, "packages/cli/src/serve/run-serve.ts");
@@ -46,6 +68,8 @@ const linkServe: Plugin = {
 
 /** Files that run in a thread or process of their own, and folders that are read, as sources name them. */
 const urlPattern = /new URL\("([^"]+(?:\.ts|\/))", import\.meta\.url\)/g;
+/** A dependency that is loaded synchronously on first use. */
+const requirePattern = /createRequire\(import\.meta\.url\)\("([^"]+)"\)/g;
 
 /**
  * Programs beside the code become entries of their own, and folders are copied; either is then found next to every built
@@ -53,14 +77,10 @@ const urlPattern = /new URL\("([^"]+(?:\.ts|\/))", import\.meta\.url\)/g;
  * @param isScan only collect `programs` and `folders`. Each program is then imported, so that one pass also finds those that it starts.
  */
 function placeUrls(programs: Map<string, string>, folders: Set<string>, isScan: boolean): Plugin {
-  const load = async ({ path }: OnLoadArgs): Promise<OnLoadResult | undefined> => {
+  const load = ({ path }: OnLoadArgs): OnLoadResult | undefined => {
     if (path === buildModule) return { contents: buildFacts(), loader: "ts" };
-    if (pageModules.has(path)) {
-      const page = pages.get(path) ?? builtPage(path);
-      pages.set(path, page);
-      return { contents: await page, loader: "ts" };
-    }
     const text = readFileSync(path, "utf8");
+    if (path === lmdbModule) return { contents: text + tracedImport, loader: "ts" };
     if (!text.includes("import.meta.")) return undefined;
     let imports = "";
     const contents = text.replaceAll(urlPattern, (_, url: string) => {
@@ -74,19 +94,20 @@ function placeUrls(programs: Map<string, string>, folders: Set<string>, isScan: 
       const text = `${relative(root, path)} looks for files by import.meta.dirname, which the package cannot follow`;
       return { errors: [{ text, notes: [{ text: 'write new URL("…", import.meta.url)' }] }] };
     }
-    return { contents: contents + imports, loader: "ts" };
+    const linked = contents.replaceAll(requirePattern, (call, name: string) =>
+      inlinedLibraries.includes(name) ? call.replace(name, fileOf(name)) : call,
+    );
+    return { contents: linked + imports, loader: "ts" };
   };
   return {
     name: "urls",
     setup(setup) {
-      setup.onResolve({ filter: /\/playground-asset\.ts$/ }, () => ({ path: playgroundModule }));
       setup.onLoad({ filter: /packages[\\/][^\\/]+[\\/]src[\\/].*\.ts$/ }, load);
     },
   };
 }
 
 function buildFacts(): string {
-  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
   return `export const packagedBuild = ${JSON.stringify({ version, commit: readCommit() })};`;
 }
 
@@ -95,7 +116,7 @@ async function builtPage(pageModule: string): Promise<string> {
   const { readPage } = (await import(pathToFileURL(pageModule).href)) as {
     readonly readPage: () => Promise<string>;
   };
-  return `export const readPage = async () => ${JSON.stringify(await readPage())};`;
+  return `exports.readPage = async () => ${JSON.stringify(await readPage())};`;
 }
 
 /** The checked-out commit, or null outside a Git checkout. */
@@ -114,6 +135,12 @@ export function readCommit(): string | null {
 export async function bundle(outputDir: string, entries: Readonly<Record<string, string>>): Promise<void> {
   const programs = new Map([["main", join(root, "packages/cli/src/main.ts")]]);
   const folders = new Set<string>();
+  const external = [
+    ...Object.keys(readDependencies(root, "dependencies")),
+    ...Object.keys(readDependencies(root, "optionalDependencies")),
+    ...readPeers(root),
+  ].filter((name) => !inlinedLibraries.includes(name));
+  const links = [linkLibraries, linkPages];
   const options: BuildOptions = {
     outdir: outputDir,
     absWorkingDir: root,
@@ -122,13 +149,11 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     format: "esm",
     platform: "node",
     target,
-    external: [
-      ...Object.keys(readDependencies(root, "dependencies")),
-      ...Object.keys(readDependencies(root, "optionalDependencies")),
-      ...readPeers(root),
-    ],
-    sourcemap: "linked",
-    sourcesContent: false,
+    external: [...external, tracedFiles],
+    define: { packageVersion: JSON.stringify(version) },
+    // Node decodes and hashes the whole text at each start. Names stay, for stack traces and profiles.
+    minifyWhitespace: true,
+    lineLimit: 120,
     chunkNames: "shared-[hash]",
     logLevel: "warning",
   };
@@ -137,9 +162,8 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     ...options,
     stdin: { contents: sources.map((path) => `import(${JSON.stringify(path)});`).join(""), resolveDir: root },
     splitting: false,
-    sourcemap: false,
     write: false,
-    plugins: [placeUrls(programs, folders, true)],
+    plugins: [...links, placeUrls(programs, folders, true)],
   });
   const urls = placeUrls(programs, folders, false);
   rmSync(outputDir, { recursive: true, force: true });
@@ -147,17 +171,17 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     build({
       ...options,
       entryPoints: { ...entries, ...Object.fromEntries(programs) },
-      plugins: [urls, linkServe],
+      plugins: [...links, urls, linkServe],
     }),
     build({
       ...options,
       entryPoints: { serve: serveModule, "serve-member": memberModule },
       chunkNames: "serve-[hash]",
-      // Node decodes and hashes the whole text at each start. Names stay, for stack traces and profiles.
-      minifyWhitespace: true,
-      lineLimit: 120,
-      plugins: [urls, lazyImports(["bcryptjs", "lmdb"])],
+      plugins: [...links, urls, lazyImports(["bcryptjs", "lmdb"])],
     }),
+    writeLibraries(root, outputDir, external),
   ]);
+  writeTracedFiles(root, outputDir);
+  for (const [module, file] of pageModules) writeFileSync(join(outputDir, file), await builtPage(module));
   for (const folder of folders) cpSync(folder, join(outputDir, basename(folder)), { recursive: true });
 }

@@ -28,6 +28,9 @@ export const bundledGrpc: Plugin = {
     setup.onResolve({ filter: /^[^.]/ }, ({ path, kind }) =>
       kind === "require-call" && (path === protoLoader || isBuiltin(path)) ? { path, namespace } : null,
     );
+    setup.onLoad({ filter: /@grpc[\\/]grpc-js[\\/].*\.js$/, namespace: "file" }, ({ path }) => ({
+      contents: withSystemClock(readFileSync(path, "utf8")),
+    }));
     setup.onLoad({ filter: /^/, namespace }, ({ path }) => ({
       contents:
         path === protoLoader
@@ -36,6 +39,17 @@ export const bundledGrpc: Plugin = {
     }));
   },
 };
+
+/** Defers the library's callbacks through the system clock, so that fake timers do not stall calls. */
+function withSystemClock(source: string): string {
+  const changed = source
+    .replaceAll(/^( *)process\.nextTick\(/gm, "$1afterTask(")
+    .replaceAll(/^( *)setImmediate\(/gm, "$1systemClock.defer(");
+  if (changed === source) return source;
+  return `${changed}
+var { systemClock } = require("@quorate/foundation/system-clock");
+function afterTask(callback, ...args) { systemClock.afterTask(() => callback(...args)); }`;
+}
 
 /** A third-party package whose code is in a bundle. */
 export type BundledPackage = {
@@ -69,8 +83,8 @@ export function bundledPackages(root: string, { inputs }: Metafile): BundledPack
 /** The text of THIRD-PARTY-NOTICES.txt. */
 export function licenceNotices(packages: readonly BundledPackage[]): string {
   const introduction =
-    "The files in dist include the packages below, converted to ES modules. " +
-    `${grpcPackage} is included without ${protoLoader}.`;
+    "The files in dist include the packages below, converted by a bundler. " +
+    `${grpcPackage} is included without ${protoLoader}, and with its calls of process.nextTick and setImmediate redirected.`;
   const sections = packages.map(({ name, version, notices }) => `== ${name} ${version} ==\n\n${notices}`);
   return `${[introduction, ...sections].join("\n\n")}\n`;
 }

@@ -7,7 +7,7 @@ import { isBuiltin } from "node:module";
 import { join } from "node:path";
 import { build } from "esbuild";
 import type { PublishedSubpath } from "./api.ts";
-import { packageExports } from "./api-list.ts";
+import { packageExports, packageTypes } from "./api-list.ts";
 import { target } from "./bundle.ts";
 import {
   bundledGrpc,
@@ -17,8 +17,10 @@ import {
   grpcTypesFile,
   licenceNotices,
 } from "./bundled-grpc.ts";
+import { writeCommonJs } from "./commonjs.ts";
 import { copyDeclarations } from "./declarations.ts";
 import { bundledModules, writeEntries } from "./entries.ts";
+import { inlinedLibraries } from "./inlined-libraries.ts";
 
 export const clientPackageName = "quorate-client";
 
@@ -63,7 +65,7 @@ export async function buildClientPackage(
     format: "esm",
     platform: "node",
     target,
-    external: Object.keys(declared).filter((name) => name !== grpcPackage),
+    external: Object.keys(declared).filter((name) => !inlinedLibraries.includes(name)),
     plugins: [bundledGrpc],
     chunkNames: "shared-[hash]",
     metafile: true,
@@ -76,6 +78,7 @@ export async function buildClientPackage(
     subpaths.map(({ output }) => `${output}.d.ts`),
     new Map([[grpcPackage, join(root, grpcTypesFile)]]),
   );
+  await writeCommonJs(outdir, subpaths);
   const codeImports = Object.values(metafile.outputs).flatMap(({ imports }) =>
     imports.filter(({ external }) => external === true).map(({ path }) => path),
   );
@@ -83,7 +86,9 @@ export async function buildClientPackage(
   const bundled = bundledPackages(root, metafile);
   const unexpected = [
     ...imported.filter((one) => !Object.keys(declared).some((name) => isIn(one, name))),
-    ...bundled.map(({ name }) => name).filter((name) => !grpcPackages.includes(name)),
+    ...bundled
+      .map(({ name }) => name)
+      .filter((name) => ![...grpcPackages, ...inlinedLibraries].includes(name)),
   ];
   if (unexpected.length > 0)
     throw new Error(
@@ -92,6 +97,9 @@ export async function buildClientPackage(
   const { version, license, engines, keywords } = manifest;
   const peers = importedRanges(peerDependencies, imported);
   const exports = packageExports(subpaths);
+  const clientExports = Object.fromEntries(
+    [...clientSubpaths].map(([specifier, key]) => [key, exports[specifier.replace("quorate", ".")]]),
+  );
   const clientManifest = {
     name: clientPackageName,
     version,
@@ -99,12 +107,8 @@ export async function buildClientPackage(
     keywords,
     license,
     type: "module",
-    exports: {
-      ...Object.fromEntries(
-        [...clientSubpaths].map(([specifier, key]) => [key, exports[specifier.replace("quorate", ".")]]),
-      ),
-      "./package.json": "./package.json",
-    },
+    exports: { ...clientExports, "./package.json": "./package.json" },
+    ...packageTypes(clientExports),
     sideEffects: false,
     engines,
     dependencies: importedRanges(dependencies, imported),

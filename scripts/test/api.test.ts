@@ -14,7 +14,13 @@ const rows = "Term\ttype\tpublic\nelect\tvalue\tpublic\nvote\tvalue\tdeprecated\
 const workspace: Readonly<Record<string, string>> = {
   "package.json": JSON.stringify({
     exports: {
-      "./raft": { types: "./dist/types/raft.d.ts", default: "./dist/raft.js" },
+      "./raft": {
+        types: "./dist/types/raft.d.ts",
+        "module-sync": "./dist/raft.js",
+        module: "./dist/raft.js",
+        require: "./dist/raft.cjs",
+        default: "./dist/raft.js",
+      },
       "./package.json": "./package.json",
     },
   }),

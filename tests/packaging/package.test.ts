@@ -22,10 +22,12 @@ import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { runInNewContext } from "node:vm";
 import { Subprocess, scratch } from "@quorate/testkit";
-import { readApiList } from "../../scripts/package/api-list.ts";
+import { packageTypes, readApiList } from "../../scripts/package/api-list.ts";
+import { inlinedLibraries } from "../../scripts/package/inlined-libraries.ts";
 import { readDependencies, readPeers } from "../../scripts/package/workspace.ts";
 import { rows } from "../compatibility/released.ts";
 import { describeClientPackage } from "./client-package.ts";
+import { describeHosts } from "./hosts.ts";
 import { describeReplicatedApp } from "./replicated-app.ts";
 import { compileSnippets, documents, runSnippets, snippetText } from "./snippets.ts";
 
@@ -79,14 +81,24 @@ const isShort = process.env["QUORATE_LONG_TESTS"] === undefined && "npm installs
 /** The oldest and the newest supported Node versions. */
 const majors = isShort === false ? ["22.15.0", "26"] : [];
 
-test("the manifest names the dependencies of the workspace", () => {
-  assert.deepEqual(manifest.dependencies, readDependencies(root, "dependencies"));
-  assert.deepEqual(manifest.optionalDependencies, readDependencies(root, "optionalDependencies"));
+test("the manifest names the dependencies of the workspace that are not inlined", () => {
+  for (const kind of ["dependencies", "optionalDependencies"] as const) {
+    const all = Object.entries(readDependencies(root, kind));
+    assert.deepEqual(
+      manifest[kind],
+      Object.fromEntries(all.filter(([name]) => !inlinedLibraries.includes(name))),
+    );
+  }
+});
+
+test("the manifest gives TypeScript's node10 resolution the types of every export", () => {
+  const { types, typesVersions, exports } = manifest;
+  assert.deepEqual({ types, typesVersions }, packageTypes(exports as Record<string, unknown>));
 });
 
 test("the package contains only runtime files, types, licence and README", () => {
   const expected =
-    /^(?:package\.json|README\.md|LICENSE|dist\/[\w-]+\.js(?:\.map)?|dist\/scenarios\/[\w-]+\.json|dist\/types\/.+\.d\.ts|packages\/cli\/bin\/[\w-]+\.js)$/;
+    /^(?:package\.json|README\.md|LICENSE|dist\/[\w-]+\.c?js|dist\/(?:THIRD-PARTY-NOTICES\.txt|inlined-dependencies\.json|types\/package\.json)|dist\/scenarios\/[\w-]+\.json|dist\/types\/.+\.d\.ts|packages\/cli\/bin\/[\w-]+\.js)$/;
   assert.deepEqual(
     packed.filter((path) => !expected.test(path)),
     [],
@@ -366,6 +378,18 @@ describe("installed from the packed file", () => {
     }
   });
 
+  test("the gRPC resolver is registered in the application's copy of the library", async () => {
+    const text = `
+      import { Client, credentials } from "@grpc/grpc-js";
+      import { resolveGrpc } from "quorate/discovery/grpc";
+      resolveGrpc({});
+      console.log(new Client("quorate:///web", credentials.createInsecure()).getChannel().getTarget());
+    `;
+    writeFileSync(join(folder, "resolver.js"), text);
+    const { stdout } = await exec(process.execPath, ["resolver.js"], { cwd: folder, env, timeout: 60_000 });
+    assert.equal(stdout, "quorate:///web\n");
+  });
+
   test("a program that only uses the client loads nothing of the server", async () => {
     const text = `
       import { registerHooks } from "node:module";
@@ -373,7 +397,7 @@ describe("installed from the packed file", () => {
       registerHooks({ load(url, context, next) { seen.push(url); return next(url, context); } });
       await import("quorate/client");
       await import("quorate");
-      console.log(seen.filter((url) => /node_modules.(lmdb|pino|prom-client|jose|commander|yaml)./.test(url)).join());
+      console.log(seen.filter((url) => /node_modules.(lmdb|pino|prom-client|commander).|library-(jose|yaml)/.test(url)).join());
     `;
     writeFileSync(join(folder, "light.js"), text);
     const { stdout } = await exec(process.execPath, ["light.js"], { cwd: folder, env });
@@ -405,6 +429,7 @@ describe("installed from the packed file", () => {
 
 const context = { project, env, isShort, freePorts, fullTarball: () => tarball };
 describeClientPackage(context);
+describeHosts(context);
 describeReplicatedApp(context, unpack);
 
 function importOfEveryName(): string {

@@ -15,7 +15,8 @@ const hasRealTimers = areTimersReal();
 const now = (Object.getPrototypeOf(performance) as typeof performance).now.bind(performance);
 /** Sinon, whose fakes Jest and Vitest use, marks them with `clock`. */
 const nextTick =
-  process.nextTick.name === "nextTick" && !process.nextTick.hasOwnProperty("clock")
+  // oxlint-disable-next-line typescript/unbound-method -- the function is only inspected
+  process.nextTick.name === "nextTick" && !("clock" in process.nextTick)
     ? process.nextTick.bind(process)
     : (task: () => void) => void Promise.resolve().then(task);
 

@@ -80,7 +80,7 @@ export async function startMember(
  * @throws MemberError, StoreError, StorageError, TransportError: nothing is running then
  */
 export async function startStoreMember(settings: StartStoreSettings): Promise<StoreMember> {
-  const member = await import("@quorate/store-member/node");
+  const member = await import("@quorate/store-member/node").catch(explainLoadFailure);
   return member.startStoreMember(settings);
 }
 
@@ -94,7 +94,7 @@ export async function startServer(
   settings: StartServerSettings = {},
   options: ServerOptions = {},
 ): Promise<Server> {
-  const daemon = await import("@quorate/daemon/embedded");
+  const daemon = await import("@quorate/daemon/embedded").catch(explainLoadFailure);
   return daemon.startEmbeddedServer(settings, options);
 }
 
@@ -105,4 +105,10 @@ export async function startServer(
 export async function connect(options: ClientOptions): Promise<Client> {
   const client = await import("@quorate/client");
   return client.connect(options);
+}
+
+/** The store's native module fails to load from a bundle, with a message that does not say so. */
+function explainLoadFailure(cause: unknown): never {
+  const remedy = 'If this program is bundled, mark "quorate" as external and install it next to the bundle';
+  throw new Error(`the store could not be loaded: ${String(cause)}. ${remedy}`, { cause });
 }

@@ -16,6 +16,7 @@ import {
 import { normalizePem } from "@quorate/bytes";
 import { decode, type Method } from "@quorate/etcd-api";
 import { timerMsMax } from "@quorate/foundation";
+import { systemClock } from "@quorate/foundation/system-clock";
 import { ClientError, closedError } from "../client-error.ts";
 import type { EndpointAddress, Settings } from "../settings.ts";
 import type {
@@ -348,7 +349,7 @@ class GrpcConnection implements Connection {
  */
 function cancelCall(call: { cancel(): void }): void {
   call.cancel();
-  setImmediate(() => call.cancel());
+  systemClock.defer(() => call.cancel());
 }
 
 function createGrpcClient(address: EndpointAddress, settings: Settings): Client {

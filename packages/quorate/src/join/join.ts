@@ -15,6 +15,7 @@ import type { ClusterStatus } from "./cluster-status.ts";
 import { JoinError } from "./join-error.ts";
 import { type JoinOptions, keptRevisions, serverSettingsOf, temporaryPrefix } from "./join-options.ts";
 import { MemberHandle } from "./member-handle.ts";
+import { findThreadFile } from "./thread-file.ts";
 
 export type { ClusterStatus, ReplicaStatus } from "./cluster-status.ts";
 export type { JoinErrorCode } from "./join-error.ts";
@@ -43,10 +44,12 @@ export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> 
   if (problem !== null) throw new JoinError("bad-configuration", problem);
   const settings = serverSettingsOf(options);
   if (options.signal?.aborted) throw abortedError(options.signal);
+  const threadFile = findThreadFile();
   const isTemporary = settings.dataDir === undefined;
   if (isTemporary && settings.join === undefined) warnInClusterWorker();
   const dataDir = settings.dataDir ?? makeTemporaryDirectory();
   const member = new MemberHandle(
+    threadFile,
     { settings: { ...settings, dataDir }, isTemporary },
     (options.log && toServerLog(options.log)) ?? undefined,
   );

@@ -42,9 +42,9 @@ export class MemberHandle {
   private readonly exited: Promise<unknown>;
   private stopping: Promise<void> | null = null;
 
-  constructor(workerData: ThreadData, log: ServerLog = standardErrorLog()) {
+  constructor(threadFile: string | URL, workerData: ThreadData, log: ServerLog = standardErrorLog()) {
     // The thread must not inherit the process's flags (inspector, loaders, test runners).
-    const worker = new Worker(new URL("./member-thread.ts", import.meta.url), {
+    const worker = new Worker(threadFile, {
       name: "quorate",
       workerData,
       execArgv: [],

@@ -1,0 +1,330 @@
+/**
+ * Tests of the packed package in small projects that use Jest, Vitest, NestJS, CommonJS and Next.js, each installed by npm. They are
+ * part of package.test.ts, because two builds cannot run at once.
+ */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type IncomingMessage } from "node:http";
+import { createServer as createHttp2Server } from "node:http2";
+import type { AddressInfo } from "node:net";
+import { join, resolve } from "node:path";
+import { before, describe, test } from "node:test";
+import { promisify } from "node:util";
+import { Subprocess } from "@quorate/testkit";
+import { build } from "esbuild";
+import { readApiList } from "../../scripts/package/api-list.ts";
+import type { PackageTestContext } from "./client-package.ts";
+
+const root = resolve(import.meta.dirname, "../..");
+const exec = promisify(execFile);
+const installedBytesMax = 70_000_000;
+
+const fixture = (name: string): string => readFileSync(join(import.meta.dirname, "hosts", name), "utf8");
+const guide = [...readFileSync(join(root, "docs/guide-testing.md"), "utf8").matchAll(/^```js\n(.*?)^```/gms)]
+  .map(([, block]) => block)
+  .join("\n");
+const guideForVitest = `import { afterEach, beforeEach, expect, test, vi } from "vitest";
+${guide.replaceAll(/const (.+) = require\((.+)\)/g, "import $1 from $2").replaceAll("jest.", "vi.")}`;
+
+const nest = (major: number): string[] => [
+  ...["common", "core"].map((name) => `@nestjs/${name}@${major}`),
+  ...["reflect-metadata@0.2", "rxjs@7"],
+];
+const typeScript = ["typescript@5", "@types/node@22"];
+
+/** The client is injected by its type, so the test fails if the module and the application have different classes. */
+const nestProgram = `
+import "reflect-metadata";
+import { Injectable, Module } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { join } from "quorate";
+import { Client } from "quorate/client";
+import { QuorateModule, Scheduled, Singleton } from "quorate/nestjs";
+
+@Injectable()
+class Jobs {
+  constructor(private readonly cluster: Client) {}
+
+  @Scheduled("report", "* * * * * *")
+  async report() {
+    await this.cluster.put("done/report", "");
+  }
+
+  @Singleton("consumer")
+  async consume() {
+    await this.cluster.put("done/consumer", "");
+  }
+}
+
+@Module({ imports: [QuorateModule.forRootAsync({ useFactory: () => join() })], providers: [Jobs] })
+class AppModule {}
+
+export async function runJobs(): Promise<string> {
+  const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+  const done = new Set<string>();
+  for await (const item of app.get(Client).watch({ prefix: "done/", startRevision: 1 })) {
+    if (item.kind === "events") for (const { keyValue } of item.events) done.add(keyValue.keyText());
+    if (done.size === 2) break;
+  }
+  await app.close();
+  return [...done].sort().join();
+}
+`;
+const nestResult = "done/consumer,done/report";
+
+function tsconfig(compilerOptions: object, files: readonly string[]): string {
+  const common = {
+    target: "es2023",
+    strict: true,
+    experimentalDecorators: true,
+    emitDecoratorMetadata: true,
+  };
+  return JSON.stringify({ compilerOptions: { ...common, ...compilerOptions }, files });
+}
+
+/** Registers the tests. */
+export function describeHosts(context: PackageTestContext): void {
+  const env = {
+    ...context.env,
+    NEXT_TELEMETRY_DISABLED: "1",
+    npm_config_update_notifier: "false",
+    NO_COLOR: "1",
+  };
+
+  async function install(
+    name: string,
+    packages: readonly string[],
+    files: Record<string, string>,
+  ): Promise<string> {
+    const cwd = context.project(name, {
+      "package.json": "{}",
+      "scenario.cjs": fixture("scenario.cjs"),
+      ...files,
+    });
+    await exec("npm", ["install", context.fullTarball(), ...packages], { cwd, env, timeout: 300_000 });
+    return cwd;
+  }
+
+  /** Runs Node, and returns its standard output. A program that does not exit by itself fails. */
+  async function node(cwd: string, ...args: string[]): Promise<string> {
+    const options = { cwd, env, timeout: 150_000, killSignal: "SIGKILL" } as const;
+    const { stdout } = await exec(process.execPath, args, options).catch((error: unknown) => {
+      throw new Error(`${String(error)}\n${(error as { readonly stdout: string }).stdout}`);
+    });
+    return stdout.trim();
+  }
+
+  // Installations mostly wait for downloads, so the projects run side by side.
+  describe("host projects", { concurrency: true, timeout: 600_000 }, () => {
+    describe("a CommonJS project", { concurrency: 1 }, () => {
+      let cwd = "";
+      before(async () => {
+        const program = `require("./scenario.cjs")(require("quorate")).then(() => console.log("done"));`;
+        cwd = await install("commonjs", [], { "program.js": program });
+      });
+
+      test("the installation takes at most 70 MB", async () => {
+        const { stdout } = await exec("du", ["-sk", "node_modules"], { cwd });
+        assert.ok(Number.parseInt(stdout, 10) * 1024 <= installedBytesMax, stdout);
+      });
+
+      for (const protocol of ["grpc", "http/protobuf", "http/json"])
+        test(`the included OpenTelemetry SDK exports traces with ${protocol}`, async (running) => {
+          const collector = protocol === "grpc" ? createHttp2Server() : createServer();
+          running.after(() => void collector.close());
+          await once(collector.listen(0, "127.0.0.1"), "listening");
+          const request = once(collector, "request");
+          const [clientUrl, peerUrl] = (await context.freePorts(2)).map((port) => `http://127.0.0.1:${port}`);
+          const settings = {
+            "data-dir": protocol,
+            "listen-client-urls": clientUrl,
+            "advertise-client-urls": clientUrl,
+            "listen-peer-urls": peerUrl,
+            "enable-distributed-tracing": true,
+          };
+          // A configuration file also needs the included YAML parser.
+          writeFileSync(
+            join(cwd, "member.yaml"),
+            Object.entries(settings)
+              .map((pair) => pair.join(": "))
+              .join("\n"),
+          );
+          const member = new Subprocess(
+            [join(cwd, "node_modules/.bin/quorate"), "serve", "--config-file=member.yaml"],
+            {
+              cwd,
+              env: {
+                ...env,
+                OTEL_EXPORTER_OTLP_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
+                OTEL_EXPORTER_OTLP_PROTOCOL: protocol,
+                OTEL_BSP_SCHEDULE_DELAY: "10",
+              },
+              test: running,
+            },
+          );
+          await member.line("ready to serve client requests");
+          assert.doesNotMatch(member.output, /tracing is disabled/);
+          // The member always traces its election.
+          const [{ url }] = (await request) as [IncomingMessage];
+          assert.match(url ?? "", /TraceService\/Export$|\/v1\/traces$/);
+          member.child.kill("SIGKILL");
+        });
+
+      test("require and import return the same classes", async () => {
+        const text = `import("quorate").then(({ ClientError }) => console.log(ClientError === require("quorate/client").ClientError))`;
+        assert.equal(await node(cwd, "--eval", text), "true");
+        assert.equal(await node(cwd, "program.js"), "done");
+      });
+
+      test("a bundle runs join() next to the installed package, and names the remedy elsewhere", async () => {
+        const outfile = join(cwd, "out/bundle.cjs");
+        await build({
+          absWorkingDir: cwd,
+          entryPoints: ["program.js"],
+          outfile,
+          bundle: true,
+          platform: "node",
+        });
+        const elsewhere = context.project("bundle");
+        assert.equal(await node(elsewhere, outfile), "done");
+        cpSync(outfile, join(elsewhere, "bundle.cjs"));
+        await assert.rejects(
+          node(elsewhere, "bundle.cjs"),
+          /JoinError: .+ Install quorate@\S+ in a node_modules/,
+        );
+      });
+
+      test("startServer in a bundle names the remedy", async () => {
+        const stdin = { contents: `require("quorate").startServer();`, resolveDir: cwd };
+        await build({ stdin, outfile: join(cwd, "out/server.cjs"), bundle: true, platform: "node" });
+        await assert.rejects(node(cwd, "out/server.cjs"), /Error: .+ mark "quorate" as external/);
+      });
+    });
+
+    // Projects that NestJS generated before version 11 have `module: commonjs`.
+    for (const [major, options] of [
+      [29, { module: "commonjs" }],
+      [30, { module: "nodenext", isolatedModules: true }],
+    ] as const) {
+      describe(`Jest ${major}`, { concurrency: 1 }, () => {
+        let cwd = "";
+        before(async () => {
+          const packages = [
+            `jest@${major}`,
+            `@types/jest@${major}`,
+            "ts-jest@29",
+            ...typeScript,
+            ...nest(11),
+          ];
+          cwd = await install(`jest-${major}`, packages, {
+            "join.test.js": fixture("jest.cjs"),
+            "guide.test.js": guide,
+            "app.ts": nestProgram,
+            "app.spec.ts": `import { runJobs } from "./app";
+            test("jobs run", async () => expect(await runJobs()).toBe("${nestResult}"), 60_000);`,
+            "tsconfig.json": tsconfig({ ...options, skipLibCheck: true }, ["app.ts", "app.spec.ts"]),
+          });
+        });
+        const jest = (...args: string[]): Promise<string> =>
+          node(cwd, "node_modules/jest/bin/jest.js", "--cacheDirectory=cache", ...args);
+
+        test("runs CommonJS tests and the guide's examples without configuration", async () => {
+          await jest("--testTimeout=60000", "join.test.js", "guide.test.js");
+        });
+
+        test("runs a NestJS 11 application with ts-jest", async () => {
+          await jest("--preset=ts-jest", "app.spec.ts");
+        });
+
+        test(`TypeScript 5 finds the types of every subpath with module: ${major === 29 ? "commonjs" : "node16"}`, async () => {
+          const imports = readApiList(root).map(
+            ({ specifier }, at) => `export * as m${at} from "${specifier}";`,
+          );
+          writeFileSync(join(cwd, "subpaths.ts"), imports.join("\n"));
+          const settings = { module: major === 29 ? "commonjs" : "node16", noEmit: true, types: ["node"] };
+          writeFileSync(
+            join(cwd, "types.json"),
+            tsconfig({ ...settings, skipLibCheck: true }, ["subpaths.ts", "app.ts"]),
+          );
+          assert.equal(await node(cwd, "node_modules/typescript/bin/tsc", "-p", "types.json"), "");
+        });
+      });
+    }
+
+    describe("a project of ES modules", { concurrency: 1 }, () => {
+      let cwd = "";
+      before(async () => {
+        cwd = await install("vitest", ["vitest@5", "sinon@21", ...typeScript, ...nest(12)], {
+          "package.json": '{ "type": "module" }',
+          "join.test.js": fixture("vitest.mjs"),
+          "guide.test.js": guideForVitest,
+          "sinon.js": fixture("sinon.mjs"),
+          "app.ts": `${nestProgram} console.log(await runJobs());`,
+          "tsconfig.json": tsconfig({ module: "nodenext", skipLibCheck: true }, ["app.ts"]),
+        });
+      });
+
+      test("Vitest runs its tests and the guide's examples", async () => {
+        await node(
+          cwd,
+          "node_modules/vitest/vitest.mjs",
+          "run",
+          "--testTimeout=60000",
+          "--hookTimeout=60000",
+        );
+      });
+
+      test("Sinon's fake timers can be installed before or after the import", async () => {
+        for (const when of ["before", "after"]) assert.equal(await node(cwd, "sinon.js", when), "done");
+      });
+
+      test("a NestJS 12 application runs its jobs", async () => {
+        await node(cwd, "node_modules/typescript/bin/tsc");
+        assert.equal(await node(cwd, "app.js"), nestResult);
+      });
+    });
+  });
+
+  describe("Next.js standalone output", { skip: context.isShort, timeout: 900_000 }, () => {
+    let cwd = "";
+    before(async () => {
+      cwd = await install("next", ["next@16", "react@19", "react-dom@19"], {});
+      mkdirSync(join(cwd, "app/api"), { recursive: true });
+      writeFileSync(join(cwd, "app/api/route.js"), fixture("next-route.mjs"));
+    });
+
+    /** Builds the application, and starts its output where the project's `node_modules` is out of reach. */
+    async function start(bundler: string, serverExternalPackages: readonly string[]) {
+      const config = JSON.stringify({ output: "standalone", serverExternalPackages });
+      writeFileSync(join(cwd, "next.config.mjs"), `export default ${config};`);
+      rmSync(join(cwd, ".next"), { recursive: true, force: true });
+      await node(cwd, "node_modules/next/dist/bin/next", "build", `--${bundler}`);
+      const output = context.project(`standalone-${bundler}-${serverExternalPackages.length}`);
+      cpSync(join(cwd, ".next/standalone"), output, { recursive: true, verbatimSymlinks: true });
+      const [port] = await context.freePorts(1);
+      const server = new Subprocess([process.execPath, "server.js"], {
+        cwd: output,
+        env: { ...env, HOSTNAME: "127.0.0.1", PORT: String(port) },
+      });
+      return { server, get: () => server.line("Ready").then(() => fetch(`http://127.0.0.1:${port}/api`)) };
+    }
+
+    for (const bundler of ["turbopack", "webpack"])
+      test(`built by ${bundler}, it runs join() with serverExternalPackages`, async () => {
+        const started = await start(bundler, ["quorate"]);
+        await using server = started.server;
+        const text = await (await started.get()).text();
+        assert.equal(text, JSON.stringify({ visits: 1, statuses: [200, 200] }), server.output);
+      });
+
+    test("without that setting, the error names it", async () => {
+      const started = await start("turbopack", []);
+      await using server = started.server;
+      assert.equal((await started.get()).status, 500);
+      await server.line('serverExternalPackages: ["quorate"]');
+    });
+  });
+}
