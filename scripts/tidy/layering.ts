@@ -36,7 +36,7 @@ const libraries = {
   "store-member": layer("bytes raft storage transport member store registry", { isSeamed: true }),
   "registry-server": layer("storage member store registry store-member etcd-api", { isSeamed: true }),
   doctor: layer("", { isPure: true }),
-  dashboard: layer("doctor"),
+  dashboard: layer("doctor client"),
   rpc: layer("bytes transport etcd-api"),
   server: layer("member store registry store-member registry-server etcd-api rpc doctor dashboard", {
     testImports: ["bytes", "storage", "transport"],

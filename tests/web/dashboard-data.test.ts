@@ -165,6 +165,13 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     await client.auth.addUser("app", "app");
     await client.auth.addRole("app");
     await client.auth.grantPermission("app", "readwrite", { prefix: "app/" });
+    await client.auth.addRole("viewer");
+    await client.auth.grantPermission("viewer", "read", { prefix: "/viewed/" });
+    await client.auth.grantRole("app", "viewer");
+    const viewed = await connect({ endpoints: [url], coordination: { prefix: "/viewed/" } });
+    await viewed.schedule("job", "0 2 1 7 *", () => undefined).pause();
+    await viewed.close();
+    for (const name of ["app/lock", "secret lock"]) await client.lock(name, { ttlSeconds: 300 });
     await client.auth.grantRole("app", "app");
     await client.auth.enable();
     const logIn = async (name: string): Promise<void> => {
@@ -193,6 +200,12 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
     assert.equal((await root.get("app/own"))?.text(), "no");
     await browser.press(/^Coordination$/);
     await browser.sees(/permission denied/, "[aria-labelledby=coordination-title]");
+    await browser.type("[name=prefix]", "/viewed/");
+    await browser.press(/^Show$/);
+    assert.doesNotMatch(await sees("Locks", /app\/lock/), /secret/);
+    await browser.press(/^Resume: job$/);
+    await submit("Resume");
+    await browser.sees(/Nothing was changed: .*permission denied/, "dialog");
   });
 
   test("the coordination section", async (context) => {
@@ -232,8 +245,53 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
         { overlap: "wait", missed: "all", stopTimeoutMs: 0 },
       );
       await sees("Schedules", /report[^]* running\s+web-1[^]* failed\s+web-1 · .* · .*disk <full>/);
-      await sees("Schedules", /yearly\s+[^\n]*:00 in [^\n]*\s+0 2 1 7 \* Europe\/Paris\s+none\s+none/);
+      await sees("Schedules", /yearly\s+[^\n]*:00 in [^\n]*\s+0 2 1 7 \* Europe\/Paris[^]*none\s+none/);
     });
+
+    await context.test("lists held locks and elections, and not the keys of other primitives", async () => {
+      const lock = await one.lock("orders/<i>7</i>");
+      const waiting = two.lock("orders/<i>7</i>");
+      await using _ = await two.campaign("primary", "<b>db-2</b>");
+      const text = await sees(
+        "Locks",
+        new RegExp(
+          `orders/<i>7</i>\\s+lease \\w+\\s+${lock.fencingToken}\\s+1 client\\s+primary\\s+<b>db-2</b>`,
+        ),
+      );
+      assert.doesNotMatch(text, /singleton|semaphore|schedule/);
+      await lock.release();
+      await (await waiting).release();
+      await sees("Locks", /Waiting\s+primary/);
+    });
+
+    await context.test(
+      "runs, pauses and resumes a schedule, and does not show a flaky one as good",
+      async () => {
+        let runs = 0;
+        const job = (): void => assert.ok(++runs !== 2, "the second run fails");
+        const schedule = two.schedule("a-flaky", "0 2 1 7 *", job);
+        const act = async (verb: string): Promise<void> => {
+          await browser.press(new RegExp(`^${verb}: a-flaky$`));
+          await submitAndClose(verb);
+        };
+        const sign = (): Promise<string> =>
+          browser.evaluate(`document.querySelector('[data-kind="Schedules"] tbody .sign').className`);
+        await act("Pause");
+        assert.equal((await schedule.status()).isPaused, true);
+        await sees("Schedules", /a-flaky\s+paused/);
+        for (const [summary, level] of [
+          ["Last 1: succeeded", "good"],
+          ["Last 2: 1 failed", "critical"],
+          ["Last 3: 1 failed[^]*on request[^]*the second run fails", "warning"],
+        ] as const) {
+          await act("Run now");
+          await sees("Schedules", new RegExp(summary));
+          assert.equal(await sign(), `sign ${level}`);
+        }
+        await act("Resume");
+        assert.deepEqual([runs, (await schedule.status()).isPaused], [3, false]);
+      },
+    );
 
     await context.test("summarizes maps, counters and rate limits, and links to a map's keys", async () => {
       await (await one.map("flags")).set("beta", true);
@@ -257,8 +315,15 @@ describe("the dashboard's data", { skip: noChromium, timeout: 300_000 }, () => {
           .commit();
       }
       const element = { tag: "iframe", attributes: {}, children: [] };
-      const run = { slot: 1e300, replica: element, status: element, detail: element };
-      const state = { version: 1, cron: element, next: 0, active: [null, run], history: [run] };
+      const run = {
+        slot: 9e15,
+        attempt: 1,
+        startedAt: 0,
+        replica: element,
+        status: element,
+        detail: element,
+      };
+      const state = { version: 1, cron: element, cursor: 0, next: 0, active: [run], history: [run] };
       await one.put("x/singleton/next/1", JSON.stringify({ replica: element }));
       await one.put("x/schedule/odd/state", JSON.stringify(state));
       await one.put("x/schedule/later/state", '{"version":2}');

@@ -13,6 +13,7 @@ export type {
   KnownMember,
   LimitView,
   LinkView,
+  LockKeysView,
   LossReason,
   LostLeaderView,
   MemberView,

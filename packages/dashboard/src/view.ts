@@ -188,3 +188,11 @@ export type ConfigurationView = {
 
 /** The dashboard of a running cluster, or the playground, which simulates one. */
 export type PageName = "dashboard" | "playground";
+
+/** The keys in the queues of locks and elections that the viewer may read. @internal */
+export type LockKeysView = {
+  /** In base64, in the order of the keys. */
+  readonly keys: readonly string[];
+  /** False if the search has stopped at a limit, so that locks, and even the holder of a listed one, may be missing. */
+  readonly isComplete: boolean;
+};

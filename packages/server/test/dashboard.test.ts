@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { describe, test } from "node:test";
-import type { ClusterHistory, ClusterView } from "@quorate/dashboard";
+import type { ClusterHistory, ClusterView, LockKeysView } from "@quorate/dashboard";
 import { StoreCluster } from "@quorate/testkit/fixtures/member/virtual-store";
 import { ask } from "@quorate/testkit/fixtures/server/http-fixture";
 import { singleSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
@@ -50,6 +50,29 @@ test("a single member serves its status, history, findings and configurations", 
   assert.equal(first?.version, 1);
 });
 
+test("the keys of locks are found behind thousands of other keys with leases", async () => {
+  const { url } = await serve();
+  const call = async (path: string, body: object): Promise<void> =>
+    assert.equal((await ask(`${url}/v3/${path}`, "POST", JSON.stringify(body), json)).status, 200);
+  const putAll = (lease: number, keys: readonly string[]): Promise<void> =>
+    call("kv/txn", { success: keys.map((key) => ({ request_put: { key: btoa(key), lease } })) });
+  for (const ID of [1, 255]) await call("lease/grant", { ID, TTL: 3_600 });
+  const hundred = Array.from({ length: 100 }, (_, at) => at);
+  await Promise.all(
+    hundred.slice(0, 45).map((batch) =>
+      putAll(
+        1,
+        hundred.map((at) => `other/${batch}-${at}`),
+      ),
+    ),
+  );
+  await putAll(1, ["z/1", "other-lease/ff"]);
+  await putAll(255, ["a/ff", "except/name/ff", "ff"]);
+  await putAll(0, ["no-lease/0"]);
+  const { keys, isComplete } = await read<LockKeysView>(`${url}/dashboard/locks?except=except/`);
+  assert.deepEqual([keys.map(atob), isComplete], [["a/ff", "z/1"], true]);
+});
+
 test("dashboard routes reject unknown paths, wrong methods and foreign origins", async () => {
   const { url } = await serve();
   assert.equal((await ask(`${url}/dashboard/nothing`)).status, 404);
@@ -85,7 +108,7 @@ test("with authentication enabled, anonymous callers get no data and users only 
   await change("role/add", { name: "root" });
   await change("user/grant", { user: "root", role: "root" });
   await change("enable", {});
-  for (const name of ["cluster", "history", "findings", "configurations"])
+  for (const name of ["cluster", "history", "findings", "configurations", "locks"])
     assert.equal((await ask(`${url}/dashboard/${name}`)).status, 401, name);
   for (const name of ["root", "guest"]) {
     const { token = "" } = await change("authenticate", { name, password: name });

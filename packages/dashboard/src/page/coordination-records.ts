@@ -1,8 +1,24 @@
 /**
- * Interprets the keys of the coordination primitives, whose layout is in packages/client/README.md. Any client can write these
- * keys, so every field is converted to the type that the page expects.
+ * Reads the keys of the coordination primitives with the client's code, and prepares them for the page. Any client can write
+ * these keys, so every text and time is checked again before it is shown.
  */
 
+import {
+  type QueueEntry,
+  readCounterKey,
+  readReplica,
+  readRequest,
+  readRequests,
+  unescapeName,
+} from "@quorate/client/key-layout";
+import {
+  type ActiveRun,
+  isRequested,
+  type PastRun,
+  parseState,
+  type ScheduleState,
+  scheduleKeys,
+} from "@quorate/client/schedule-state";
 import { bytesOf, fromBase64, keyText } from "./bytes.ts";
 import type { Group } from "./key-groups.ts";
 import type { KeyJson } from "./key-store.ts";
@@ -29,6 +45,7 @@ export type Queue = {
 export type Run = {
   readonly slotMs: number | null;
   readonly attempt: number;
+  readonly isRequested: boolean;
   readonly replica: string;
   readonly startedAtMs: number | null;
   readonly endedAtMs: number | null;
@@ -42,6 +59,9 @@ export type Schedule = {
   readonly cron: string;
   readonly timezone: string;
   readonly nextMs: number | null;
+  readonly isPaused: boolean;
+  /** Whether a requested run has not started yet. */
+  readonly hasRequest: boolean;
   readonly active: readonly Run[];
   /** Newest first. */
   readonly history: readonly Run[];
@@ -55,65 +75,61 @@ export type RateWindow = {
   readonly permits: number;
 };
 
-type Fields = Readonly<Record<string, unknown>>;
-
 /** The name that the program gave to the primitive. */
 export function nameOfGroup({ name }: Group): string {
-  return keyText(name).replaceAll(/%2F|%25/g, decodeURIComponent);
+  return unescapeName(keyText(name));
 }
 
 /** The oldest candidate holds a singleton. */
 export function singletonOf({ keys }: Group): Queue {
-  const claims = keys.map(claimOf);
+  const claims = keys.map(entryOf).map((entry) => claimOf(readReplica(entry), entry.createRevision, 1));
   return { holders: claims.slice(0, 1), waiters: claims.slice(1), limit: 1 };
 }
 
-/** Requests hold, oldest first, while their weights add up to no more than the lowest limit among them. */
+/** The holders and waiters of a semaphore. */
 export function semaphoreOf({ keys }: Group): Queue {
-  const claims = keys.map(claimOf);
-  let total = 0;
-  let limit = Infinity;
-  let held = 0;
-  for (const claim of claims) {
-    total += claim.weight;
-    if (total > Math.min(limit, claim.limit)) break;
-    limit = Math.min(limit, claim.limit);
-    held++;
-  }
+  const entries = keys.map(entryOf);
+  const requests = readRequests(entries);
+  const claims = requests.map(({ replica, fencingToken, weight }) => claimOf(replica, fencingToken, weight));
+  const held = requests.filter(({ isHeld }) => isHeld).length;
+  const limit = Math.min(...entries.slice(0, held).map((entry) => readRequest(entry).limit));
   return { holders: claims.slice(0, held), waiters: claims.slice(held), limit };
 }
 
 /** Null if the record is missing, damaged or in a later format. */
+export function stateOf(key: KeyJson | null | undefined): ScheduleState | null {
+  return parseState(valueText(key));
+}
+
+/** Null if the record is missing, damaged or in a later format. */
 export function scheduleOf({ keys }: Group): Schedule | null {
-  const { version, cron, timezone, next, active, history } = fieldsOf(
-    keys.find(({ rest }) => rest === "state"),
-  );
-  if (version !== 1 || !Array.isArray(active) || !Array.isArray(history)) return null;
-  const activeRun = (fields: Fields): Run => {
-    const run = runOf(fields);
-    const isAlive = keys.some(({ rest }) => rest === `run/${run.slotMs}-${run.attempt}`);
-    return { ...run, status: fields["lease"] === null ? "waiting to retry" : isAlive ? "running" : "lost" };
+  const state = stateOf(keys.find(({ rest }) => rest === scheduleKeys.state));
+  if (state === null) return null;
+  const activeRun = (run: ActiveRun): Run => {
+    const isAlive = keys.some(({ rest }) => rest === scheduleKeys.claim(run));
+    return { ...runOf(run), status: run.lease === null ? "waiting to retry" : isAlive ? "running" : "lost" };
   };
   return {
-    cron: textOf(cron),
-    timezone: textOf(timezone),
-    nextMs: timeOf(next),
-    active: active.slice(0, runsMax).map(asFields).map(activeRun),
-    history: history.slice(0, runsMax).map(asFields).map(runOf),
+    cron: textOf(state.cron),
+    timezone: textOf(state.timezone),
+    nextMs: timeOf(state.next),
+    isPaused: state.isPaused === true,
+    hasRequest: state.request?.isClaimed === false,
+    active: state.active.slice(0, runsMax).map(activeRun),
+    history: state.history.slice(0, runsMax).map(runOf),
   };
 }
 
-/** A counter's value as it is stored. */
-export function counterOf({ keys }: Group): string {
-  return textOf(valueText(keys[0]));
+/** A value as one line of text. */
+export function valueLine(key: KeyJson | undefined): string {
+  return textOf(valueText(key));
 }
 
 /** Null if the group has no window, or more keys than were read. */
 export function newestWindowOf({ keys, count }: Group): RateWindow | null {
   const counters = keys.flatMap((key) => {
-    const [, start, length, name] = /^(\d{1,15})-(\d{1,15})\/([^/]*)/.exec(key.rest) ?? [];
-    const permits = Number(valueText(key)) || 0;
-    return start === undefined ? [] : [{ startMs: Number(start), lengthMs: Number(length), name, permits }];
+    const counter = readCounterKey(key.rest);
+    return counter === null ? [] : [{ ...counter, permits: Number(valueText(key)) || 0 }];
   });
   const [newest] = counters.toSorted((one, other) => other.startMs - one.startMs);
   if (newest === undefined || count > keys.length) return null;
@@ -121,48 +137,37 @@ export function newestWindowOf({ keys, count }: Group): RateWindow | null {
     ({ startMs, lengthMs }) => startMs === newest.startMs && lengthMs === newest.lengthMs,
   );
   // A limited key has one counter for each replica that takes permits.
-  const names = new Set(inWindow.map(({ name }) => name));
+  const names = new Set(inWindow.map(({ key }) => key));
   return { ...newest, keys: names.size, permits: inWindow.reduce((sum, one) => sum + one.permits, 0) };
 }
 
-/** As in the client, a key that another program has written counts as one permit. */
-function claimOf(key: KeyJson): Claim & { readonly limit: number } {
-  const { replica, weight, limit } = fieldsOf(key);
-  const isRequest =
-    typeof replica === "string" && typeof weight === "number" && typeof limit === "number" && weight > 0;
+function entryOf(key: KeyJson): QueueEntry {
   return {
-    replica: textOf(replica) || "(unknown)",
-    fencingToken: key.create_revision ?? "0",
-    ...(isRequest ? { weight, limit } : { weight: 1, limit: Infinity }),
+    createRevision: Number(key.create_revision ?? 0),
+    json: (): unknown => JSON.parse(valueText(key)),
   };
 }
 
-function runOf({ slot, attempt, replica, startedAt, endedAt, status, detail }: Fields): Run {
+function claimOf(replica: string, fencingToken: number, weight: number): Claim {
+  return { replica: textOf(replica) || "(unknown)", fencingToken: String(fencingToken), weight };
+}
+
+function runOf(run: ActiveRun | PastRun): Run {
+  const { endedAt, status, detail } = run as Partial<PastRun>;
   return {
-    slotMs: timeOf(slot),
-    attempt: typeof attempt === "number" ? attempt : 0,
-    replica: textOf(replica),
-    startedAtMs: timeOf(startedAt),
+    slotMs: timeOf(run.slot),
+    attempt: run.attempt,
+    isRequested: isRequested(run),
+    replica: textOf(run.replica),
+    startedAtMs: timeOf(run.startedAt),
     endedAtMs: timeOf(endedAt),
     status: textOf(status),
     detail: textOf(detail),
   };
 }
 
-function valueText(key: KeyJson | undefined): string {
+function valueText(key: KeyJson | null | undefined): string {
   return new TextDecoder().decode(fromBase64(key?.value ?? ""));
-}
-
-function fieldsOf(key: KeyJson | undefined): Fields {
-  try {
-    return asFields(JSON.parse(valueText(key)));
-  } catch {
-    return {};
-  }
-}
-
-function asFields(value: unknown): Fields {
-  return typeof value === "object" && value !== null ? (value as Fields) : {};
 }
 
 /** One line with invisible characters escaped. An object must never reach `h`, which would take it for an element. */

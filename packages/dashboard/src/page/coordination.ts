@@ -1,38 +1,39 @@
 /**
- * The coordination section: who holds each singleton and semaphore, the runs of each schedule, and a summary of maps, counters
+ * The coordination section: who holds each singleton, lock and semaphore, the runs of each schedule, and a summary of maps, counters
  * and rate limits.
  */
 
 import { spanText } from "../assessment.ts";
 import { type Api, ApiError } from "./api.ts";
-import { bytesOf, toBase64 } from "./bytes.ts";
+import { bytesOf, keyText, toBase64 } from "./bytes.ts";
 import {
   type Claim,
-  counterOf,
   nameOfGroup,
   newestWindowOf,
-  type Run,
-  scheduleOf,
   semaphoreOf,
   singletonOf,
+  valueLine,
 } from "./coordination-records.ts";
 import { type Child, h, valueOf } from "./dom.ts";
-import { dayAndTimeText, levelSign, timeText } from "./formatting.ts";
+import { levelSign, quiet, timeText } from "./formatting.ts";
 import { type Group, type Groups, readGroups } from "./key-groups.ts";
+import { leaseOf } from "./key-store.ts";
 import { LazyResult } from "./lazy-result.ts";
+import { type Lock, type Locks, readLocks } from "./locks.ts";
+import { ScheduleDialog } from "./schedule-dialog.ts";
+import { scheduleCells, scheduleHead } from "./schedule-rows.ts";
 import { section, table } from "./tables.ts";
 
 const prefixName = "quorate-coordination-prefix";
 const defaultPrefix = "/quorate/";
 const quorumTimeoutMs = 1500;
-/** A slot that nobody has claimed for this long is shown as overdue. */
-const overdueMs = 5000;
 const claimsShown = 8;
 
 type Activity = {
   /** False if the member could not confirm with a quorum that its data are current. */
   readonly isCurrent: boolean;
   readonly singletons: Groups;
+  readonly locks: Locks;
   readonly semaphores: Groups;
   readonly schedules: Groups;
 };
@@ -51,6 +52,7 @@ export type CoordinationDeps = {
 
 /** The section. */
 export class Coordination {
+  readonly dialog: ScheduleDialog;
   private readonly deps: CoordinationDeps;
   private readonly activity: LazyResult<Activity>;
   /** Counting the keys of a large map is expensive, so these are read only on request. */
@@ -60,6 +62,7 @@ export class Coordination {
 
   constructor(deps: CoordinationDeps) {
     this.deps = deps;
+    this.dialog = new ScheduleDialog({ ...deps, onAttempt: () => this.open() });
     this.activity = new LazyResult(deps.redraw);
     this.data = new LazyResult(deps.redraw);
   }
@@ -91,7 +94,7 @@ export class Coordination {
         "Coordination",
         () => this.open(),
         this.prefixForm(),
-        this.activity.view(({ isCurrent, singletons, semaphores, schedules }) => [
+        this.activity.view(({ isCurrent, singletons, locks, semaphores, schedules }) => [
           !isCurrent &&
             h(
               "p",
@@ -100,9 +103,10 @@ export class Coordination {
               " This member cannot reach a quorum. The holders and runs below are the last that it knows of, and may have changed.",
             ),
           list("Singletons", singletons, ["Holder", "Fencing token", "Waiting"], singletonCells),
+          lockList(locks),
           list("Semaphores", semaphores, ["Permits in use", "Holders", "Waiting"], semaphoreCells),
-          list("Schedules", schedules, ["Next run (local time)", "Running", "Last runs"], (group) =>
-            scheduleCells(group, this.deps.nowMs()),
+          list("Schedules", schedules, scheduleHead, (group) =>
+            scheduleCells(group, this.deps.nowMs(), (kind) => this.dialog.open(kind, group)),
           ),
         ]),
       ),
@@ -118,7 +122,7 @@ export class Coordination {
               countText(count, "entry", "entries"),
             ),
           ]),
-          list("Counters", counters, ["Value"], (group) => [counterOf(group)]),
+          list("Counters", counters, ["Value"], ({ keys }) => [valueLine(keys[0])]),
           list("Rate limits", rateLimits, ["Newest window", "Usage"], rateLimitCells),
         ]),
       ),
@@ -169,12 +173,13 @@ async function readActivity(api: Api, prefix: string): Promise<Activity> {
       return false;
     },
   );
-  const [singletons, semaphores, schedules] = await Promise.all([
+  const [singletons, locks, semaphores, schedules] = await Promise.all([
     readGroups(api, `${prefix}singleton/`, "queue"),
+    readLocks(api, [`${prefix}singleton/`, `${prefix}semaphore/`]),
     readGroups(api, `${prefix}semaphore/`, "queue"),
     readGroups(api, `${prefix}schedule/`, "queue"),
   ]);
-  return { isCurrent, singletons, semaphores, schedules };
+  return { isCurrent, singletons, locks, semaphores, schedules };
 }
 
 /** A heading and a table with one row for each primitive of a kind. */
@@ -193,6 +198,28 @@ function list(
     h("h3", {}, title),
     rows.length === 0 ? quiet("None under this prefix.") : table(["Name", ...head], rows),
     hasMore && quiet(`Only the first ${rows.length} are shown. The key browser has the rest.`),
+  );
+}
+
+function lockList({ locks, isComplete }: Locks): Child {
+  const cellsOf = ({ name, holder, waiting }: Lock): readonly Child[] => [
+    keyText(name),
+    [h("p", {}, valueLine(holder)), h("p", { class: "quiet" }, "lease ", h("code", {}, leaseOf(holder)))],
+    holder.create_revision ?? "",
+    waiting === 0 ? quiet("none") : countText(waiting, "client", "clients"),
+  ];
+  const rows = locks.map((lock) => [toBase64(lock.name), cellsOf(lock)] as const);
+  return h(
+    "div",
+    { key: "Locks", class: "primitives", "data-kind": "Locks" },
+    h("h3", {}, "Locks and elections"),
+    rows.length === 0 ? quiet("None found.") : table(["Name", "Holder", "Fencing token", "Waiting"], rows),
+    !isComplete &&
+      h(
+        "p",
+        {},
+        quiet("There are too many keys with leases to check all. Locks and holders may be missing."),
+      ),
   );
 }
 
@@ -222,58 +249,6 @@ function claimList(claims: readonly Claim[], count: number): Child {
   );
 }
 
-function scheduleCells(group: Group, nowMs: number): readonly Child[] {
-  const schedule = scheduleOf(group);
-  if (schedule === null) return [quiet("The record is damaged, or from a later release."), "", ""];
-  const { cron, timezone, nextMs, active, history } = schedule;
-  const [last, ...earlier] = history.map((run) => runView(run, nowMs));
-  return [
-    [
-      h("p", {}, nextMs === null ? "never" : [dayAndTimeText(nextMs), " ", dueText(nextMs - nowMs, active)]),
-      h("p", { class: "quiet" }, h("code", {}, cron), ` ${timezone}`),
-    ],
-    active.length === 0 ? quiet("none") : active.map((run) => runView(run, nowMs)),
-    [
-      last ?? quiet("none"),
-      earlier.length > 0 &&
-        h("details", { key: "earlier" }, h("summary", {}, `${earlier.length} earlier`), earlier),
-    ],
-  ];
-}
-
-/** A slot in the past is no problem while a run is active: the overlap rule decides about it when that run ends. */
-function dueText(inMs: number, active: readonly Run[]): Child {
-  if (inMs >= -overdueMs)
-    return h("span", { class: "quiet due" }, inMs < 1000 ? "now" : `in ${spanText(inMs)}`);
-  if (active.some(({ status }) => status !== "lost")) return quiet("behind an active run");
-  return h("span", { class: "badge" }, `overdue by ${spanText(-inMs)}`);
-}
-
-function runView(run: Run, nowMs: number): Child {
-  const { slotMs, attempt, replica, startedAtMs, endedAtMs, status, detail } = run;
-  const endMs =
-    status === "running" ? nowMs : status === "succeeded" || status === "failed" ? endedAtMs : null;
-  const facts = [
-    status !== "skipped" && replica,
-    attempt > 1 && `attempt ${attempt}`,
-    startedAtMs !== null && endMs !== null && spanText(Math.max(0, endMs - startedAtMs)),
-    detail,
-  ].filter((fact) => fact !== false && fact !== "");
-  const level = status === "succeeded" ? "good" : status === "failed" ? "critical" : "warning";
-  return h(
-    "div",
-    { class: "run" },
-    h(
-      "p",
-      {},
-      status !== "running" && [levelSign(level), " "],
-      slotMs !== null && dayAndTimeText(slotMs),
-      ` ${status}`,
-    ),
-    h("p", { class: "quiet" }, facts.join(" · ")),
-  );
-}
-
 function rateLimitCells(group: Group): readonly Child[] {
   const newest = newestWindowOf(group);
   if (newest === null) return ["", `${countText(group.count, "counter", "counters")} in recent windows`];
@@ -286,8 +261,4 @@ function rateLimitCells(group: Group): readonly Child[] {
 
 function countText(count: number, one: string, many: string): string {
   return `${count.toLocaleString("en")} ${count === 1 ? one : many}`;
-}
-
-function quiet(text: string): Child {
-  return h("span", { class: "quiet" }, text);
 }

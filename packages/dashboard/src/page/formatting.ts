@@ -43,3 +43,8 @@ export function levelSign(level: Level): View {
   const [sign, word] = signs[level];
   return h("span", { class: `sign ${level}`, role: "img", "aria-label": word }, sign);
 }
+
+/** Text of less importance. */
+export function quiet(text: string): View {
+  return h("span", { class: "quiet" }, text);
+}

@@ -85,7 +85,10 @@ class Page {
         this.header(),
         h("main", { key: "main" }, this.content()),
         this.actions.view(),
-        this.feed.contact.kind !== "login" && this.parts.keys.editor.view(),
+        this.feed.contact.kind !== "login" && [
+          this.parts.keys.editor.view(),
+          this.parts.coordination.dialog.view(),
+        ],
       ]);
     });
   }

@@ -32,6 +32,7 @@ import { toRpcError } from "../protocol/error-table.ts";
 import type { Callers } from "../services/callers.ts";
 import type { ServerCore } from "../services/core.ts";
 import { ClusterViewCache } from "./cluster-view-cache.ts";
+import { LockFinder } from "./lock-finder.ts";
 import { idText, MemberHistory } from "./member-history.ts";
 import { configurations, ownLimits, ownView } from "./own-view.ts";
 import { PeerQueries, type Query } from "./peer-queries.ts";
@@ -53,12 +54,12 @@ type Attached = {
   readonly callers: Callers;
   readonly peers: PeerQueries;
   readonly clusterView: ClusterViewCache;
+  readonly locks: LockFinder;
 };
 
-type RequestScope = Attached & {
-  readonly query: URLSearchParams;
-  readonly viewer: Viewer;
-};
+type Admitted = { readonly viewer: Viewer; readonly mayRead: (key: Uint8Array) => boolean };
+
+type RequestScope = Attached & Admitted & { readonly query: URLSearchParams };
 
 const playgroundPage = lazyPage(() => import("./playground-asset.ts"));
 
@@ -85,7 +86,13 @@ export class Dashboard {
     const { storeMember, settings } = core;
     this.history.attach(storeMember, settings.dataDir);
     const peers = new PeerQueries(storeMember, (question) => this.answer(core, question));
-    this.attached = { core, callers, peers, clusterView: new ClusterViewCache(core, peers) };
+    this.attached = {
+      core,
+      callers,
+      peers,
+      clusterView: new ClusterViewCache(core, peers),
+      locks: new LockFinder(core),
+    };
   }
 
   /** This member's resources that can run out; none while it starts. */
@@ -131,6 +138,7 @@ export class Dashboard {
     ["cluster", async ({ clusterView, viewer }) => ({ ...(await clusterView.look()), ...viewer })],
     ["history", collectHistory],
     ["findings", (scope) => this.examineOnce(scope)],
+    ["locks", ({ locks, query, mayRead }) => locks.find(query.getAll("except"), mayRead)],
     ["configurations", async ({ core }) => configurations(core.storeMember.member)],
   ]);
 
@@ -143,8 +151,8 @@ export class Dashboard {
   ): Promise<void> {
     rejectForeign(request, origins);
     const attached = this.needMember();
-    const viewer = await this.admit(attached, request);
-    const json = JSON.stringify(await answer({ ...attached, query, viewer }));
+    const admitted = await this.admit(attached, request);
+    const json = JSON.stringify(await answer({ ...attached, ...admitted, query }));
     respondText(response, 200, json, { "content-type": "application/json", "cache-control": "no-store" });
   }
 
@@ -152,9 +160,9 @@ export class Dashboard {
    * Admits any user, or any caller while authentication is disabled.
    * @throws RpcError
    */
-  private async admit({ core, callers }: Attached, request: HttpRequest): Promise<Viewer> {
+  private async admit({ core, callers }: Attached, request: HttpRequest): Promise<Admitted> {
     const { view } = core.access;
-    if (!view.enabled) return { user: null, mayAdminister: true };
+    if (!view.enabled) return { viewer: { user: null, mayAdminister: true }, mayRead: () => true };
     const credentials = this.credentialsOf(request.headers["authorization"]);
     // The page polls before login, which should not fill the audit log.
     if (credentials === null)
@@ -163,14 +171,16 @@ export class Dashboard {
     // Login needs a leader, but this member can still check an administrator's password.
     if (credentials.includes(":") && !core.hasLeader) {
       await callers.administer(scope, false, async () => undefined);
-      return { user: credentials.replace(/:.*/s, ""), mayAdminister: true };
+      return { viewer: { user: credentials.replace(/:.*/s, ""), mayAdminister: true }, mayRead: () => true };
     }
     const caller = await callers.admit(scope);
-    const mayAdminister = await caller.ask(async ({ principal = null }) => ({
+    return caller.ask<Admitted>(async ({ principal = null }) => ({
       ok: true,
-      response: view.authorizeAdmin(principal) === null,
+      response: {
+        viewer: { user: caller.user, mayAdminister: view.authorizeAdmin(principal) === null },
+        mayRead: (key) => core.access.view.authorizeKeys(principal, [key], "read") === null,
+      },
     }));
-    return { user: caller.user, mayAdminister };
   }
 
   /** The whole state as a file, like that of `quorate snapshot save`. */

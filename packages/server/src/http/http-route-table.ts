@@ -26,6 +26,7 @@ export const httpRoutes: readonly HttpRoute[] = [
     "/dashboard/history",
     "/dashboard/findings",
     "/dashboard/configurations",
+    "/dashboard/locks",
   ),
   { path: "/dashboard/snapshot", methods: ["POST"], access: "root" },
   ...get(

@@ -3,7 +3,7 @@
  * remaining time outside the log, and reads `leases()` when it is elected.
  */
 
-import { ByteWriter, noBytes } from "@quorate/bytes";
+import { ByteWriter, joinBytes, noBytes } from "@quorate/bytes";
 import type { PinnedView } from "../backend/backend.ts";
 import { checkedCursor } from "../backend/checked-records.ts";
 import { type DigestJob, jobOf, portionKeys } from "../steps.ts";
@@ -30,7 +30,7 @@ export type Lease = {
 };
 
 /** The lease state that the member reads to track expiry; deadlines are kept outside of apply. */
-export type LessorView = Pick<Lessor, "size" | "leases" | "lease" | "leaseKeys">;
+export type LessorView = Pick<Lessor, "size" | "leases" | "lease" | "leaseKeys" | "attachedKeys">;
 
 /** TTL to propose for a requested one: not below the smallest that an election leaves room for (etcd: ceil(1.5 × election timeout)). */
 export function clampLeaseTtl(ttlSeconds: number, electionTimeoutMs: number): number {
@@ -110,6 +110,24 @@ export class Lessor {
     while (keys.length < keysMax && cursor.next()) keys.push(leaseKeyPart(cursor.key));
     cursor.close();
     return keys;
+  }
+
+  /** Up to `keysMax` keys of all leases, in the order of leases and then of keys, that follow `after`. @internal */
+  attachedKeys(
+    after: { readonly lease: bigint; readonly key: Uint8Array } | null,
+    keysMax: number,
+  ): { readonly lease: bigint; readonly key: Uint8Array }[] {
+    const { generation } = this;
+    const low =
+      after === null
+        ? tableStart(generation, Table.leaseKeys)
+        : leaseKeyKey(generation, after.lease, joinBytes(after.key, Uint8Array.of(0)));
+    const cursor = this.rows.cursor(low, tableEnd(generation, Table.leaseKeys));
+    const found = [];
+    while (found.length < keysMax && cursor.next())
+      found.push({ lease: leaseKeyId(cursor.key), key: leaseKeyPart(cursor.key) });
+    cursor.close();
+    return found;
   }
 
   /** Whether a key in `[low, high)` is attached to a lease; a `high` of null means unbounded. */

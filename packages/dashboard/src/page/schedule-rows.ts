@@ -1,0 +1,98 @@
+/**
+ * A schedule's row in the coordination section: its next slot, its runs, how reliable they are, and its buttons.
+ */
+
+import { spanText } from "../assessment.ts";
+import { nameOfGroup, type Run, scheduleOf } from "./coordination-records.ts";
+import { type Child, h } from "./dom.ts";
+import { dayAndTimeText, levelSign, quiet } from "./formatting.ts";
+import type { Group } from "./key-groups.ts";
+import { type ScheduleAction, scheduleActions } from "./schedule-dialog.ts";
+
+/** A slot that nobody has claimed for this long is shown as overdue. */
+const overdueMs = 5000;
+
+/** The titles of {@link scheduleCells}. */
+export const scheduleHead = ["Next run (local time)", "Running", "Last runs"];
+
+/** `onAction` is called when a button is pressed. */
+export function scheduleCells(
+  group: Group,
+  nowMs: number,
+  onAction: (action: ScheduleAction) => void,
+): readonly Child[] {
+  const schedule = scheduleOf(group);
+  if (schedule === null) return [quiet("The record is damaged, or from a later release."), "", ""];
+  const { cron, timezone, nextMs, isPaused, hasRequest, active, history } = schedule;
+  const next = nextMs === null ? "never" : [dayAndTimeText(nextMs), " ", dueText(nextMs - nowMs, active)];
+  const button = (action: ScheduleAction): Child => {
+    const { verb } = scheduleActions[action];
+    const label = `${verb}: ${nameOfGroup(group)}`;
+    return h("button", { type: "button", "aria-label": label, onclick: () => onAction(action) }, `${verb}…`);
+  };
+  return [
+    [
+      h("p", {}, isPaused ? h("span", { class: "badge" }, "paused") : next),
+      h("p", { class: "quiet" }, h("code", {}, cron), ` ${timezone}`),
+      h("div", { class: "steer" }, button("run"), button(isPaused ? "resume" : "pause")),
+    ],
+    [
+      active.map((run) => runView(run, nowMs, run.status !== "running")),
+      hasRequest ? h("p", {}, "a requested run is waiting") : active.length === 0 && quiet("none"),
+    ],
+    history.length === 0 ? quiet("none") : historyView(history, nowMs),
+  ];
+}
+
+/** The sign judges all recorded runs, so that one success does not hide the failures before it. */
+function historyView(history: readonly Run[], nowMs: number): Child {
+  const attempts = history.filter(({ status }) => status !== "skipped");
+  const problems = history.filter(({ status }) => status !== "succeeded");
+  const counts = [...Map.groupBy(problems, ({ status }) => status)].map(
+    ([status, { length }]) => `${length} ${status}`,
+  );
+  const level = attempts[0]?.status === "failed" ? "critical" : problems.length > 0 ? "warning" : "good";
+  const summary = `Last ${history.length}: ${counts.join(", ") || "succeeded"}`;
+  const shown = history.filter(
+    (run, at) => at === 0 || run === attempts.find((one) => problems.includes(one)),
+  );
+  return [
+    h("p", { class: "run" }, levelSign(level), " ", h("strong", {}, summary)),
+    shown.map((run) => runView(run, nowMs, false)),
+    history.length > shown.length &&
+      h(
+        "details",
+        { key: "all" },
+        h("summary", {}, `All ${history.length}`),
+        history.map((run) => runView(run, nowMs, true)),
+      ),
+  ];
+}
+
+/** A slot in the past is no problem while a run is active: the overlap rule decides about it when that run ends. */
+function dueText(inMs: number, active: readonly Run[]): Child {
+  if (inMs >= -overdueMs)
+    return h("span", { class: "quiet due" }, inMs < 1000 ? "now" : `in ${spanText(inMs)}`);
+  if (active.some(({ status }) => status !== "lost")) return quiet("behind an active run");
+  return h("span", { class: "badge" }, `overdue by ${spanText(-inMs)}`);
+}
+
+function runView(run: Run, nowMs: number, hasSign: boolean): Child {
+  const { slotMs, attempt, replica, startedAtMs, endedAtMs, status, detail } = run;
+  const endMs =
+    status === "running" ? nowMs : status === "succeeded" || status === "failed" ? endedAtMs : null;
+  const facts = [
+    status !== "skipped" && replica,
+    run.isRequested && "on request",
+    attempt > 1 && `attempt ${attempt}`,
+    startedAtMs !== null && endMs !== null && spanText(Math.max(0, endMs - startedAtMs)),
+    detail,
+  ].filter((fact) => fact !== false && fact !== "");
+  const level = status === "succeeded" ? "good" : status === "failed" ? "critical" : "warning";
+  return h(
+    "div",
+    { class: "run" },
+    h("p", {}, hasSign && [levelSign(level), " "], slotMs !== null && dayAndTimeText(slotMs), ` ${status}`),
+    h("p", { class: "quiet" }, facts.join(" · ")),
+  );
+}
