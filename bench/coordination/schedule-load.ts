@@ -2,14 +2,15 @@
  * The schedules of one replica in the benchmark.
  */
 
-import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { Client, Schedule } from "@quorate/client";
 
 /** What a replica has seen since its last report. */
 export type ScheduleReport = {
   /** From the slot until the job's start, for each run. */
   readonly latenessMs: readonly number[];
+  /** The longest gap between the calls of a 5 ms timer, and the most CPU time that the application's thread has used in one. */
   readonly stallMs: number;
+  readonly stallCpuMs: number;
   /** The CPU time of the process, with its member. */
   readonly cpuMs: number;
   readonly raftIndex: number;
@@ -17,7 +18,7 @@ export type ScheduleReport = {
 
 /** The commands of a replica for its schedules. */
 export function scheduleCommands(clientOf: () => Client) {
-  const delays = monitorEventLoopDelay({ resolution: 5 });
+  let stalls: ReturnType<typeof measureStalls> | null = null;
   let schedules: Schedule[] = [];
   let latenessMs: number[] = [];
   let cpu = process.cpuUsage();
@@ -39,17 +40,38 @@ export function scheduleCommands(clientOf: () => Client) {
     /** Measuring stalls costs CPU time, so it is enabled only on request, until the next report. */
     async reportSchedules(measuresStalls = false): Promise<ScheduleReport> {
       const { user, system } = process.cpuUsage(cpu);
-      const report = { latenessMs, stallMs: delays.max / 1e6, cpuMs: (user + system) / 1_000 };
+      const report = {
+        latenessMs,
+        stallMs: 0,
+        stallCpuMs: 0,
+        ...stalls?.stop(),
+        cpuMs: (user + system) / 1_000,
+      };
       [latenessMs, cpu] = [[], process.cpuUsage()];
-      delays.disable();
-      delays.reset();
-      if (measuresStalls) delays.enable();
+      stalls = measuresStalls ? measureStalls() : null;
       return { ...report, raftIndex: (await clientOf().maintenance.status()).raftIndex };
     },
 
     async stopSchedules(): Promise<void> {
       await Promise.all(schedules.map((schedule) => schedule.stop()));
       await clientOf().delete({ prefix: "/quorate/schedule/" });
+    },
+  };
+}
+
+function measureStalls() {
+  const longest = { stallMs: 0, stallCpuMs: 0 };
+  let [lastMs, lastCpu] = [performance.now(), process.threadCpuUsage()];
+  const timer = setInterval(() => {
+    const { user, system } = process.threadCpuUsage(lastCpu);
+    longest.stallMs = Math.max(longest.stallMs, performance.now() - lastMs);
+    longest.stallCpuMs = Math.max(longest.stallCpuMs, (user + system) / 1_000);
+    [lastMs, lastCpu] = [performance.now(), process.threadCpuUsage()];
+  }, 5);
+  return {
+    stop: () => {
+      clearInterval(timer);
+      return longest;
     },
   };
 }

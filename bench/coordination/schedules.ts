@@ -37,6 +37,7 @@ async function reportAt(
   return {
     latenessMs: all.flatMap(({ latenessMs }) => latenessMs),
     stallMs: Math.max(...all.map(({ stallMs }) => stallMs)),
+    stallCpuMs: Math.max(...all.map(({ stallCpuMs }) => stallCpuMs)),
     cpuMs: all.reduce((sum, { cpuMs }) => sum + cpuMs, 0),
     raftIndex: Math.max(...all.map(({ raftIndex }) => raftIndex)),
   };
@@ -72,7 +73,7 @@ async function measureEntries(group: ReplicaGroup): Promise<void> {
 /** The first round counts too, because a daily job never warms up. */
 async function measureMany(group: ReplicaGroup, rounds: number): Promise<void> {
   const head =
-    "round | started | latest start | longest stall | CPU time | log entries | creation | idle CPU time added";
+    "round | started | latest start | longest stall, elapsed / CPU time | CPU time | log entries | creation | idle CPU time added";
   console.log(`\n| ${manyCount} schedules, ${head} |\n|${"---|".repeat(8)}`);
   await reportAt(group, Date.now());
   const { cpuMs: emptyCpuMs } = await reportAt(group, Date.now() + idleMs);
@@ -81,10 +82,15 @@ async function measureMany(group: ReplicaGroup, rounds: number): Promise<void> {
     const creationMs = Math.max(...(await start(group, `many-${round}`, manyCount, dailyAt(slotMs))));
     await reportAt(group, slotMs - 500 - idleMs);
     const idle = await reportAt(group, slotMs - 500, true);
-    const { latenessMs, stallMs, cpuMs, raftIndex } = await reportAt(group, slotMs + 3_000);
+    const { latenessMs, stallMs, stallCpuMs, cpuMs, raftIndex } = await reportAt(group, slotMs + 3_000);
     const idlePercent = (100 * (idle.cpuMs - emptyCpuMs)) / idleMs / group.replicas.length;
     const cells = [
-      ...[round, latenessMs.length, `${Math.max(...latenessMs)} ms`, `${stallMs.toFixed(0)} ms`],
+      ...[
+        round,
+        latenessMs.length,
+        `${Math.max(...latenessMs)} ms`,
+        `${stallMs.toFixed(0)} / ${stallCpuMs.toFixed(0)} ms`,
+      ],
       `${cpuMs.toFixed(0)} ms`,
       ...[raftIndex - idle.raftIndex, `${creationMs.toFixed(0)} ms`, `${idlePercent.toFixed(1)} % of a core`],
     ];
