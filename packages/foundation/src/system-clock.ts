@@ -12,7 +12,9 @@ const { performance } = process.getBuiltinModule?.("node:perf_hooks") ?? globalT
 const timers = process.getBuiltinModule?.("node:timers") ?? globalThis;
 const { setTimeout, clearTimeout, setImmediate } = timers;
 const hasRealTimers = areTimersReal();
-const now = (Object.getPrototypeOf(performance) as typeof performance).now.bind(performance);
+/** A fake shadows the prototype's method. Bun has the method only on the object. */
+const prototype = Object.getPrototypeOf(performance) as Partial<typeof performance>;
+const now = prototype.now?.bind(performance) ?? performance.now.bind(performance);
 /** Sinon, whose fakes Jest and Vitest use, marks them with `clock`. */
 const nextTick =
   // oxlint-disable-next-line typescript/unbound-method -- the function is only inspected
@@ -53,10 +55,9 @@ export function isDateFake(): boolean {
 
 /** node:test and Sinon also replace the exports of `node:timers`. */
 function areTimersReal(): boolean {
-  const [timeout, immediate] = [setTimeout(() => undefined, 0), setImmediate(() => undefined)];
+  const timeout = setTimeout(() => undefined, 0);
   clearTimeout(timeout);
-  timers.clearImmediate(immediate);
-  return "_onTimeout" in Object(timeout) && "_onImmediate" in Object(immediate);
+  return "_onTimeout" in Object(timeout) && !("clock" in setImmediate);
 }
 
 /** A timer of the JavaScript engine, which no library of fake timers replaces. */
