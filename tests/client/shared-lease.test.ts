@@ -206,6 +206,20 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       assert.equal(new Set((await other.getAll("many/")).map(({ lease }) => lease)).size, 2);
     });
 
+    test("a client that closes revokes the leases that it no longer uses", async (context) => {
+      const client = await open(context);
+      const leaseOf = async (prefix: string): Promise<bigint> => (await other.getAll(prefix))[0]?.lease ?? 0n;
+      const ids = [
+        await client.withLock("closes", () => leaseOf("closes/"), { ttlSeconds: 600 }),
+        await client
+          .semaphore("closes", { limit: 1, ttlSeconds: 600 })
+          .run(() => leaseOf("/quorate/semaphore/closes/")),
+      ];
+      assert.equal((await other.leaseIds()).filter((id) => ids.includes(id)).length, 2);
+      await client.close();
+      assert.equal((await other.leaseIds()).filter((id) => ids.includes(id)).length, 0);
+    });
+
     test("keys under a lock's lease are deleted with that lock, and no others", async (context) => {
       const client = await open(context);
       const alone = await client.lock("own/alone");

@@ -350,7 +350,7 @@ export class Client implements AsyncDisposable {
    * resolves at once, and the client closes when that has ended.
    */
   async close(): Promise<void> {
-    const stopping = this.coordinator.stop();
+    const stopping = this.coordinator.stop(this.deps.sharedLeases);
     if (stopping === null) return this.destroy();
     await this.coordinator.jobs.waitUnlessAwaited(stopping.then(() => this.destroy()));
   }

@@ -115,10 +115,15 @@ export class Coordinator {
     return () => tasks.delete(task);
   }
 
-  /** Stops all background work gracefully. Returns null if there is none. */
-  stop(): Promise<void> | null {
-    if (this.stopping === null && this.tasks.jobs.size + this.tasks.rest.size > 0)
-      this.stopping = this.stopAll("jobs").then(() => this.stopAll("rest"));
+  /** Stops all background work gracefully, and revokes unused leases, the locks' too. Returns null if there is nothing to do. */
+  stop(lockLeases: SharedLeases): Promise<void> | null {
+    const leases = [this.sharedLeases, lockLeases];
+    const hasWork =
+      this.tasks.jobs.size + this.tasks.rest.size > 0 || leases.some(({ hasUnused }) => hasUnused);
+    if (this.stopping === null && hasWork)
+      this.stopping = this.stopAll("jobs")
+        .then(() => this.stopAll("rest"))
+        .then(async () => void (await Promise.all(leases.map((each) => each.revokeUnused()))));
     return this.stopping;
   }
 

@@ -14,7 +14,7 @@ import { canceledError } from "../calls/endpoint.ts";
 import { ClientError, toClientError } from "../client-error.ts";
 import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { deleteUnusedKey } from "./delete-key.ts";
-import { type Lease, type LeaseHub, releaseTimeoutMs } from "./lease.ts";
+import { type Lease, type LeaseHub, releaseTimeoutMs, revokeLease } from "./lease.ts";
 
 /** One user's share of a lease, which is kept alive until all uses have ended. */
 export type LeaseUse = {
@@ -34,6 +34,8 @@ export type LeaseUse = {
 
 /** An unused lease is suspended after this time, so that it does not keep the process alive. */
 const lingerMs = 100;
+/** A close waits no longer to revoke a lease that has no keys. */
+const closeTimeoutMs = 500;
 
 /** The shared leases of one {@link LeaseHub}. */
 export class SharedLeases {
@@ -67,6 +69,18 @@ export class SharedLeases {
         if (this.granting.get(ttlSeconds) === granting) throw error;
       }
     }
+  }
+
+  /** Whether there is a lease without a user. */
+  get hasUnused(): boolean {
+    return [...this.current.values()].some(({ isUnused }) => isUnused);
+  }
+
+  /** Revokes the leases without a user. Never rejects. */
+  async revokeUnused(): Promise<void> {
+    await Promise.allSettled(
+      [...this.current.values()].flatMap((shared) => (shared.isUnused ? shared.revoke() : [])),
+    );
   }
 
   private grant(ttlSeconds: number, timeoutMs: number): Promise<SharedLease> {
@@ -171,6 +185,17 @@ class SharedLease {
 
   retire(): void {
     this.isRetired = true;
+  }
+
+  get isUnused(): boolean {
+    return this.uses === 0 && this.isUsable;
+  }
+
+  revoke(): Promise<void> {
+    this.retire();
+    const options = { timeoutMs: closeTimeoutMs, once: true };
+    const { caller, lease } = this;
+    return this.suspended === null ? lease.revoke(options) : revokeLease(caller, lease.id, options);
   }
 
   private linger(): void {
