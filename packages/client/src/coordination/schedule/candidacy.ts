@@ -114,7 +114,9 @@ export class Candidacy {
       await this.setListed(false, signal);
       await Promise.all([...this.claims.keys()].map(deleteClaim));
     } catch {
-      return this.abandon();
+      // The store does not respond. A candidate key alone is not worth a further wait.
+      const abandoned = this.abandon();
+      return this.claims.size > 0 ? abandoned : undefined;
     }
     this.forgetLease();
     await this.use.end();
