@@ -295,7 +295,10 @@ export class HealthChecker {
     if (!isNews) return false;
     const sign = this.deps.recentReports.within(key, record.fence, patienceMs);
     if (sign === null) return false;
-    this.deps.recordStore.write(record.kind === "removal" ? former : withoutSilence(record, former), 2);
+    this.deps.recordStore.write(
+      record.kind === "removal" ? asHeard(former) : withoutSilence(record, former),
+      2,
+    );
     if (sign.beat !== null) this.beat(sign.beat);
     // The other member may have probed the instance, and be right.
     if (record.kind === "removal") void this.doubt(key);
@@ -602,6 +605,13 @@ function withoutSilence(record: Instance, former: Instance): Instance {
   });
   const isSilent = checks.some((check) => check.isSilent);
   return { ...record, checks, protection: isSilent ? (former.protection ?? record.protection) : null };
+}
+
+/** An instance that has reported here, although the record that this member had says that its heartbeats are overdue. */
+function asHeard(instance: Instance): Instance {
+  if (instance.protection !== null) return instance;
+  const checks = instance.checks.map((check) => (isMissed(check) ? { ...check, isSilent: false } : check));
+  return { ...instance, checks };
 }
 
 /** Whether a missed heartbeat removes the instance. */

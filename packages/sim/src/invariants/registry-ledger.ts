@@ -213,8 +213,10 @@ export class RegistryLedger {
 
   private verdictOf(key: string, record: RegistryRecord, node: NodeId, atUs: number): Verdict | null {
     const version = `${key} ${record.fence} ${record.seq} ${record.owner} ${record.changedUs}`;
-    if (record.owner !== node || this.versions.has(version)) return null;
+    // A member that merges two records keeps the owner of one, for whom the result is then no decision.
+    const isKnown = this.versions.has(version);
     this.versions.add(version);
+    if (record.owner !== node || isKnown) return null;
     const former = this.former?.record ?? null;
     const turns = (kinds?: "ttl"): boolean => {
       if (record.kind === "removal") return record.reason === "expired";
