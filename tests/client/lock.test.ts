@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { after, before, test } from "node:test";
 import { type Client, compare, connect, type Lock, op } from "@quorate/client";
 import { LockRequest, lockService, UnlockRequest } from "@quorate/etcd-api";
+import { until } from "@quorate/testkit";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { onBothServers } from "./both-servers.ts";
@@ -182,7 +183,7 @@ onBothServers("locks and elections", {}, (start) => {
     await queued("vain", 2);
     stop.abort();
     await waiting;
-    assert.equal(await client.count({ prefix: "vain/" }), 1);
+    await until(async () => (await client.count({ prefix: "vain/" })) === 1);
     assert.ok(held.isHeld());
   });
 

@@ -8,6 +8,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Client, type ClientError, type ClientOptions, connect, type Hold } from "@quorate/client";
 import { until } from "@quorate/testkit";
+import { TestClock } from "@quorate/testkit/clock";
 import { Proxy } from "@quorate/testkit/fixtures/client/proxy";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { startCluster } from "../support/command-cluster-fixture.ts";
@@ -51,11 +52,14 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
     return client;
   }
 
-  async function openThroughProxy(context: TestContext): Promise<[Client, Proxy]> {
+  async function openThroughProxy(
+    context: TestContext,
+    options: Partial<ClientOptions> = {},
+  ): Promise<[Client, Proxy]> {
     const proxy = new Proxy(cluster.endpoints[0] ?? "");
     await proxy.start();
     context.after(() => proxy.stop());
-    return [await open(context, { endpoints: [proxy.url], requestTimeoutMs: 4_000 }), proxy];
+    return [await open(context, { endpoints: [proxy.url], requestTimeoutMs: 4_000, ...options }), proxy];
   }
 
   /** The unary calls and the watch streams that the server has received. */
@@ -83,7 +87,55 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
       assert.equal((await other.range({ key: "any" })).revision, held.fencingToken);
       await held.release();
     });
+
+    test(`a canceled wait for a ${kind} does not wait for a member that is frozen`, async (context) => {
+      const clock = new TestClock();
+      const [client, proxy] = await openThroughProxy(context, { clock });
+      await acquire(client, "before-freeze");
+      proxy.isSilent = true;
+      const [abort, { words }] = [new AbortController(), proxy];
+      const waiting = assert.rejects(acquire(client, "frozen", { signal: abort.signal }), {
+        code: "canceled",
+      });
+      await until(() => proxy.words > words);
+      clock.advanceSync(300);
+      abort.abort();
+      // Less time passes than any timeout of the clean-up.
+      let hasEnded = false;
+      void waiting.finally(() => (hasEnded = true));
+      for (let turn = 0; turn < 100 && !hasEnded; turn++) {
+        await other.get("a round trip");
+        clock.advanceSync(1);
+      }
+      assert.ok(hasEnded);
+      await waiting;
+    });
   }
+
+  test("work whose key is deleted before it is watched fails as lost", async (context) => {
+    const client = await open(context, { clock: new TestClock() });
+    const underLock = client.withLock("brief", ({ key }) => other.delete(key));
+    await assert.rejects(underLock, { code: "lease-lost" });
+    const prefix = "/quorate/semaphore/brief/";
+    await assert.rejects(
+      client.semaphore("brief", { limit: 1 }).run(() => other.delete({ prefix })),
+      { code: "lost" },
+    );
+  });
+
+  test("an observer does not see a leader again because it has read its lease", async (context) => {
+    const client = await open(context);
+    await client.lock("beside");
+    const leadership = await client.campaign("moves", "first");
+    const leaders = other.observe("moves");
+    context.after(() => leaders.return());
+    await leaders.next();
+    const next = leaders.next();
+    await until(async () => (await other.get(leadership.key))?.lease === leadership.lease.id);
+    await other.leader("moves");
+    await leadership.proclaim("second");
+    assert.equal((await next).value?.text(), "second");
+  });
 
   suite("with other traffic", { concurrency: true }, () => {
     for (const [kind, { acquire, prefixOf, refusal }] of Object.entries(kinds)) {

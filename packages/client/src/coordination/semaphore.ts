@@ -11,7 +11,6 @@ import { range } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
-import { releaseTimeoutMs } from "../leases/lease.ts";
 import type { LocalRequest, Turn } from "../locks/local-queue.ts";
 import { QueueKey, watchAfterMs } from "../locks/queue-key.ts";
 import type { Coordinator } from "./coordinator.ts";
@@ -86,8 +85,8 @@ export class Semaphore {
    * Waits for permits. Closing the client releases them.
    * @throws {ClientError} `busy` after `waitMs`, `no-quorum`, `canceled`, `closed`, `invalid`
    */
-  acquire(options: AcquireOptions = {}): Promise<Permit> {
-    return this.take(options, null);
+  async acquire(options: AcquireOptions = {}): Promise<Permit> {
+    return (await this.take(options, null)).permit;
   }
 
   /**
@@ -100,19 +99,22 @@ export class Semaphore {
   ): Promise<Result> {
     checkFunction("the work of a semaphore", work);
     const finished = Promise.withResolvers<void>();
-    await using permit = await this.take(options, finished.promise);
+    const { permit, queueKey } = await this.take(options, finished.promise);
+    let result: Result;
     try {
-      const result = await work(permit);
+      result = await work(permit);
       try {
         permit.throwIfLost();
       } catch (error) {
         // After a close or an early release, no other holder has come in unexpectedly.
         if (toClientError(error).code === "lost") throw error;
       }
-      return result;
     } finally {
       finished.resolve();
+      await permit.release();
     }
+    if (queueKey.wasGone) throw this.deletedError();
+    return result;
   }
 
   /**
@@ -133,7 +135,10 @@ export class Semaphore {
     }
   }
 
-  private async take(options: AcquireOptions, work: Promise<void> | null): Promise<Permit> {
+  private async take(
+    options: AcquireOptions,
+    work: Promise<void> | null,
+  ): Promise<{ permit: Permit; queueKey: QueueKey }> {
     checkOptions("acquire", options, acquireOptionNames);
     const { coordinator, queue, limit } = this;
     const weight = checkInteger("weight", options.weight ?? 1, 1, limit);
@@ -180,7 +185,7 @@ export class Semaphore {
       while (granted === null) granted = await this.attempt(turn, wait);
       const permit = this.permitOf(granted, turn, wait, finish);
       acquired.resolve(permit);
-      return permit;
+      return { permit, queueKey: granted };
     } catch (cause) {
       const error = explain(cause, this.subject);
       if (error.code !== "busy") turn?.fail(error);
@@ -213,7 +218,9 @@ export class Semaphore {
       }
     } catch (error) {
       if (toClientError(error).code !== "lease-not-found") {
-        await this.withdraw(queueKey, turn);
+        turn.setSettled(false);
+        // A close would end the clean-up.
+        await queueKey.withdraw(toClientError(wait.cancellation.reason ?? error).code !== "closed");
         throw error;
       }
       use.retire();
@@ -291,7 +298,11 @@ export class Semaphore {
 
   private withdraw(queueKey: QueueKey, turn: Turn): Promise<void> {
     turn.setSettled(false);
-    return queueKey.delete({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+    return queueKey.withdraw(false);
+  }
+
+  private deletedError(): ClientError {
+    return lostError(`a permit of ${this.subject}`, new Error("its key was deleted"));
   }
 
   private permitOf(queueKey: QueueKey, turn: Turn, wait: Wait, finish: () => void): Permit {
@@ -305,7 +316,7 @@ export class Semaphore {
       return releasing;
     };
     queueKey.onGone = () => {
-      end(lostError(subject, new Error("its key was deleted")));
+      end(this.deletedError());
       void release();
     };
     const watchKey = async (): Promise<void> => {

@@ -3,23 +3,24 @@
  * late copy of the request must not delete the next key.
  */
 
-import type { Caller, CallOptions } from "../calls/caller.ts";
+import type { Caller, InnerOptions } from "../calls/caller.ts";
 import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import type { Lease } from "./lease.ts";
 
-/** Deletes the key if it still has this create revision. Throws ClientError. */
+/** Deletes the key if it still has this create revision, and resolves to whether it had. Throws ClientError. */
 export async function deleteKey(
   caller: Caller,
   key: Uint8Array,
   createRevision: number,
-  options: CallOptions,
-): Promise<void> {
-  await beginTxn(caller)
+  options: InnerOptions,
+): Promise<boolean> {
+  const { succeeded } = await beginTxn(caller)
     .if(compare.createRevision(key).equals(createRevision))
     .do(op.delete(key))
     .commit({ ...options, repeatable: true });
+  return succeeded;
 }
 
 /** Deletes the key if it is under the lease, and no task of this process uses it once it has been read. Throws ClientError. */

@@ -4,7 +4,7 @@
 
 import { checkFunction } from "../arguments.ts";
 import type { Bytes } from "../keys/selection.ts";
-import type { QueuePosition } from "./position.ts";
+import type { HeldPosition, QueuePosition } from "./position.ts";
 import { acquireFirstPosition, type QueueDeps, type QueueOptions } from "./queue.ts";
 
 /** Options of `lock`. */
@@ -26,7 +26,10 @@ export type Lock = QueuePosition & {
 
 /** Acquires a lock. Throws ClientError. */
 export async function lock(deps: QueueDeps, name: Bytes, options: LockOptions): Promise<Lock> {
-  const { position, leave } = await acquireFirstPosition(deps, name, "", options);
+  return toLock(await acquireFirstPosition(deps, name, "", options));
+}
+
+function toLock({ position, leave }: HeldPosition): Lock {
   // Spreading would read `lease`.
   return Object.assign(position, { release: () => leave() });
 }
@@ -42,8 +45,13 @@ export async function withLock<T>(
   options: LockOptions,
 ): Promise<T> {
   checkFunction("the work of withLock", work);
-  await using held = await lock(deps, name, options);
-  const result = await work(held);
-  held.throwIfLost();
+  const acquired = await acquireFirstPosition(deps, name, "", options);
+  let result: T;
+  {
+    await using held = toLock(acquired);
+    result = await work(held);
+    held.throwIfLost();
+  }
+  acquired.throwIfWasGone();
   return result;
 }

@@ -53,6 +53,8 @@ export type HeldPosition = {
   /** The lease under which the key was put, which others may share. */
   readonly lease: Lease;
   readonly leave: (options?: CallOptions) => Promise<void>;
+  /** Throws ClientError `lease-lost` if the release has found the key gone, before any watch has shown that. */
+  readonly throwIfWasGone: () => void;
 };
 
 /** The parts of a client that a position uses. */
@@ -93,9 +95,15 @@ export function holdPosition(
     void queueKey.forget();
     turn.leave();
   };
-  const watchKey = (): void =>
+  let isWatching = false;
+  const watchKey = (): void => {
+    if (isWatching) return;
+    isWatching = true;
     void isDeleted(caller, watches, key, fencingToken, signal).then((isGone) => isGone && queueKey.onGone());
+  };
   const separateLease = (use: LeaseUse): Lease => {
+    // A revocation does not tell whether the key was still there.
+    watchKey();
     isUnderOwn = use.takeOver();
     if (isUnderOwn) return lease;
     const reserved = leases.reserve(lease.ttlSeconds, signal);
@@ -149,7 +157,11 @@ export function holdPosition(
     guard: (txn) => txn.if(held),
     [Symbol.asyncDispose]: () => leave().catch(() => {}),
   };
-  return { position, lease, leave };
+  const throwIfWasGone = (): void => {
+    // The revocation of its own lease may have deleted it.
+    if (queueKey.wasGone && own === null) throw goneError(key);
+  };
+  return { position, lease, leave, throwIfWasGone };
 }
 
 /** Resolves to true when the key is deleted, and to false when the signal is aborted. Never throws. */

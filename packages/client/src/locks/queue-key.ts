@@ -10,11 +10,14 @@ import { get } from "../keys/kv.ts";
 import { op } from "../keys/operation.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
-import type { Lease } from "../leases/lease.ts";
+import { type Lease, releaseTimeoutMs } from "../leases/lease.ts";
 import type { LeaseUse } from "../leases/shared-leases.ts";
 
 /** A holder watches for the deletion of its key only after this time, which most never reach. */
 export const watchAfterMs = 250;
+
+/** A caller whose put has had no response waits for the clean-up until this long after the put. */
+const cleanUpMs = 300;
 
 /** See the top of this file. */
 export class QueueKey {
@@ -24,11 +27,14 @@ export class QueueKey {
   createRevision = 0;
   /** A put had an unknown outcome, so a copy of it may still arrive. */
   isInDoubt = false;
+  /** The deletion has found that somebody else had deleted the key. */
+  wasGone = false;
   /** Called if the lease's audit finds that the key no longer exists. */
   onGone: () => void = () => undefined;
   private readonly caller: Caller;
   private readonly use: LeaseUse;
   private isDeleting = false;
+  private putMs = 0;
 
   /** Takes over the use of the lease. */
   constructor(caller: Caller, use: LeaseUse, key: Uint8Array) {
@@ -44,6 +50,7 @@ export class QueueKey {
     const onUnknown = (): void => {
       this.isInDoubt = true;
     };
+    this.putMs = this.caller.settings.clock.now();
     return { ...options, repeatable: true, onUnknown };
   }
 
@@ -56,12 +63,31 @@ export class QueueKey {
     if (!this.lease.isHeld()) return this.deleteLater();
     try {
       const createRevision = this.createRevision || (this.isInDoubt ? await this.find(options) : 0);
-      if (createRevision > 0) await deleteKey(this.caller, this.key, createRevision, options);
+      let isRepeated = false;
+      const onUnknown = (): void => {
+        isRepeated = true;
+      };
+      if (
+        createRevision > 0 &&
+        !(await deleteKey(this.caller, this.key, createRevision, { ...options, onUnknown }))
+      )
+        this.wasGone = !isRepeated;
     } catch (error) {
       this.deleteLater();
       throw error;
     }
     await this.forget();
+  }
+
+  /** {@link delete} with a short timeout. If `isHurried`, a member that has not answered the put holds nobody up. Never rejects. */
+  async withdraw(isHurried: boolean): Promise<void> {
+    const { clock } = this.caller.settings;
+    const isUnanswered = this.isInDoubt && this.createRevision === 0;
+    const deleted = this.delete({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+    if (!isHurried || !isUnanswered) return deleted;
+    const ended = new AbortController();
+    void deleted.then(() => ended.abort());
+    await pause(clock, Math.max(0, this.putMs + cleanUpMs - clock.now()), ended.signal);
   }
 
   /** Repeats the deletion in the background until its outcome is known, or the client is closed. */
@@ -106,7 +132,8 @@ export class QueueKey {
       await pause(clock, backOffMs(failures, random), caller.lifetime);
       if (caller.lifetime.aborted || this.createRevision === 0) return;
       try {
-        return await deleteKey(caller, this.key, this.createRevision, {});
+        await deleteKey(caller, this.key, this.createRevision, {});
+        return;
       } catch (error) {
         if (toClientError(error).isTransient) continue;
         // As without a permission, only the end of the lease may help.

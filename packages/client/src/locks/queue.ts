@@ -18,7 +18,7 @@ import { op } from "../keys/operation.ts";
 import { type Bytes, keyId, toBytes } from "../keys/selection.ts";
 import { beginTxn, compare } from "../keys/txn.ts";
 import { deleteKey } from "../leases/delete-key.ts";
-import { type Lease, releaseTimeoutMs } from "../leases/lease.ts";
+import type { Lease } from "../leases/lease.ts";
 import type { LeaseUse, SharedLeases } from "../leases/shared-leases.ts";
 import { Watch } from "../watches/watch.ts";
 import { useGivenLease } from "./given-lease.ts";
@@ -183,7 +183,8 @@ class Contender {
       if (isLeaseGone) shared.retire();
       forget();
       turn.setSettled(false);
-      await queueKey.delete({ timeoutMs: releaseTimeoutMs }).catch(() => undefined);
+      // Under the caller's lease the next task has the same key, and a close would end the clean-up.
+      await queueKey.withdraw(shared !== null && error.code !== "closed");
       if (!isLeaseGone) throw error;
       turns.pop()?.leave();
       return null;
