@@ -200,6 +200,35 @@ onBothServers("schedules", { concurrency: 2, timeout: 180_000 }, (start) => {
     await assert.rejects(schedule.runNow(), { code: "closed" });
   });
 
+  test("of a pause and a resume that are not awaited, the later one wins", async (context) => {
+    const client = await (await setUp(context)).open("a");
+    const schedule = client.schedule("ordered", daily, () => undefined);
+    await schedule.resume();
+    await Promise.all([schedule.pause(), schedule.resume()]);
+    assert.equal((await schedule.status()).isPaused, false);
+    await schedule.pause();
+    await Promise.all([schedule.resume(), schedule.pause()]);
+    assert.equal((await schedule.status()).isPaused, true);
+  });
+
+  test("a user who may use only one schedule's keys runs that schedule", async (context) => {
+    const { open } = await setUp(context);
+    const { auth } = await open("root");
+    for (const name of ["root", "app"]) {
+      await auth.addUser(name, "secret");
+      await auth.addRole(name);
+      await auth.grantRole(name, name);
+    }
+    await auth.grantPermission("app", "readwrite", { prefix: "/quorate/schedule/mine/" });
+    await auth.enable();
+    const client = await open("a", { credentials: { username: "app", password: "secret" } });
+    const [ran, denied] = [Promise.withResolvers<unknown>(), Promise.withResolvers<Error>()];
+    client.schedule("theirs", daily, () => assert.fail(), { onError: denied.resolve });
+    await client.schedule("mine", daily, ran.resolve, { onError: ran.reject }).runNow();
+    await ran.promise;
+    assert.match((await denied.promise).message, /^schedule "theirs" cannot use its keys/);
+  });
+
   test("onRun gets each failed, succeeded and skipped run once", async (context) => {
     const { time, open, untilListed } = await setUp(context);
     const seen: string[] = [];

@@ -261,15 +261,15 @@ onBothServers("shared leases", { timeout: 60_000 }, (start) => {
     test("a client that closes revokes the leases that it no longer uses", async (context) => {
       const client = await open(context);
       const leaseOf = async (prefix: string): Promise<bigint> => (await other.getAll(prefix))[0]?.lease ?? 0n;
-      const ids = [
+      const ids = new Set([
         await client.withLock("closes", () => leaseOf("closes/"), { ttlSeconds: 600 }),
         await client
           .semaphore("closes", { limit: 1, ttlSeconds: 600 })
           .run(() => leaseOf("/quorate/semaphore/closes/")),
-      ];
-      assert.equal((await other.leaseIds()).filter((id) => ids.includes(id)).length, 2);
+      ]);
+      assert.equal((await other.leaseIds()).filter((id) => ids.has(id)).length, 2);
       await client.close();
-      assert.equal((await other.leaseIds()).filter((id) => ids.includes(id)).length, 0);
+      assert.equal((await other.leaseIds()).filter((id) => ids.has(id)).length, 0);
     });
 
     test("keys under a lock's lease are deleted with that lock, and no others", async (context) => {

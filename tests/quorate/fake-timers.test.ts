@@ -49,3 +49,23 @@ for (const [when, prelude] of [
       isHeld: true,
     });
   });
+
+test("a schedule notices fake timers that are installed while it sleeps", async () => {
+  const text = `
+    import { mock } from "node:test";
+    const cluster = await (await import("@quorate/quorate")).join();
+    const ran = Promise.withResolvers();
+    const schedule = cluster.schedule("yearly", "0 2 1 1 *", ({ slot }) => ran.resolve(slot));
+    while ((await cluster.count({ prefix: "/quorate/schedule/yearly/" })) < 2);
+    await schedule.status();
+    mock.timers.enable({ apis: ["Date"], now: new Date("2130-01-01T02:00:00Z") });
+    console.log((await ran.promise).toISOString());
+    await cluster.close();`;
+  const options = { cwd: import.meta.dirname, timeout: 25_000 };
+  const { stdout } = await promisify(execFile)(
+    process.execPath,
+    ["--input-type=module", "--eval", text],
+    options,
+  );
+  assert.equal(stdout, "2130-01-01T02:00:00.000Z\n");
+});

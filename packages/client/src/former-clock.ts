@@ -17,6 +17,8 @@ export type {
   FormerClock as Clock,
 };
 
+const fakeDatePollMs = 250;
+
 /** Converts the `clock` option. An object that has both sets of methods is used through `nowMs` and `after`. */
 export function toClock(option: Clock | FormerClock | undefined): Clock {
   const clock = option ?? system;
@@ -31,6 +33,17 @@ export function toClock(option: Clock | FormerClock | undefined): Clock {
 /** Shortens a sleep until a wall-clock time while a test controls `Date`, so that a jump is noticed promptly. */
 export function wallSleepMs(clock: Clock, sleepMs: number): number {
   return clock === system && isDateFake() ? Math.min(sleepMs, 5) : sleepMs;
+}
+
+/** Calls the listener regularly while a test controls `Date`, to end sleeps that began before. Returns the function that cancels this. */
+export function onFakeDate(clock: Clock, listener: () => void): () => void {
+  let cancel = (): void => undefined;
+  const poll = (): void => {
+    cancel = clock.setTimer(poll, fakeDatePollMs);
+    if (isDateFake()) listener();
+  };
+  if (clock === system) cancel = clock.setTimer(poll, fakeDatePollMs);
+  return () => cancel();
 }
 
 /** The system's monotonic clock. */

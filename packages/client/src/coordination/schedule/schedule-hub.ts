@@ -3,6 +3,7 @@
  */
 
 import type { ClientError } from "../../client-error.ts";
+import { onFakeDate } from "../../former-clock.ts";
 import type { KeyValue } from "../../keys/key-value.ts";
 import type { Coordinator } from "../coordinator.ts";
 import { type KeyChange, Mirror } from "../mirror.ts";
@@ -21,8 +22,10 @@ export class ScheduleHub {
   private readonly root: string;
   private readonly listeners = new Map<string, Set<() => void>>();
   private readonly keys = new Map<string, Map<string, KeyValue>>();
-  /** Open while a schedule follows it. */
-  private mirror: Mirror | null = null;
+  /** By prefix, while a schedule follows them: the root's, or each schedule's own if the user may not read the root. */
+  private readonly mirrors = new Map<string, Mirror>();
+  private isRootDenied = false;
+  private cancelDateWatch: () => void = () => undefined;
   private readonly urgent: (() => void)[] = [];
   private readonly waiting: (() => void)[] = [];
   private steps = 0;
@@ -37,13 +40,13 @@ export class ScheduleHub {
     return coordinator.share("schedules", () => new ScheduleHub(coordinator));
   }
 
-  get isLoaded(): boolean {
-    return (this.mirror?.revision ?? 0) > 0;
+  isLoaded(prefix: string): boolean {
+    return (this.mirrors.get(this.scopeOf(prefix))?.revision ?? 0) > 0;
   }
 
-  /** Why the keys are not loaded yet, if that is known. */
-  get loadError(): ClientError | null {
-    return this.isLoaded ? null : (this.mirror?.error ?? null);
+  /** Why a schedule's keys are not loaded yet, if that is known. */
+  loadError(prefix: string): ClientError | null {
+    return this.isLoaded(prefix) ? null : (this.mirrors.get(this.scopeOf(prefix))?.error ?? null);
   }
 
   /** The keys of a schedule at one revision, by the rest of their names. */
@@ -53,14 +56,21 @@ export class ScheduleHub {
 
   /** Calls the listener when the schedule's keys change, are loaded, or fail to load. Returns the function that cancels this. */
   follow(prefix: string, listener: () => void): () => void {
+    if (this.listeners.size === 0)
+      this.cancelDateWatch = onFakeDate(this.coordinator.clock, () => this.notifyAll());
     const listeners = this.listeners.get(prefix) ?? new Set();
     this.listeners.set(prefix, listeners.add(listener));
-    this.mirror ??= this.open();
+    this.open(this.scopeOf(prefix));
     return () => {
-      if (listeners.delete(listener) && listeners.size === 0) this.listeners.delete(prefix);
+      if (!listeners.delete(listener) || listeners.size > 0) return;
+      this.listeners.delete(prefix);
+      if (this.isRootDenied) {
+        this.close(prefix);
+        this.keys.delete(prefix);
+      }
       if (this.listeners.size > 0) return;
-      this.mirror?.close();
-      this.mirror = null;
+      this.cancelDateWatch();
+      this.close(this.root);
       this.keys.clear();
     };
   }
@@ -91,16 +101,37 @@ export class ScheduleHub {
     else clock.defer(runSlice);
   }
 
-  private open(): Mirror {
+  private scopeOf(prefix: string): string {
+    return this.isRootDenied ? prefix : this.root;
+  }
+
+  private open(scope: string): void {
+    if (this.mirrors.has(scope)) return;
     let wasLoaded = false;
-    return new Mirror(this.coordinator, this.root, {
+    const mirror = new Mirror(this.coordinator, scope, {
       probeEveryMs,
       afterChanges: (changes) => this.apply(changes),
       onUpdate: () => {
-        if (!wasLoaded) for (const prefix of this.listeners.keys()) this.notify(prefix);
-        wasLoaded = this.isLoaded;
+        // Also called for the close, which in a closed client precedes the constructor's return.
+        const current = this.mirrors.get(scope);
+        if (wasLoaded || current === undefined) return;
+        wasLoaded = current.revision > 0;
+        if (scope !== this.root) return this.notify(scope);
+        if (current.error?.code === "permission-denied") {
+          this.isRootDenied = true;
+          this.close(scope);
+          for (const prefix of this.listeners.keys()) this.open(prefix);
+        }
+        this.notifyAll();
       },
     });
+    this.mirrors.set(scope, mirror);
+  }
+
+  private close(scope: string): void {
+    const mirror = this.mirrors.get(scope);
+    this.mirrors.delete(scope);
+    mirror?.close();
   }
 
   private apply(changes: readonly KeyChange[]): void {
@@ -114,6 +145,10 @@ export class ScheduleHub {
       else this.keys.set(prefix, keys);
       this.notify(prefix);
     }
+  }
+
+  private notifyAll(): void {
+    for (const prefix of this.listeners.keys()) this.notify(prefix);
   }
 
   private notify(prefix: string): void {

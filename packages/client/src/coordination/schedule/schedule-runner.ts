@@ -155,7 +155,11 @@ export class ScheduleRunner {
         const error = explain(cause, subject);
         if (error.code === "lease-not-found") this.abandonCandidacy();
         // An outage matters only once something is due.
-        else if (error.code !== "no-quorum" || this.dueSinceMs !== null || !this.hub.isLoaded)
+        else if (
+          error.code !== "no-quorum" ||
+          this.dueSinceMs !== null ||
+          !this.hub.isLoaded(this.deps.prefix)
+        )
           this.reportOnce(error.code, error);
         if (this.isDrained) return;
         const { stopping } = this;
@@ -171,11 +175,12 @@ export class ScheduleRunner {
   /** Does what is due, or waits for a change. Resolves to false when a stop is complete. */
   private async advance(): Promise<boolean> {
     const { hub, wakeUps } = this;
-    const { coordinator } = this.deps;
+    const { coordinator, prefix } = this.deps;
     const hasNews = (): boolean => this.wakeUps !== wakeUps;
-    if (!hub.isLoaded) {
+    if (!hub.isLoaded(prefix)) {
       if (this.stopping !== null) return false;
-      if (hub.loadError !== null) throw hub.loadError;
+      const error = hub.loadError(prefix);
+      if (error !== null) throw error;
       await this.until(hasNews, sleepMsMax);
       return true;
     }

@@ -125,8 +125,19 @@ export class Schedule implements AsyncDisposable {
     return this.stop();
   }
 
-  /** Changes the record by compare-and-swap, and resolves to the result. */
-  private async update(change: (state: ScheduleState) => ScheduleState): Promise<ScheduleState> {
+  /** Changes the record after this client's earlier changes, and resolves to the result. */
+  private update(change: (state: ScheduleState) => ScheduleState): Promise<ScheduleState> {
+    const order = this.coordinator.share(this.key, () => ({ last: Promise.resolve<unknown>(null) }));
+    const result = order.last.then(() => this.swap(change));
+    // The handlers keep `order` from being collected while it has changes.
+    order.last = result.then(
+      () => order,
+      () => order,
+    );
+    return result;
+  }
+
+  private async swap(change: (state: ScheduleState) => ScheduleState): Promise<ScheduleState> {
     const { key, runner } = this;
     const { caller, clock, random } = this.coordinator;
     const options = { signal: runner.closed };
