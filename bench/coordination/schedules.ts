@@ -2,6 +2,7 @@
  * What a run of a schedule costs three `join()` replicas, and how late 1,000 schedules with one slot start.
  */
 
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "@quorate/foundation";
 import { ReplicaGroup } from "./replica-group.ts";
@@ -10,8 +11,12 @@ import type { ScheduleReport } from "./schedule-load.ts";
 const manyCount = 1_000;
 const idleMs = 10_000;
 
-/** Prints two tables. */
+/** Prints three tables. Three replicas have six busy threads, which wait for each other on a machine with fewer cores. */
 export async function measureSchedules(scratch: string, rounds: number): Promise<void> {
+  {
+    await using alone = await ReplicaGroup.start([{ join: { dataDir: join(scratch, "schedules") } }]);
+    await measureMany(alone, rounds);
+  }
   await using group = await ReplicaGroup.embedded(scratch);
   await group.ordered("first");
   await measureEntries(group);
@@ -32,7 +37,7 @@ async function reportAt(
   atMs: number,
   measuresStalls = false,
 ): Promise<ScheduleReport> {
-  await sleep(atMs - Date.now());
+  await sleep(Math.max(0, atMs - Date.now()));
   const all = await Promise.all(replicas.map((replica) => replica.call("reportSchedules", measuresStalls)));
   return {
     latenessMs: all.flatMap(({ latenessMs }) => latenessMs),
@@ -74,7 +79,7 @@ async function measureEntries(group: ReplicaGroup): Promise<void> {
 async function measureMany(group: ReplicaGroup, rounds: number): Promise<void> {
   const head =
     "round | started | latest start | longest stall, elapsed / CPU time | CPU time | log entries | creation | idle CPU time added";
-  console.log(`\n| ${manyCount} schedules, ${head} |\n|${"---|".repeat(8)}`);
+  console.log(`\n| ${manyCount} schedules on ${group.replicas.length}, ${head} |\n|${"---|".repeat(8)}`);
   await reportAt(group, Date.now());
   const { cpuMs: emptyCpuMs } = await reportAt(group, Date.now() + idleMs);
   for (let round = 1; round <= rounds; round++) {
