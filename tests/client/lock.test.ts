@@ -248,6 +248,7 @@ onBothServers("locks and elections", {}, (start) => {
         if (leader?.text() === "b2") enough.resolve();
       }
     })();
+    await until(() => seen.length > 0);
     assert.equal(await client.leader("elect"), null);
     const first = await client.campaign("elect", "a");
     const second = other.campaign("elect", "b");
