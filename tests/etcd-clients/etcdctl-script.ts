@@ -242,10 +242,13 @@ const membership: readonly Step[] = [
   { ...ctl("member list", { normalise: sortLines }), title: "member list, after an update" },
   ctl("member remove <m9>", { normalise: squeeze }),
   ctl("member remove <m9>"),
-  // etcd either detects this or waits until the client times out.
+  // etcd either detects this or waits until it, or the client, times out.
   ctl("member promote <m9>", {
     normalise: (text) =>
-      text.replace(/context deadline exceeded|etcdserver: member not found/, "no such member"),
+      text.replace(
+        /context deadline exceeded|etcdserver: (request timed out|member not found)/,
+        "no such member",
+      ),
   }),
   ctl("member update 1234 --peer-urls=http://127.0.0.1:3"),
   ctl("member add m11 --peer-urls=nonsense"),
