@@ -269,6 +269,13 @@ describe("commands on a cluster of three", () => {
     assert.deepEqual(readdirSync(dir), ["a b"]);
   });
 
+  effect("profile", "writes and summarizes an execution trace", async (context) => {
+    const file = join(scratch(context), "trace.json");
+    const printed = await shell.ok(["profile", "trace", "--seconds", "1", "--output", file]);
+    const count = readFileSync(file, "utf8").split('"iteration"').length - 1;
+    assert.match(printed, new RegExp(` ${count} .* ms  iteration\n[^]*Perfetto`));
+  });
+
   effect("doctor", "lists the members it has not examined", async () => {
     const { shell: one } = members[0];
     assert.match((await one.run("doctor")).stderr, /only 1 of 3 members were examined; add --cluster/);

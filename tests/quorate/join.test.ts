@@ -35,7 +35,7 @@ suite("three replicas", { timeout: 240_000 }, () => {
       },
       ...{ dataDir: joinPath(root, `replica-${index}`), name: "abc"[index] },
       // No election on a busy machine: a write that meets one has an unknown outcome.
-      server: { electionMinMs: 1_000, electionMaxMs: 2_000 },
+      server: { electionMinMs: 1_000, electionMaxMs: 2_000, pprof: index === 0 },
     });
     replicas = await Promise.all([join(optionsOf(0)), join(optionsOf(1)), join(optionsOf(2))]);
   });
@@ -55,6 +55,20 @@ suite("three replicas", { timeout: 240_000 }, () => {
     });
     after(() => Promise.all(clients.map((client) => client.close())));
     coordinationSuite({ replicas: () => clients, connect: () => open("extra") });
+  });
+
+  test("serve an execution trace of the worker thread", async () => {
+    const [replica] = replicas;
+    const debug = `${replica.urls[0]}/debug/pprof`;
+    let isOver = false;
+    const traced = fetch(`${debug}/trace?seconds=1`).finally(() => (isOver = true));
+    while (!isOver) {
+      await replica.put("traced", "1");
+      await (await fetch(`${debug}/heap?gc=1`)).arrayBuffer();
+    }
+    const text = await (await traced).text();
+    for (const name of ["iteration", "log write", "major GC"])
+      assert.match(text, new RegExp(`"name":"${name}".*"ts":[1-9]\\d{0,6},`));
   });
 
   test("serve the dashboard if it is enabled", async () => {

@@ -334,6 +334,17 @@ export class Member<Result> {
     return () => this.deps.listeners.delete(listener);
   }
 
+  /** Sets the one function that is called after each loop iteration, with the time of its start. It must not throw. @internal */
+  observeIterations(observer: ((startMs: number) => void) | null): void {
+    this.engine.onIteration = observer;
+  }
+
+  /** The Raft messages received so far, and the last and the applied index. @internal */
+  get counters(): { readonly messages: number; readonly lastIndex: number; readonly applied: number } {
+    const { receivedMessages, node, replica } = this.engine;
+    return { messages: receivedMessages, lastIndex: node.lastIndex, applied: replica.applied };
+  }
+
   // --- leadership
 
   /**

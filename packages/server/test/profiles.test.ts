@@ -6,12 +6,26 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
+import { until } from "@quorate/testkit";
 import {
   singleSettings,
   startTestServer,
   temporaryDirectory,
 } from "@quorate/testkit/fixtures/server/server-fixture";
 import { Profile } from "pprof-format";
+import { ExecutionTrace } from "../src/http/execution-trace.ts";
+
+type Trace = {
+  readonly traceEvents: readonly {
+    readonly name: string;
+    readonly ph: string;
+    readonly tid: number;
+    readonly ts: number;
+    readonly dur: number;
+    readonly args: Readonly<Record<string, number>>;
+  }[];
+  readonly otherData: { readonly truncated: boolean };
+};
 
 const server = await startTestServer(await singleSettings({ pprof: true }));
 const [url = ""] = server.urls;
@@ -93,6 +107,55 @@ describe("profiles", () => {
     }
   });
 
+  test("include an execution trace, without keys or values", { timeout: 30_000 }, async () => {
+    const secret = Buffer.from("a-secret").toString("base64");
+    let isOver = false;
+    // The store commits once a second.
+    const traced = askAsGo("trace?seconds=2.5").finally(() => (isOver = true));
+    while (!isOver) {
+      await fetch(`${url}/v3/kv/put`, {
+        method: "POST",
+        body: JSON.stringify({ key: secret, value: secret }),
+      });
+      await askAsGo("heap?gc=1");
+    }
+    const text = (await traced).body.toString();
+    assert.doesNotMatch(text, new RegExp(`a-secret|${secret}`));
+    const { traceEvents, otherData } = JSON.parse(text) as Trace;
+    assert.equal(otherData.truncated, false);
+    const slices = traceEvents.filter(({ ph }) => ph === "X");
+    const named = (name: string) => slices.filter((slice) => slice.name === name);
+    assert.ok(named("iteration").some(({ args }) => args["appended"] === 1));
+    assert.ok(named("iteration").some(({ args }) => args["applied"] === 1));
+    assert.ok(named("log write").some(({ args }) => args["entries"] === 1));
+    assert.ok(named("state commit").length > 0);
+    assert.ok(named("major GC").some(({ ts, dur }) => ts > 0 && dur > 0));
+    for (const track of Map.groupBy(slices, ({ tid }) => tid).values())
+      track.reduce((endUs, { ts, dur }) => (ts >= endUs ? ts + dur : assert.fail("slices overlap")), 0);
+  });
+
+  test("reject a second trace, and a duration out of range", { timeout: 30_000 }, async () => {
+    assert.equal((await askAsGo("trace?seconds=301")).status, 400);
+    const leaving = new AbortController();
+    const ask = () => fetch(`${url}/debug/pprof/trace?seconds=300`, { signal: leaving.signal });
+    assert.equal((await Promise.race([ask(), ask()])).status, 409);
+    // The trace ends with its client.
+    leaving.abort();
+    await until(async () => (await askAsGo("trace?seconds=0.01")).status === 200);
+  });
+
+  test("end a trace at its size limit, and say so", { timeout: 30_000 }, async () => {
+    const { member } = server.storeMember;
+    const trace = new ExecutionTrace(member, () => performance.now(), 1000);
+    for (let count = 0; count < 20; count++) await member.read(() => undefined);
+    await trace.full;
+    const file = Buffer.from(await trace.finish());
+    const { traceEvents, otherData } = JSON.parse(file.toString()) as Trace;
+    assert.ok(file.length < 1300);
+    assert.equal(otherData.truncated, true);
+    assert.match(traceEvents.at(-1)?.name ?? "", /truncated/);
+  });
+
   test("need root once authentication is enabled", async () => {
     for (const [path, body] of [
       ["user/add", { name: "root", password: "secret" }],
@@ -106,9 +169,11 @@ describe("profiles", () => {
       assert.equal(status, 200, path);
     }
     const basic = (user: string): string => `Basic ${Buffer.from(user).toString("base64")}`;
-    assert.equal((await askAsGo("heap")).status, 401);
-    assert.equal((await askAsGo("heap", basic("alice:other"))).status, 403);
-    assert.equal((await askAsGo("heap", basic("root:secret"))).status, 200);
+    for (const path of ["heap", "trace?seconds=0.01"]) {
+      assert.equal((await askAsGo(path)).status, 401);
+      assert.equal((await askAsGo(path, basic("alice:other"))).status, 403);
+      assert.equal((await askAsGo(path, basic("root:secret"))).status, 200);
+    }
   });
 });
 

@@ -256,6 +256,7 @@ async function assemble(
         new ConnectionDrain(storeMember, rpc, clock),
         () => storeMember.store.encryption?.resealings ?? 0,
       ),
+      storeMember.member,
     );
     storeMember.member.subscribe(({ source, event }) => {
       if (source !== "member" || event.kind !== "isolated" || !event.on) return;

@@ -68,6 +68,8 @@ export class Engine implements LoopContext {
   readonly followsMoves: boolean;
   /** The number of Raft messages so far. */
   receivedMessages = 0;
+  /** Called after each iteration with the time of its start, while an execution trace is recorded. */
+  onIteration: ((startMs: number) => void) | null = null;
   readonly replica: Replica<unknown>;
   readonly limits: MemberLimits;
   readonly timing: TickTiming;
@@ -399,6 +401,7 @@ export class Engine implements LoopContext {
       return;
     }
     if (this.isRunning) this.ticker.arm(nowMs);
+    if (this.onIteration !== null) this.onIteration(nowMs);
   };
 
   private takeFinished(): void {

@@ -36,6 +36,7 @@ export const httpRoutes: readonly HttpRoute[] = [
     "/debug/pprof/profile",
     "/debug/pprof/heap",
     "/debug/pprof/goroutine",
+    "/debug/pprof/trace",
   ),
   ...get("root", "/nodes", "/state/sha256", "/debug/report"),
   { path: "/nodes/:id/status", methods: ["GET", "POST"], access: "root" },

@@ -1,11 +1,11 @@
 /**
- * Serves on-demand profiles at `/debug/pprof/`, for `go tool pprof` or for Chrome's developer tools.
+ * Serves on-demand profiles at `/debug/pprof/`, for `go tool pprof`, Chrome's developer tools or Perfetto.
  *
  * The routes must be enabled in the settings, because profiling costs time and reveals what the process does.
  */
 
 import { Session } from "node:inspector/promises";
-import { MemberError } from "@quorate/member";
+import { type Member, MemberError } from "@quorate/member";
 import {
   type HttpRequest,
   type HttpResponse,
@@ -19,6 +19,9 @@ import type { HeapNode, HeapProfile } from "./pprof.ts";
 const prefix = "/debug/pprof";
 const secondsDefault = 30;
 const secondsMax = 300;
+const traceSecondsDefault = 5;
+/** About 200,000 events. */
+const traceBytesMax = 32 * 1024 * 1024;
 /** The CPU sampling interval in microseconds. */
 const cpuIntervalUs = 1000;
 /** Between two samples of the heap, in bytes allocated: Go's default, which costs nothing that can be measured. */
@@ -30,6 +33,7 @@ const index = `Profiles of this process:
   ${prefix}/heap                 live allocations by stack; ?gc=1 collects garbage first,
                                  ?seconds=30 shows only allocations from that period
   ${prefix}/goroutine            running and waiting work, by kind
+  ${prefix}/trace?seconds=5      loop iterations, garbage collections and disk writes, for Perfetto
 
   go tool pprof http://HOST:PORT${prefix}/profile
   quorate profile cpu --endpoints HOST:PORT
@@ -47,6 +51,8 @@ export type ProfilesDeps = {
   readonly admit?: (request: HttpRequest) => Promise<void>;
   /** Work that runs or waits in the server, by kind. Default: none. */
   readonly work?: () => ReadonlyMap<string, number>;
+  /** The member whose execution is traced, and its clock; null while it starts. */
+  readonly traced?: () => { readonly member: Member<unknown>; readonly now: () => number } | null;
 };
 
 /** A parsed profile request. */
@@ -57,11 +63,12 @@ type ProfileRequest = {
   readonly isV8: boolean;
 };
 
-/** Serves profiles. Only one CPU profile runs at a time. */
+/** Serves profiles. Only one CPU profile runs at a time, and one execution trace. */
 export class Profiles {
   private readonly deps: ProfilesDeps;
   private readonly heap = new HeapSampler();
   private isBusy = false;
+  private isTracing = false;
 
   constructor(deps: ProfilesDeps = {}) {
     this.deps = deps;
@@ -98,6 +105,8 @@ export class Profiles {
         return (asked) => this.serveHeap(asked);
       case "goroutine":
         return (asked) => this.serveWork(asked);
+      case "trace":
+        return (asked) => this.serveTrace(asked);
       default:
         return null;
     }
@@ -124,6 +133,28 @@ export class Profiles {
     } finally {
       this.isBusy = false;
       session.disconnect();
+    }
+  }
+
+  private async serveTrace({ query, response }: ProfileRequest): Promise<void> {
+    const seconds = secondsOf(query) ?? traceSecondsDefault;
+    const { ExecutionTrace } = await import("./execution-trace.ts");
+    const traced = this.deps.traced?.() ?? null;
+    if (traced === null) {
+      respondText(response, 503, "the member is starting and cannot be traced yet\n");
+      return;
+    }
+    if (this.isTracing) {
+      respondText(response, 409, "another trace is in progress; try again when it is done\n");
+      return;
+    }
+    this.isTracing = true;
+    try {
+      const trace = new ExecutionTrace(traced.member, traced.now, traceBytesMax);
+      await Promise.race([passed(seconds, response), trace.full]);
+      send(response, "application/json", "quorate-trace.json", await trace.finish());
+    } finally {
+      this.isTracing = false;
     }
   }
 
@@ -173,6 +204,7 @@ function secondsOf(query: URLSearchParams): number | null {
 
 /** Resolves after `seconds`, or when the client disconnects. */
 function passed(seconds: number, response: HttpResponse): Promise<void> {
+  if (response.destroyed) return Promise.resolve();
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, seconds * 1000);
     response.once("close", () => {

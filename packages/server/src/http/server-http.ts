@@ -2,6 +2,7 @@
  * Assembles a server's HTTP handlers and metrics from its settings.
  */
 
+import type { Member } from "@quorate/member";
 import type { HttpContext, HttpHandlers, RpcEventSink, RpcServer } from "@quorate/rpc";
 import { Gateway, type HttpHandler, type HttpRequest, RpcCode, RpcError, respondText } from "@quorate/rpc";
 import { originGuardOf } from "../auth/origin-guard.ts";
@@ -50,6 +51,7 @@ export class ServerHttp {
   /** Set once requests can be authorized. */
   private callers: Callers | null = null;
   private operator: OperatorService | null = null;
+  private traced: Member<unknown> | null = null;
   private profiles: Profiles | null = null;
 
   constructor(
@@ -98,8 +100,9 @@ export class ServerHttp {
     exportBudget(this.metricSet, rpc.budget);
   }
 
-  /** Attaches the authorization of root-only routes, and the operator service. */
-  admitBy(callers: Callers, operator: OperatorService): void {
+  /** Attaches the authorization of root-only routes, and the operator service and member that they use. */
+  admitBy(callers: Callers, operator: OperatorService, member: Member<unknown> | null = null): void {
+    this.traced = member;
     this.callers = callers;
     this.operator = operator;
   }
@@ -109,7 +112,11 @@ export class ServerHttp {
     const { settings, health } = this;
     const { clock } = this.instruments;
     if (settings.pprof) {
-      this.profiles = new Profiles({ admit: (request) => this.admitRoot(request), work: () => this.work() });
+      this.profiles = new Profiles({
+        admit: (request) => this.admitRoot(request),
+        work: () => this.work(),
+        traced: () => this.traced && { member: this.traced, now: () => clock.now() },
+      });
     }
     this.calls.foresee(() => router.all());
     const origins = originGuardOf(settings, (origin) => this.callers?.warnOfForeignPage(origin));
