@@ -17,10 +17,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     deploy: ["the pause of writes in deploys of temporary replicas", "[--rounds N]"],
     doctor: ["the doctor's accuracy on simulated faults", "[--healthy N] [--only SCENARIO] [--markdown]"],
     "doctor-drill": ["the doctor's accuracy on incidents in real clusters", null],
-    etcd: [
-      "Quorate beside etcd under the same loads",
-      "[--part standard|scale|other] [--kind etcd|quorate] [--only TEXT] [--rounds N] [--size FACTOR] [--seconds N] [--keys N] [--without-compaction]",
-    ],
+    etcd: ["Quorate beside etcd under the same loads", null],
     "etcd-api": ["the protobuf codecs beside protobufjs", ""],
     "event-loop": ["the longest event-loop iterations", "[--short] [--keys N] [--only LIST] [--profile DIR]"],
     member: ["proposals, reads and failover of three embedded members", null],

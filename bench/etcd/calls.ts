@@ -49,6 +49,13 @@ export function gets(serializable: boolean): Call {
   return { path: "/etcdserverpb.KV/Range", next: () => message };
 }
 
+/** Linearizable reads of a key, or of a range. */
+export function range(key: string, rangeEnd = ""): Call {
+  const request = RangeRequest.create({ key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd) });
+  const message = encode(RangeRequest, request);
+  return { path: "/etcdserverpb.KV/Range", next: () => message };
+}
+
 export function grants(count: number): Call {
   const message = encode(LeaseGrantRequest, LeaseGrantRequest.create({ ttl: 3600 }));
   let left = count;

@@ -1,33 +1,20 @@
 /**
- * Measures clusters in alternating rounds, and prints the rows of a Markdown table.
+ * Measures long-lived clusters in alternating rounds, and prints the rows of the parts `other` and `scale`.
  */
 
-import { readFileSync } from "node:fs";
-import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "@quorate/client";
 import { median } from "@quorate/foundation";
 import type { ProcessTestbed } from "@quorate/testkit/fixtures/processes";
 import { findLeader } from "../../tests/support/leader.ts";
+import { anonymousMiB, cpuUs, settle } from "./cpu-time.ts";
 import type { LoadResult } from "./load.ts";
-import { options, rounds } from "./options.ts";
+import { isSelected, rounds } from "./options.ts";
 
 export type Side = { readonly cluster: ProcessTestbed; token?: string };
 
-function ofMembers({ machines }: ProcessTestbed, file: string, read: (text: string) => number): number {
-  return machines.reduce((sum, { pid }) => sum + read(readFileSync(`/proc/${pid}/${file}`, "utf8")), 0);
-}
-
-/** The CPU time of all members, in all their threads and in the kernel. */
-export function cpuUs(cluster: ProcessTestbed): number {
-  return ofMembers(cluster, "stat", (text) => {
-    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-    return (Number(fields[11]) + Number(fields[12])) * 10_000;
-  });
-}
-
-/** One member's memory, excluding mapped files. */
+/** The mean anonymous memory of a member. */
 export function memoryMiB({ cluster }: Side): number {
-  return ofMembers(cluster, "status", (text) => Number(/RssAnon:\s*(\d+)/.exec(text)?.[1])) / 3 / 1024;
+  return anonymousMiB(cluster).reduce((sum, each) => sum + each, 0) / cluster.machines.length;
 }
 
 const figure = (value: number): string => value.toFixed(value < 10 ? 2 : 0);
@@ -38,21 +25,13 @@ function row(name: string, cells: readonly string[], figures: readonly number[])
   process.stdout.write(`| ${[name, ...cells, ratios.join(", ")].join(" | ")} |\n`);
 }
 
-/** Waits until the members use little CPU time, for half a minute at most. */
-async function settle(cluster: ProcessTestbed): Promise<void> {
-  for (let left = 60, before = -Infinity; left > 0 && cpuUs(cluster) - before > 80_000; left--) {
-    before = cpuUs(cluster);
-    await sleep(500);
-  }
-}
-
 /** The first round is a warm-up. The ratio is that of the CPU time. */
 export async function inRounds(
   sides: readonly Side[],
   name: string,
   run: (side: Side) => Promise<LoadResult & { readonly calls?: number }>,
 ): Promise<void> {
-  if (!name.includes(options.only)) return;
+  if (!isSelected(name)) return;
   const results = sides.map((): (LoadResult & { readonly us: number })[] => []);
   for (let round = 0; round <= rounds; round++) {
     for (const [place, side] of sides.entries()) {

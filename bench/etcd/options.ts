@@ -3,22 +3,81 @@
  */
 
 import { parseArgs } from "node:util";
+import { readNumber, readPath, UsageError } from "../command-line.ts";
 
-export const { values: options } = parseArgs({
+const usage = `Measures Quorate beside etcd: three members of each, on this machine, under the same loads.
+
+  npm run bench -- etcd [options]
+
+  --only TEXT      only the rows whose name contains TEXT; may be repeated
+  --list           print the names of the rows, and measure nothing
+  --rounds N       rounds, each on new clusters (default 3; with --growth 1)
+  --size FACTOR    multiply the numbers of calls, keys and objects (default 1)
+  --growth         measure the rows that depend on the data's size at two sizes, 1 : 10
+  --kind KIND      quorate, etcd or both (default both; with --growth quorate)
+  --checkout DIR   measure the existing build in DIR/dist (default: build this checkout)
+  --part PART      standard (default); other: single keys, watches and maintenance;
+                   scale: --keys keys against ten times as many
+  --keys N         keys in the parts other and scale (default 1000000)
+  --seconds N      duration of a load in the part other (default 2)
+
+ETCD and KUBE_APISERVER name executables. By default, Go builds etcd, and kube-apiserver
+comes from the PATH or from conda-forge.`;
+
+const { values } = parseArgs({
   options: {
-    /** `standard`: the many-key loads. `scale`: 1 million keys against 10. `other`: single keys, watches and operations. */
-    part: { type: "string", default: "standard" },
-    rounds: { type: "string", default: "3" },
-    /** Multiplies the number of calls in a round of the standard loads. */
+    only: { type: "string", multiple: true, default: [""] },
+    list: { type: "boolean", default: false },
+    rounds: { type: "string" },
     size: { type: "string", default: "1" },
-    seconds: { type: "string", default: "2" },
-    keys: { type: "string", default: "1000000" },
-    only: { type: "string", default: "" },
+    growth: { type: "boolean", default: false },
     kind: { type: "string" },
-    "without-compaction": { type: "boolean", default: false },
+    checkout: { type: "string" },
+    part: { type: "string", default: "standard" },
+    keys: { type: "string", default: "1000000" },
+    seconds: { type: "string", default: "2" },
+    help: { type: "boolean", default: false },
   },
 });
 
-export const rounds = Number(options.rounds);
-export const seconds = Number(options.seconds);
-export const keys = Number(options.keys);
+if (values.help) {
+  console.log(usage);
+  process.exit(0);
+}
+
+function readChoice<const Choice extends string>(
+  option: string,
+  text: string,
+  all: readonly Choice[],
+): Choice {
+  const choice = all.find((each) => each === text);
+  if (choice === undefined) throw new UsageError(`${option} is "${text}"; use one of: ${all.join(", ")}`);
+  return choice;
+}
+
+function readPositive(option: string, text: string): number {
+  const value = Number(text);
+  if (Number.isFinite(value) && value > 0) return value;
+  throw new UsageError(`${option} must be a number above 0, not "${text}"`);
+}
+
+export const { growth: isGrowth, list: isList } = values;
+export const part = readChoice("--part", values.part, ["standard", "scale", "other"]);
+export const kind = readChoice("--kind", values.kind ?? (isGrowth ? "quorate" : "both"), [
+  "quorate",
+  "etcd",
+  "both",
+]);
+export const rounds = readNumber("--rounds", values.rounds ?? (isGrowth ? "1" : "3"), 1);
+export const size = readPositive("--size", values.size);
+export const checkout = readPath(values.checkout);
+export const seconds = readPositive("--seconds", values.seconds);
+export const keys = readNumber("--keys", values.keys, 0);
+
+if (part !== "standard" && (isGrowth || isList))
+  throw new UsageError(`--growth and --list do not apply to --part ${part}`);
+
+/** Whether `--only` selects the row. */
+export function isSelected(name: string): boolean {
+  return values.only.some((text) => name.toLowerCase().includes(text.toLowerCase()));
+}

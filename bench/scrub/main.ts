@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect } from "@quorate/client";
 import { median } from "@quorate/foundation";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
-import { cpuUs } from "../etcd/measure.ts";
+import { cpuUs } from "../etcd/cpu-time.ts";
 
 const keys = 10_000;
 const value = "v".repeat(2000);

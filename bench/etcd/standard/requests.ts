@@ -1,0 +1,166 @@
+/**
+ * The loads of etcd's `benchmark` tool, sent to the leader, and an idle cluster. Cold rows measure a new cluster's first
+ * calls, and warm rows the same calls afterwards.
+ */
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect } from "@quorate/client";
+import { findLeader } from "../../../tests/support/leader.ts";
+import { bulk, type Call, puts, range } from "../calls.ts";
+import { settle, startCpuTimer } from "../cpu-time.ts";
+import { buildEtcdProgram, runGenerator } from "../etcd-programs.ts";
+import { type LoadResult, runLoad } from "../load.ts";
+import type { Row, Scenario, Trial } from "./trial.ts";
+
+type Requests = {
+  readonly connections: number;
+  readonly clients: number;
+  /** For etcd's generator. */
+  readonly args: string;
+  /** The same load for the built-in generator, which cannot react to responses. */
+  readonly call: Call | null;
+};
+
+const keySpace = 1_000_000;
+const listedKeys = 500;
+const idleMs = 8000;
+
+let generator: string | null | undefined;
+
+/** The path of etcd's generator; null without Go. */
+function findGenerator(): string | null {
+  if (generator !== undefined) return generator;
+  generator = buildEtcdProgram("benchmark");
+  if (generator === null) console.log("Go is not installed, so the built-in generator replaces etcd's.");
+  return generator;
+}
+
+const prepare = ({ call }: Pick<Requests, "call">): string | false =>
+  findGenerator() === null && call === null && "etcd's load generator needs Go";
+
+function send(
+  leader: string,
+  { connections, clients, args, call }: Requests,
+  calls: number,
+): Promise<LoadResult> {
+  const program = findGenerator();
+  if (program !== null)
+    return runGenerator(
+      program,
+      leader,
+      `--conns ${connections} --clients ${clients} ${args} --total ${calls}`.split(" "),
+    );
+  const { path, next } = call as Call;
+  let left = calls;
+  return runLoad(leader, {
+    path,
+    next: () => (left-- > 0 ? next() : null),
+    inFlight: clients,
+    seconds: Infinity,
+  });
+}
+
+const smallPuts = {
+  args: `put --key-size 32 --val-size 256 --key-space-size ${keySpace}`,
+  call: puts(256, keySpace),
+};
+
+const coldPut: Row = { name: "put, 1 client, cold", unit: "µs" };
+const warmPut: Row = { name: "put, 1 client, warm", unit: "µs" };
+const warmMemory: Row = { name: "memory after 18,000 puts", unit: "MiB" };
+
+/** A member's code is fully optimized after about 16,000 puts. */
+const singleClient: Scenario = {
+  rows: [coldPut, warmPut, warmMemory],
+  prepare: () => prepare(smallPuts),
+  async run(trial) {
+    const { leader } = await findLeader(trial.cluster);
+    const single = { connections: 1, clients: 1, ...smallPuts };
+    const calls = trial.sized(2000);
+    await trial.measure(coldPut, calls, () => send(leader, single, calls));
+    if (!trial.wants(warmPut, warmMemory)) return;
+    await send(leader, { ...single, clients: 3 }, trial.sized(14_000));
+    await trial.measure(warmPut, calls, () => send(leader, single, calls));
+    trial.recordMemory(warmMemory);
+  },
+};
+
+const idleShare: Row = { name: "idle", unit: "%" };
+const idleMemory: Row = { name: "memory when idle", unit: "MiB" };
+
+const idle: Scenario = {
+  rows: [idleShare, idleMemory],
+  async run(trial) {
+    // Both systems finish their start-up in the background.
+    await sleep(3000);
+    await settle(trial.cluster);
+    const [elapsedUs, startMs] = [startCpuTimer(trial.cluster), performance.now()];
+    await sleep(idleMs);
+    const memberUs = 1000 * (performance.now() - startMs) * trial.cluster.machines.length;
+    trial.record(idleShare, (100 * elapsedUs()) / memberUs);
+    trial.recordMemory(idleMemory);
+  },
+};
+
+type Concurrent = Requests & {
+  readonly calls: number;
+  /** Whether the load reads the keys under `/list/`, and whether it reads all of them. */
+  readonly reads?: "key" | "list";
+};
+
+async function writeListedKeys(leader: string, count: number): Promise<void> {
+  await using client = await connect({ endpoints: [leader] });
+  let next = 0;
+  const write = async (): Promise<void> => {
+    while (next < count) await client.put(`/list/${next++}`, new Uint8Array(1000));
+  };
+  await Promise.all(Array.from({ length: 50 }, write));
+}
+
+/** Sends the load twice. The size multiplies the keys of a list, and otherwise the calls. */
+function coldAndWarm(name: string, load: Concurrent): Scenario {
+  const isList = load.reads === "list";
+  const cold: Row = { name: `${name}, cold`, unit: "µs" };
+  const growth = isList && { growsWith: { count: listedKeys, noun: "keys" } };
+  const warm: Row = { name: `${name}, warm`, unit: "µs", ...growth };
+  const run = async (trial: Trial): Promise<void> => {
+    const { leader } = await findLeader(trial.cluster);
+    if (load.reads !== undefined)
+      await writeListedKeys(leader, isList ? trial.sized(listedKeys) : listedKeys);
+    const calls = isList ? load.calls : trial.sized(load.calls);
+    await trial.measure(cold, calls, () => send(leader, load, calls));
+    if (trial.wants(warm)) await trial.measure(warm, calls, () => send(leader, load, calls));
+  };
+  return { rows: [cold, warm], prepare: () => prepare(load), run };
+}
+
+export const requests: readonly Scenario[] = [
+  singleClient,
+  idle,
+  coldAndWarm("put, 1,000 clients", { connections: 20, clients: 1000, calls: 30_000, ...smallPuts }),
+  coldAndWarm("put of 4 KiB, 200 clients", {
+    ...{ connections: 20, clients: 200, calls: 8000 },
+    args: `put --key-size 64 --val-size 4096 --key-space-size ${keySpace}`,
+    call: puts(4096, keySpace),
+  }),
+  coldAndWarm("transaction of 100 puts", {
+    ...{ connections: 10, clients: 10, calls: 500 },
+    args: `txn-put --txn-ops 100 --key-size 32 --val-size 256 --key-space-size ${keySpace}`,
+    call: bulk(Infinity),
+  }),
+  coldAndWarm("compare-and-swap", {
+    ...{ connections: 20, clients: 200, calls: 8000 },
+    args: "stm --keys 100000 --keys-per-txn 2 --txn-wr-percent 50 --isolation s --val-size 256",
+    call: null,
+  }),
+  coldAndWarm("linearizable get", {
+    ...{ connections: 20, clients: 1000, calls: 40_000, reads: "key" },
+    args: "range /list/1 --consistency l",
+    call: range("/list/1"),
+  }),
+  coldAndWarm("list of 500 keys", {
+    ...{ connections: 10, clients: 10, calls: 500, reads: "list" },
+    args: "range /list/ /list0 --consistency l",
+    call: range("/list/", "/list0"),
+  }),
+];

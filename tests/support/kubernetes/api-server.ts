@@ -1,0 +1,143 @@
+/**
+ * Kubernetes' API server as a process on loopback, for the drill and the benchmark.
+ */
+
+import { spawnSync } from "node:child_process";
+import { generateKeyPairSync, randomUUID } from "node:crypto";
+import { existsSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
+import { Agent, request } from "node:https";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { freePort, isInstalled, Subprocess, scratch, until } from "@quorate/testkit";
+import { TestAuthority } from "@quorate/testkit/fixtures/test-certificates";
+import { programPath } from "../../server/go-client.ts";
+
+/** The executable, or the reason why there is none. */
+export type FoundApiServer =
+  | { readonly program: string; readonly missing: false }
+  | { readonly program: null; readonly missing: string };
+
+export type ApiResponse = { readonly status: number; readonly body: string };
+
+const installMsMax = 600_000;
+
+/** Takes `$KUBE_APISERVER` or the PATH's `kube-apiserver`, or else installs conda-forge's into the cache folder. */
+export function findApiServer(): FoundApiServer {
+  const named = process.env["KUBE_APISERVER"] ?? "";
+  if (named !== "" && !isInstalled(named))
+    return { program: null, missing: `KUBE_APISERVER is ${named}, which is not an executable` };
+  const prefix = programPath("kubernetes");
+  const cached = join(prefix, "bin/kube-apiserver");
+  const program = [named, "kube-apiserver", cached].find((each) => each !== "" && isInstalled(each));
+  if (program !== undefined) return { program, missing: false };
+  const absent = "kube-apiserver is not in KUBE_APISERVER or on the PATH";
+  if (!isInstalled("micromamba"))
+    return { program: null, missing: `${absent}, and micromamba, which would install it, is missing` };
+  process.stderr.write("installing conda-forge's kubernetes-server with micromamba\n");
+  const args = [
+    "create",
+    "-qy",
+    "-p",
+    prefix,
+    "--override-channels",
+    "-c",
+    "conda-forge",
+    "kubernetes-server",
+  ];
+  const { status, stderr } = spawnSync("micromamba", args, { encoding: "utf8", timeout: installMsMax });
+  if (status === 0 && existsSync(cached)) return { program: cached, missing: false };
+  return { program: null, missing: `${absent}, and micromamba failed: ${stderr.trim().split("\n").at(-1)}` };
+}
+
+/** An API server with one administrator. It keeps its port and credentials across restarts. */
+export class ApiServer {
+  private readonly command: readonly string[];
+  private readonly port: number;
+  private readonly token = randomUUID();
+  private readonly agent: Agent;
+  private process: Subprocess | null = null;
+
+  private constructor(program: string, endpoints: readonly string[], port: number) {
+    const directory = scratch();
+    const write = (name: string, contents: string): string => {
+      writeFileSync(join(directory, name), contents);
+      return join(directory, name);
+    };
+    const authority = new TestAuthority("Kubernetes test CA");
+    const { cert, key } = authority.issue({ commonName: "kube-apiserver", addresses: ["127.0.0.1"] });
+    const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
+    const accountKey = write("accounts.key", privateKey.export({ type: "sec1", format: "pem" }).toString());
+    const flags = {
+      "etcd-servers": endpoints.join(),
+      "bind-address": "127.0.0.1",
+      "advertise-address": "127.0.0.1",
+      "secure-port": port,
+      // The default reconciler rejects a loopback address.
+      "endpoint-reconciler-type": "none",
+      "service-cluster-ip-range": "127.77.0.0/24",
+      "tls-cert-file": write("server.crt", cert),
+      "tls-private-key-file": write("server.key", key),
+      // This group is exempt from the API server's rate limits.
+      "token-auth-file": write("tokens.csv", `${this.token},admin,admin,system:masters\n`),
+      "anonymous-auth": false,
+      "service-account-issuer": "https://127.0.0.1",
+      "service-account-key-file": accountKey,
+      "service-account-signing-key-file": accountKey,
+      "request-timeout": "5m",
+    };
+    this.command = [program, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)];
+    this.port = port;
+    this.agent = new Agent({ keepAlive: true, ca: authority.cert });
+  }
+
+  /** Prepares an API server that stores its objects at `endpoints`, without starting it. */
+  static async create(program: string, endpoints: readonly string[]): Promise<ApiServer> {
+    return new ApiServer(program, endpoints, await freePort());
+  }
+
+  /** Starts or restarts the process with further flags, and waits until it is ready. @throws Error if it exits first */
+  async start(...flags: readonly string[]): Promise<void> {
+    await this.stop();
+    const child = new Subprocess([...this.command, ...flags]);
+    this.process = child;
+    const lastOutput = (): string => child.lines.slice(-20).join("\n");
+    await until(
+      async () => {
+        if (child.pid === null) throw new Error(`kube-apiserver exited:\n${lastOutput()}`);
+        return (await this.call("GET", "/readyz").catch(() => null))?.status === 200;
+      },
+      () => `kube-apiserver to be ready:\n${lastOutput()}`,
+    );
+  }
+
+  /** Sends a request, and returns the response as a stream. The body of a PATCH is a JSON merge patch. */
+  open(method: string, path: string, body?: object, signal?: AbortSignal): Promise<IncomingMessage> {
+    const { agent, port } = this;
+    const headers = {
+      authorization: `Bearer ${this.token}`,
+      "content-type": method === "PATCH" ? "application/merge-patch+json" : "application/json",
+    };
+    return new Promise((resolve, reject) => {
+      request({ host: "127.0.0.1", port, agent, method, path, headers, signal }, resolve)
+        .on("error", reject)
+        .end(body === undefined ? undefined : JSON.stringify(body));
+    });
+  }
+
+  /** Sends a request, and reads the whole response. */
+  async call(method: string, path: string, body?: object): Promise<ApiResponse> {
+    const response = await this.open(method, path, body);
+    return { status: response.statusCode ?? 0, body: await text(response) };
+  }
+
+  /** Kills the process. */
+  async stop(): Promise<void> {
+    await this.process?.stop();
+    this.agent.destroy();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+}
