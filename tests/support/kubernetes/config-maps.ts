@@ -28,9 +28,9 @@ function contentsOf(number: number): string {
   return createHash("shake256", { outputLength }).update(String(number)).digest("base64");
 }
 
-function parse<Body>({ status, body }: ApiResponse, expectedStatus: number): Body {
+function parse({ status, body }: ApiResponse, expectedStatus: number): unknown {
   if (status !== expectedStatus) throw new Error(`the API server returned ${status}: ${body.slice(0, 500)}`);
-  return JSON.parse(body) as Body;
+  return JSON.parse(body);
 }
 
 export class ConfigMaps {
@@ -48,7 +48,7 @@ export class ConfigMaps {
   /** Returns the namespace's resource version, which precedes all objects. */
   async createNamespace(): Promise<number> {
     const response = await this.server.call("POST", "/api/v1/namespaces", { metadata: { name: "load" } });
-    return Number(parse<Pick<ConfigMap, "metadata">>(response, 201).metadata.resourceVersion);
+    return Number((parse(response, 201) as Pick<ConfigMap, "metadata">).metadata.resourceVersion);
   }
 
   /** Creates all objects from 16 clients. @throws Error if a request fails */
@@ -57,7 +57,7 @@ export class ConfigMaps {
     const createSome = async (): Promise<void> => {
       for (let number = next++; number < this.count; number = next++) {
         const object = { metadata: { name: nameOf(number) }, data: { contents: contentsOf(number) } };
-        this.record(parse(await this.server.call("POST", configMapsPath, object), 201));
+        this.record(parse(await this.server.call("POST", configMapsPath, object), 201) as ConfigMap);
       }
     };
     await Promise.all(Array.from({ length: creators }, createSome));
@@ -72,7 +72,7 @@ export class ConfigMaps {
       `${configMapsPath}/${nameOf(number % this.count)}`,
       patch,
     );
-    if (response.status < 500) this.record(parse(response, 200));
+    if (response.status < 500) this.record(parse(response, 200) as ConfigMap);
   }
 
   /** Lists all objects, in pages of `limit` or, with 0, in one response. */
@@ -80,9 +80,8 @@ export class ConfigMaps {
     const pages: Page[] = [];
     do {
       const token = encodeURIComponent(pages.at(-1)?.metadata.continue ?? "");
-      pages.push(
-        parse(await this.server.call("GET", `${configMapsPath}?limit=${limit}&continue=${token}`), 200),
-      );
+      const response = await this.server.call("GET", `${configMapsPath}?limit=${limit}&continue=${token}`);
+      pages.push(parse(response, 200) as Page);
     } while (pages.at(-1)?.metadata.continue);
     return pages.flatMap(({ items }) => items);
   }

@@ -1,0 +1,155 @@
+/**
+ * The real Kubernetes API server on three members, with the benchmark's load and leader kills. `QUORATE_KUBERNETES_OBJECTS` sets the
+ * number of objects (default 10,000).
+ */
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { type Client, connect } from "@quorate/client";
+import { until } from "@quorate/testkit";
+import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
+import { onlyInDrills } from "../support/drill.ts";
+import { ApiServer, findApiServer } from "../support/kubernetes/api-server.ts";
+import { ConfigMapWatch } from "../support/kubernetes/config-map-watch.ts";
+import { ConfigMaps, configMapsPath } from "../support/kubernetes/config-maps.ts";
+import { findLeader } from "../support/leader.ts";
+
+const objects = Number(process.env["QUORATE_KUBERNETES_OBJECTS"] ?? 10_000);
+/** At least four pages. */
+const pageSize = Math.min(500, Math.ceil(objects / 4));
+const writers = 8;
+/** Acknowledged before a kill, while the member is down, and after its restart. */
+const writesPerPhase = 100;
+const args = ["--heartbeat-interval=100", "--election-timeout=1000", "--watch-progress-notify-interval=5s"];
+
+async function killLeadersUnderWrites(
+  cluster: ProcessTestbed,
+  maps: ConfigMaps,
+  kills: number,
+): Promise<void> {
+  const done = new AbortController();
+  const write = async (): Promise<void> => {
+    while (!done.signal.aborted) await maps.update();
+  };
+  const moreWrites = (): Promise<boolean> => {
+    const goal = maps.acknowledged.size + writesPerPhase;
+    return until(
+      () => maps.acknowledged.size >= goal,
+      () => "acknowledged writes",
+    );
+  };
+  const kill = async (): Promise<void> => {
+    await moreWrites();
+    for (let left = kills; left > 0; left--) {
+      const { leader } = await until(() => findLeader(cluster).catch(() => null));
+      const member = cluster.machines.find(({ clientUrl }) => clientUrl === leader);
+      assert.ok(member);
+      await member.stop("kill");
+      await moreWrites();
+      await member.serve();
+      await moreWrites();
+    }
+  };
+  const tasks = [kill(), ...Array.from({ length: writers }, write)];
+  await Promise.all(tasks.map((task) => task.finally(() => done.abort())));
+}
+
+/** Asserts that both kinds of list are right, and that the watch has every write since `from` once and in order. */
+async function verifyReads(maps: ConfigMaps, watch: ConfigMapWatch, from: number): Promise<void> {
+  maps.verify(await maps.list(pageSize));
+  const list = await maps.list(0);
+  maps.verify(list);
+  // The list also has the writes whose response was lost.
+  const listed = list.map(({ metadata }) => [Number(metadata.resourceVersion), metadata.name] as const);
+  const expected = [...maps.acknowledged, ...listed].filter(([version]) => version > from);
+  const last = expected.reduce((highest, [version]) => Math.max(highest, version), from);
+  await until(
+    () => watch.failure !== null || (watch.events.at(-1)?.version ?? 0) >= last,
+    () => `the watch to reach version ${last}`,
+  );
+  assert.ifError(watch.failure);
+  const misplaced = watch.events.filter(
+    ({ version }, at) => version <= (watch.events[at - 1]?.version ?? from),
+  );
+  assert.deepEqual(misplaced, [], "events that are repeated or out of order");
+  const seen = new Map(watch.events.map(({ version, name }) => [version, name]));
+  assert.deepEqual(
+    expected.filter(([version, name]) => seen.get(version) !== name),
+    [],
+    "writes that the watch missed",
+  );
+}
+
+async function currentRevision(client: Client): Promise<number> {
+  return (await client.range({ key: "any" })).revision;
+}
+
+async function verifyHashes(client: Client, { endpoints }: ProcessTestbed): Promise<void> {
+  const revision = await currentRevision(client);
+  const hashes = await Promise.all(
+    endpoints.map(async (endpoint) => {
+      // A linearizable read makes the member apply what is committed, including the last compaction.
+      await client.get("any", { endpoint });
+      const { hash, compactRevision } = await client.maintenance.hashKv(revision, {
+        endpoint,
+        timeoutMs: 60_000,
+      });
+      return { hash, compactRevision };
+    }),
+  );
+  assert.deepEqual(
+    hashes,
+    endpoints.map(() => hashes[0]),
+  );
+}
+
+async function drill(t: TestContext, program: string): Promise<void> {
+  await using cluster = await startTestbed("quorate", { args });
+  await using client = await connect({ endpoints: cluster.endpoints });
+  await using server = await ApiServer.create(program, cluster.endpoints);
+  const maps = new ConfigMaps(server, objects);
+  const noCompaction = "--etcd-compaction-interval=0";
+  await server.start(noCompaction);
+  const first = await maps.createNamespace();
+
+  await t.test("with its cache, three leader kills lose no write and no event", async () => {
+    await using watch = new ConfigMapWatch(server, first);
+    await maps.create();
+    await killLeadersUnderWrites(cluster, maps, 3);
+    await verifyReads(maps, watch, first);
+  });
+
+  await t.test("without its cache, two leader kills lose no write and no event", async () => {
+    await server.start("--watch-cache=false", noCompaction);
+    const from = await currentRevision(client);
+    await using watch = new ConfigMapWatch(server, from);
+    await killLeadersUnderWrites(cluster, maps, 2);
+    await verifyReads(maps, watch, from);
+  });
+
+  await t.test("after its compaction, a list and a watch at an old version get 410", async () => {
+    const listOld = () =>
+      server.call("GET", `${configMapsPath}?resourceVersion=${first}&resourceVersionMatch=Exact`);
+    assert.equal((await listOld()).status, 200);
+    await server.start("--watch-cache=false", "--etcd-compaction-interval=1s");
+    await until(async () => (await listOld()).status === 410);
+    await using watch = new ConfigMapWatch(server, first);
+    assert.match((await until(() => watch.failure)).message, /ended with 410/);
+    maps.verify(await maps.list(0));
+  });
+
+  await t.test("the members' hashes agree", async () => {
+    await server.stop();
+    await verifyHashes(client, cluster);
+  });
+  t.diagnostic(`${maps.acknowledged.size} acknowledged writes to ${objects} objects`);
+}
+
+test("Kubernetes' API server: keeps its guarantees through leader kills", {
+  skip: onlyInDrills("it installs and runs kube-apiserver"),
+  timeout: 1_800_000,
+}, async (t) => {
+  const { program, missing } = findApiServer();
+  if (program === null) t.skip(missing);
+  else await drill(t, program);
+});
