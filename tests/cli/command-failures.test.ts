@@ -110,7 +110,7 @@ const clusterCommands: Readonly<Record<string, ClusterCommand>> = {
   "why-slow": { ...local, ...open },
   verify: { report: /^Keys at revision|^$/ },
   "recover-check": {
-    args: "--seconds 1 --workers 1 --baseline DIR/baseline.json",
+    args: "--ramp-seconds 0 --seconds 1 --workers 1 --baseline DIR/baseline.json",
     isSlow: true,
     report: /^Core features/,
   },

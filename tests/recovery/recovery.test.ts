@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { connect } from "@quorate/client";
+import { AlarmAction, AlarmRequest, AlarmType, maintenanceService } from "@quorate/etcd-api";
 import { type ProcessTestbed, startTestbed } from "@quorate/testkit/fixtures/processes";
 import { readBaseline } from "../../packages/cli/src/client-commands/recovery/baseline-file.ts";
 import { runCommand } from "../support/run-client-command.ts";
@@ -12,11 +14,12 @@ type Member = { readonly sha256: string };
 type Found = {
   readonly members: readonly Member[];
   readonly findings: readonly string[];
+  readonly ramp: readonly { readonly workers: number }[];
   readonly corePaths: readonly object[];
   readonly figures: { writesPerSecond: number; memoryMiB: number; cpuMsPerThousand: number };
 };
 const parse = (text: string): Found => JSON.parse(text) as Found;
-const shape = ["--seconds", "1", "--workers", "4"];
+const shape = ["--ramp-seconds", "0", "--seconds", "1", "--workers", "4"];
 
 describe("three members", () => {
   let cluster: ProcessTestbed;
@@ -69,6 +72,44 @@ describe("three members", () => {
     assert.match(second.stdout, /^Worse than the baseline: writes per second, [\d.]+ instead of \d+$/m);
     assert.deepEqual(parse(readFileSync(baseline, "utf8")), better);
     assert.equal((await run("get", "/quorate-recover-check/", "--prefix", "--count-only")).stdout, "0\n");
+  });
+
+  test("the ramp is reported, and a baseline without a ramp is accepted", async () => {
+    const [page, data] = [join(cluster.directory, "ramp.html"), join(cluster.directory, "ramp.json")];
+    const { stdout } = await run(
+      ...["recover-check", ...shape, "--ramp-seconds", "2"],
+      ...["--baseline", baseline, "--report", `${page},${data}`],
+    );
+    assert.match(
+      stdout,
+      /^Ramp\n +writers +writes\/s +median +p99 +failed\n +1 .* 0\n +2 .* 0\n\nUnder load\n.*\(before: /m,
+    );
+    assert.match(readFileSync(page, "utf8"), /<h2>Ramp<\/h2>.*<h2>Under load<\/h2>/s);
+    assert.deepEqual(
+      parse(readFileSync(data, "utf8")).ramp.map(({ workers }) => workers),
+      [1, 2],
+    );
+    const long = await run("recover-check", "--ramp-seconds", "601");
+    assert.match(long.stderr, /--ramp-seconds 601: give a number from 0 to 600/);
+  });
+
+  test("a write that fails during the ramp stops the check before the full load", async (t) => {
+    const client = await connect({ endpoints: cluster.endpoints });
+    t.after(async () => {
+      await client.maintenance.disarm();
+      await client.close();
+    });
+    const { leader } = await client.maintenance.status();
+    const alarm = AlarmRequest.create({
+      action: AlarmAction.ACTIVATE,
+      alarm: AlarmType.NOSPACE,
+      memberID: leader,
+    });
+    await client.rpc(maintenanceService.methods.alarm, alarm);
+    const { code, stdout } = await run("recover-check");
+    assert.equal(code, 8);
+    assert.match(stdout, /^The ramp stopped at 1 of 50 writers, because writes failed: .*space exceeded/m);
+    assert.doesNotMatch(stdout, /Under load/);
   });
 
   test("an invalid baseline, or one for a different load, is rejected up front", async () => {

@@ -27,7 +27,7 @@ export {
 export type { OperationOptions, Progress, RpcClient } from "./operation.ts";
 export { OperationError, type OperationErrorCode } from "./operation-error.ts";
 export type { PathResult } from "./recovery/core-paths.ts";
-export type { ComparedMetric, LoadMetrics, LoadShape } from "./recovery/load-metrics.ts";
+export type { ComparedMetric, LoadMetrics, LoadShape, RampStep } from "./recovery/load-metrics.ts";
 export { checkRecovery, type RecoveryCheck, type RecoveryCheckOptions } from "./recovery/recovery-check.ts";
 export { type ComparedMember, type StateComparison, verifyCluster } from "./recovery/state-comparison.ts";
 export {

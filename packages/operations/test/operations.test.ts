@@ -9,7 +9,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect } from "@quorate/client";
-import { RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
+import { kvService, RegisterRequest, Registration, registryService } from "@quorate/etcd-api";
 import { clusterSettings, startTestServer } from "@quorate/testkit/fixtures/server/server-fixture";
 import { accessOf, type ClusterAccess } from "../src/cluster-access.ts";
 import {
@@ -140,6 +140,57 @@ test("a cluster is verified, and a cancelled recovery check leaves no keys", lim
   await assert.rejects(checkRecovery(cluster, { signal: interrupt.signal, onProgress }), { code: "aborted" });
   assert.equal(await client.count({ prefix: "/quorate-recover-check/" }), 0);
   await assert.rejects(checkRecovery(cluster, { load: { seconds: 0 } }), { code: "invalid-argument" });
+  await assert.rejects(checkRecovery(cluster, { rampSeconds: -1 }), { code: "invalid-argument" });
+});
+
+/** Records each new peak of concurrent puts. Puts beyond `putsMax` at a time fail. */
+function observeLoad(putsMax: number) {
+  const access = accessOf(cluster);
+  const peaks: number[] = [];
+  let inFlight = 0;
+  const record = (): void => {
+    if (inFlight > (peaks.at(-1) ?? 0)) peaks.push(inFlight);
+  };
+  const connectTo: ClusterAccess["connectTo"] = async (endpoints) => {
+    const connection = await access.connectTo(endpoints);
+    const rpc: typeof connection.rpc = async (method, ...rest) => {
+      if (method.path !== kvService.methods.put.path) return connection.rpc(method, ...rest);
+      const isRejected = ++inFlight > putsMax;
+      // The workers of a step start together.
+      queueMicrotask(record);
+      const response = await connection.rpc(method, ...rest).finally(() => inFlight--);
+      if (isRejected) throw new Error("overloaded");
+      return response;
+    };
+    return { ...connection, rpc };
+  };
+  return { access: { ...access, connectTo }, peaks };
+}
+
+test("recovery check: multiplies the concurrent writes each second up to the full load", limits, async () => {
+  const { access, peaks } = observeLoad(Infinity);
+  const check = await checkRecovery(access, { load: { seconds: 1, workers: 16 }, rampSeconds: 2 });
+  assert.deepEqual(peaks, [1, 4, 16]);
+  assert.deepEqual(
+    check.ramp.map(({ workers, errors }) => [workers, errors]),
+    [
+      [1, 0],
+      [4, 0],
+    ],
+  );
+  assert.equal(check.isHealthy, true);
+});
+
+test("recovery check: adds no more load after a write has failed, and leaves no keys", limits, async () => {
+  const { access, peaks } = observeLoad(2);
+  const check = await checkRecovery(access, { load: { seconds: 1, workers: 27 }, rampSeconds: 3 });
+  assert.deepEqual(peaks, [1, 3]);
+  assert.deepEqual(
+    check.ramp.map(({ problem }) => problem),
+    ["", "overloaded"],
+  );
+  assert.deepEqual([check.isHealthy, check.compared], [false, []]);
+  assert.equal(await client.count({ prefix: "/quorate-recover-check/" }), 0);
 });
 
 test(

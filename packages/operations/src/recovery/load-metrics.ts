@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { toBytes } from "@quorate/client";
 import { PutRequest } from "@quorate/etcd-api";
 import { bodyOf, type ClusterAccess } from "../cluster-access.ts";
-import { runLoad } from "./load-generator.ts";
+import { type LoadReport, runLoad } from "./load-generator.ts";
 
 const connectionsMax = 8;
 /** Puts cycle through this many keys. */
@@ -31,52 +31,99 @@ export type LoadMetrics = {
   readonly cpuMsPerThousand: number;
 };
 
+/** One second of the ramp that precedes the full load. */
+export type RampStep = Pick<LoadMetrics, "writesPerSecond" | "medianMs" | "p99Ms" | "errors"> & {
+  readonly workers: number;
+  /** The error of the first failed write; empty if none failed. */
+  readonly problem: string;
+};
+
 type Usage = { readonly memoryBytes: number; readonly cpuSeconds: number };
 
-/** Loads the cluster with puts under a prefix; the keys are not deleted. */
+type LoadControls = {
+  readonly rampSeconds: number;
+  /** Receives the seconds since the start of the ramp. */
+  readonly onSecond: (passed: number) => void;
+  readonly signal: AbortSignal;
+};
+
+/**
+ * Loads the cluster with puts under a prefix; the keys are not deleted. The ramp starts with one worker, and multiplies their number
+ * each second: a few workers already reach much of the full throughput, so equal increments would be no gentle start. A step with
+ * a failed write is the last one, and the metrics are then that step's, without memory and CPU time.
+ */
 export async function measureLoad(
   access: ClusterAccess,
   prefix: string,
-  { seconds, workers, valueBytes }: LoadShape,
-  { onSecond, signal }: { readonly onSecond: (passed: number) => void; readonly signal: AbortSignal },
-): Promise<LoadMetrics> {
+  load: LoadShape,
+  { rampSeconds, onSecond, signal }: LoadControls,
+): Promise<{ readonly ramp: readonly RampStep[]; readonly metrics: LoadMetrics }> {
   const { endpoints } = access;
   const connections = await Promise.all(
-    Array.from({ length: Math.min(workers, connectionsMax) }, () => access.connectTo(endpoints)),
+    Array.from({ length: Math.min(load.workers, connectionsMax) }, () => access.connectTo(endpoints)),
   );
-  const before = await readUsage(access, endpoints);
-  const value = randomBytes(valueBytes);
+  const value = randomBytes(load.valueBytes);
+  const ramp: RampStep[] = [];
   let next = 0;
   let shownSeconds = 0;
-  const startMs = performance.now();
-  const report = await runLoad({
-    clients: connections,
-    workers,
-    ratePerSecond: Number.POSITIVE_INFINITY,
-    durationMs: seconds * 1000,
-    putsMax: Number.POSITIVE_INFINITY,
-    makePut: () => PutRequest.create({ key: toBytes(`${prefix}load/${next++ % keysMax}`), value }),
-    onPut() {
-      const passed = Math.floor((performance.now() - startMs) / 1000);
-      if (passed > shownSeconds) onSecond(passed);
-      shownSeconds = passed;
-    },
-    signal,
-  });
-  await Promise.all(connections.map((connection) => connection.close()));
-  const after = await readUsage(access, endpoints);
+  const write = (workers: number, seconds: number): Promise<LoadReport> => {
+    const startMs = performance.now();
+    return runLoad({
+      clients: connections,
+      workers,
+      ratePerSecond: Number.POSITIVE_INFINITY,
+      durationMs: seconds * 1000,
+      putsMax: Number.POSITIVE_INFINITY,
+      makePut: () => PutRequest.create({ key: toBytes(`${prefix}load/${next++ % keysMax}`), value }),
+      onPut() {
+        const passed = ramp.length + Math.min(seconds, Math.floor((performance.now() - startMs) / 1000));
+        if (passed > shownSeconds) onSecond(passed);
+        shownSeconds = passed;
+      },
+      signal,
+    });
+  };
+  try {
+    while (ramp.length < rampSeconds) {
+      const workers = Math.round(load.workers ** (ramp.length / rampSeconds));
+      const report = await write(workers, 1);
+      signal.throwIfAborted();
+      const [problem = ""] = report.errors.keys();
+      const metrics = writeMetricsOf(report);
+      ramp.push({ workers, ...metrics, problem });
+      if (metrics.errors > 0) return { ramp, metrics: { ...metrics, memoryMiB: 0, cpuMsPerThousand: 0 } };
+    }
+    const before = await readUsage(access, endpoints);
+    const report = await write(load.workers, load.seconds);
+    const after = await readUsage(access, endpoints);
+    return { ramp, metrics: { ...writeMetricsOf(report), ...usageMetricsOf(before, after, report.puts) } };
+  } finally {
+    await Promise.all(connections.map((connection) => connection.close()));
+  }
+}
+
+function writeMetricsOf(report: LoadReport): Omit<RampStep, "workers" | "problem"> {
+  return {
+    writesPerSecond: report.putsPerSecond,
+    medianMs: report.medianSeconds * 1000,
+    p99Ms: report.p99Seconds * 1000,
+    errors: [...report.errors.values()].reduce((sum, count) => sum + count, 0),
+  };
+}
+
+function usageMetricsOf(
+  before: readonly Usage[],
+  after: readonly Usage[],
+  puts: number,
+): Pick<LoadMetrics, "memoryMiB" | "cpuMsPerThousand"> {
   const cpuSeconds = after.reduce(
     (sum, { cpuSeconds: used }, at) => sum + used - (before[at]?.cpuSeconds ?? 0),
     0,
   );
   const isMeasured = [...before, ...after].every(({ memoryBytes }) => memoryBytes > 0);
   return {
-    writesPerSecond: report.putsPerSecond,
-    medianMs: report.medianSeconds * 1000,
-    p99Ms: report.p99Seconds * 1000,
-    errors: [...report.errors.values()].reduce((sum, count) => sum + count, 0),
     memoryMiB: isMeasured ? Math.max(0, ...after.map(({ memoryBytes }) => memoryBytes)) / 2 ** 20 : 0,
-    cpuMsPerThousand: isMeasured ? (cpuSeconds * 1e6) / Math.max(1, report.puts) : 0,
+    cpuMsPerThousand: isMeasured ? (cpuSeconds * 1e6) / Math.max(1, puts) : 0,
   };
 }
 

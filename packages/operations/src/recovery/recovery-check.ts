@@ -13,13 +13,19 @@ import {
   type LoadMetrics,
   type LoadShape,
   measureLoad,
+  type RampStep,
 } from "./load-metrics.ts";
 import { type StateComparison, verifyCluster } from "./state-comparison.ts";
 
-/** Options of {@link checkRecovery}. Progress has the phase `checking` and counts the seconds of load. */
+/** Options of {@link checkRecovery}. Progress has the phase `checking` and counts the seconds of the ramp and the load. */
 export type RecoveryCheckOptions = OperationOptions & {
   /** Default: 10 seconds (at most 3,600), 50 workers (10,000), values of 256 bytes (1 MiB). */
   readonly load?: Partial<LoadShape>;
+  /**
+   * Seconds in which the workers increase from 1 to `load.workers` before the measured load. Default 5, at most 600; 0 starts
+   * with the full load. If a write fails during the ramp, the full load is not applied.
+   */
+  readonly rampSeconds?: number;
   /** The `metrics` of an earlier check with the same load. */
   readonly baseline?: LoadMetrics | undefined;
   /** How much worse than the baseline a metric may be. Default 50. */
@@ -30,20 +36,24 @@ export type RecoveryCheckOptions = OperationOptions & {
 
 /** The result of {@link checkRecovery}. */
 export type RecoveryCheck = {
-  /** Whether the data are consistent, all smoke tests passed, and no metric regressed. */
+  /** Whether the data are consistent, all smoke tests passed, no write failed during the ramp, and no metric regressed. */
   readonly isHealthy: boolean;
   readonly states: StateComparison;
   readonly paths: readonly PathResult[];
   readonly load: LoadShape;
+  /** One step per second. A step with errors is the last one: it stopped the load. */
+  readonly ramp: readonly RampStep[];
+  /** Of the full load. If the ramp stopped, they are those of its last step, without memory and CPU time. */
   readonly metrics: LoadMetrics;
+  /** Empty if the ramp stopped. */
   readonly compared: readonly ComparedMetric[];
 };
 
 const pathTimeoutMs = 20_000;
 
 /**
- * Compares the members' data, tests writes, transactions, watches, leases and locks, and then writes at full speed. The keys are
- * under `/quorate-recover-check/` and are deleted afterwards. Findings are part of the result, not errors.
+ * Compares the members' data, tests writes, transactions, watches, leases and locks, and then ramps a write load up to full speed.
+ * The keys are under `/quorate-recover-check/` and are deleted afterwards. Findings are part of the result, not errors.
  * @throws OperationError `aborted`, `invalid-argument`, `failed`; ClientError
  */
 export function checkRecovery(
@@ -56,11 +66,12 @@ export function checkRecovery(
       workers: checkInteger("load.workers", options.load?.workers ?? 50, 1, 10_000),
       valueBytes: checkInteger("load.valueBytes", options.load?.valueBytes ?? 256, 1, 1024 * 1024),
     };
+    const rampSeconds = checkInteger("rampSeconds", options.rampSeconds ?? 5, 0, 600);
     const tolerance = checkInteger("tolerancePercent", options.tolerancePercent ?? 50, 0, 100_000);
     const access = accessOf(cluster);
     const prefix = `/quorate-recover-check/${randomBytes(8).toString("hex")}/`;
     const onSecond = (done: number): void =>
-      options.onProgress?.({ phase: "checking", unit: "seconds", done, total: load.seconds });
+      options.onProgress?.({ phase: "checking", unit: "seconds", done, total: rampSeconds + load.seconds });
     const states = await verifyCluster(access, { signal });
     return withConnection(access, access.endpoints, async ({ client }) => {
       try {
@@ -68,14 +79,16 @@ export function checkRecovery(
           onSecond(0);
           signal.throwIfAborted();
         });
-        const metrics = await measureLoad(access, prefix, load, { onSecond, signal });
+        const { ramp, metrics } = await measureLoad(access, prefix, load, { rampSeconds, onSecond, signal });
         signal.throwIfAborted();
-        const compared = compareMetrics(metrics, options.baseline ?? null, tolerance);
+        const isStopped = ramp.some(({ errors }) => errors > 0);
+        const compared = isStopped ? [] : compareMetrics(metrics, options.baseline ?? null, tolerance);
         const isHealthy =
           states.isConsistent &&
           paths.every(({ problem }) => problem === "") &&
+          !isStopped &&
           !compared.some(({ isWorse }) => isWorse);
-        return { isHealthy, states, paths, load, metrics, compared };
+        return { isHealthy, states, paths, load, ramp, metrics, compared };
       } finally {
         await client.delete({ prefix }).catch((error: unknown) => {
           options.onWarning?.(`Keys under ${prefix} could not be deleted: ${messageOf(error)}`);

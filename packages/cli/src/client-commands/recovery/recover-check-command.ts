@@ -27,21 +27,25 @@ export function addRecoverCheckCommand(program: Command, io: CommandIo): void {
     usage: "",
     summary: "check a recovered cluster: data consistency, core features and performance",
     details: `Compares the members' data as 'quorate verify' does, tests writes, transactions, watches, leases and locks,
-and then writes at full speed for some seconds. With --baseline, the metrics are compared with those in the file. If the
-file does not exist and the cluster is healthy, the file is created. The test keys have their own prefix and are deleted
-afterwards.
+and then measures a write load. The load ramps up: it starts with one writer, and adds more each second. If a write fails
+during the ramp, the check stops without applying the full load.
+
+With --baseline, the metrics of the full load are compared with those in the file. If the file does not exist and the
+cluster is healthy, the file is created. The test keys have their own prefix and are deleted afterwards.
 
 Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
     examples: [
       "quorate recover-check --baseline cluster.json --endpoints a:2379,b:2379,c:2379",
       "quorate recover-check --baseline cluster.json --report after.html",
+      "quorate recover-check --workers 500 --ramp-seconds 30",
     ],
     flags: {
       baseline: text("file", "file with the metrics to compare with; created if it is missing"),
       report: text("file", "report files to write (.html or .json), separated by commas", {
         adds: true,
       }),
-      seconds: integer("seconds", 10, "duration of the load"),
+      "ramp-seconds": integer("seconds", 5, "duration of the ramp from 1 writer to --workers; 0 for none"),
+      seconds: integer("seconds", 10, "duration of the full load"),
       workers: integer("number", 50, "number of concurrent writers"),
       "value-bytes": integer("bytes", 256, "size of each value"),
       tolerance: integer("percent", 50, "how much worse than the baseline a metric may be"),
@@ -53,6 +57,7 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
         workers: within("workers", flags.workers, 1, 10_000),
         valueBytes: within("value-bytes", flags["value-bytes"], 1, 1024 * 1024),
       };
+      const rampSeconds = within("ramp-seconds", flags["ramp-seconds"], 0, 600);
       const tolerance = within("tolerance", flags.tolerance, 0, 100_000);
       const files = flags.report.split(",").filter((path) => path !== "");
       const odd = files.find((path) => !/\.(?:html|json)$/i.test(path));
@@ -68,6 +73,7 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
         checkRecovery(context.cluster, {
           ...controls,
           load,
+          rampSeconds,
           baseline: baseline?.figures,
           tolerancePercent: tolerance,
           onWarning: (message) => io.stderr.write(`${message}\n`),
@@ -83,13 +89,17 @@ Exit codes: 0 the cluster is healthy, 8 a problem was found.`,
         endpoints: context.settings.endpoints,
         baselineAt: baseline?.takenAt ?? "",
       };
-      const { findingsOf, reportHtml, reportJson } = await import("./recovery-report.ts");
+      const { findingsOf, rampCells, reportHtml, reportJson } = await import("./recovery-report.ts");
       const findings = findingsOf(report);
       for (const path of files) {
         const text = /\.html$/i.test(path) ? reportHtml(report) : `${stringify(reportJson(report))}\n`;
         await attempt("report", path, () => writeText(path, text));
       }
-      context.output.show({ simple: () => show(context, report, findings), json: () => reportJson(report) });
+      const ramp = rampCells(report);
+      context.output.show({
+        simple: () => show(context, report, ramp, findings),
+        json: () => reportJson(report),
+      });
       if (findings.length > 0) {
         if (isFirstRun)
           io.stderr.write(
@@ -112,7 +122,12 @@ function within(name: string, value: number, min: number, max: number): number {
   throw badArguments(`--${name} ${value}: give a number from ${min} to ${max}`);
 }
 
-function show({ io, output }: CommandContext, report: RecoveryReport, findings: readonly string[]): void {
+function show(
+  { io, output }: CommandContext,
+  report: RecoveryReport,
+  ramp: readonly (readonly string[])[],
+  findings: readonly string[],
+): void {
   const style = styleOf(io);
   output.line(paint("Core features", "title", style));
   for (const { name, problem } of report.paths)
@@ -120,12 +135,17 @@ function show({ io, output }: CommandContext, report: RecoveryReport, findings: 
       `  ${paint(problem === "" ? "works" : "fails", problem === "" ? "good" : "bad", style)}  ${name}`,
     );
   output.line("");
-  output.line(paint("Under load", "title", style));
+  if (report.ramp.length > 0) {
+    output.line(paint("Ramp", "title", style));
+    for (const cells of ramp) output.line(cells.map((cell) => cell.padStart(12)).join(""));
+    output.line("");
+  }
+  if (report.compared.length > 0) output.line(paint("Under load", "title", style));
   for (const { title, now, before, isWorse } of report.compared) {
     const line = `  ${now.padStart(10)}  ${title}${before === "" ? "" : ` (before: ${before})`}`;
     output.line(paint(line, isWorse ? "bad" : null, style));
   }
-  output.line("");
+  if (report.compared.length > 0) output.line("");
   if (findings.length === 0)
     output.line(
       paint(

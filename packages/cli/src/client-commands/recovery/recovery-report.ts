@@ -16,12 +16,25 @@ export type RecoveryReport = RecoveryCheck & {
 };
 
 /** The problems found, one per line; empty if the cluster is healthy. */
-export function findingsOf({ states, paths, compared, baselineAt }: RecoveryReport): readonly string[] {
+export function findingsOf({
+  states,
+  paths,
+  load,
+  ramp,
+  compared,
+  baselineAt,
+}: RecoveryReport): readonly string[] {
   return [
     ...(states.isConsistent ? [] : [conclusion(states)]),
     ...paths
       .filter(({ problem }) => problem !== "")
       .map(({ name, problem }) => `Failed check "${name}": ${problem}`),
+    ...ramp
+      .filter(({ errors }) => errors > 0)
+      .map(
+        ({ workers, problem }) =>
+          `The ramp stopped at ${workers} of ${load.workers} writers, because writes failed: ${problem}`,
+      ),
     ...compared
       .filter(({ isWorse }) => isWorse)
       .map(({ title, now, before }) =>
@@ -32,9 +45,22 @@ export function findingsOf({ states, paths, compared, baselineAt }: RecoveryRepo
   ];
 }
 
+/** The ramp as a table: the headings, and a row for each second. */
+export function rampCells({ ramp }: RecoveryReport): readonly (readonly string[])[] {
+  return [
+    ["writers", "writes/s", "median", "p99", "failed"],
+    ...ramp.map(({ workers, writesPerSecond, medianMs, p99Ms, errors }) => [
+      String(workers),
+      writesPerSecond.toFixed(0),
+      ...[medianMs, p99Ms].map((ms) => (writesPerSecond === 0 ? "-" : `${ms.toFixed(1)} ms`)),
+      String(errors),
+    ]),
+  ];
+}
+
 /** The report as JSON. */
 export function reportJson(report: RecoveryReport): GoJson {
-  const { takenAt, endpoints, states, paths, load, metrics, compared, baselineAt } = report;
+  const { takenAt, endpoints, states, paths, load, ramp, metrics, compared, baselineAt } = report;
   return {
     format: 1,
     takenAt,
@@ -43,6 +69,7 @@ export function reportJson(report: RecoveryReport): GoJson {
     states: comparisonJson(states),
     corePaths: paths.map((path): GoJson => ({ ...path })),
     load: { ...load },
+    ramp: ramp.map((step): GoJson => ({ ...step })),
     figures: { ...metrics },
     baselineAt,
     worse: compared.filter(({ isWorse }) => isWorse).map(({ title }) => title),
@@ -51,7 +78,7 @@ export function reportJson(report: RecoveryReport): GoJson {
 
 /** The report as an HTML page. */
 export function reportHtml(report: RecoveryReport): string {
-  const { takenAt, endpoints, states, paths, load, compared, baselineAt } = report;
+  const { takenAt, endpoints, states, paths } = report;
   const findings = findingsOf(report);
   const badge =
     findings.length === 0
@@ -75,16 +102,31 @@ ${found}
       ({ name, problem, tookMs }) =>
         markup`<tr><td class="text">${name}</td><td class="number">${tookMs.toFixed(0)} ms</td>${mark(problem === "", problem || "works")}</tr>`,
     )}</table></div></section>
-<section><h2>Under load</h2><p class="note">${load.workers} writers for ${load.seconds} s, values of ${load.valueBytes} bytes. ${
-      baselineAt === ""
-        ? "There was no baseline to compare with."
-        : `The baseline was recorded at ${baselineAt}.`
-    }</p>
-<div class="scroll"><table><tr><th></th><th class="number">now</th><th class="number">before</th><th></th></tr>${compared.map(
-      ({ title, now, before, isWorse }) =>
-        markup`<tr><td class="text">${title}</td><td class="number">${now}</td><td class="number">${before || "–"}</td>${mark(!isWorse, isWorse ? "worse" : "")}</tr>`,
-    )}</table></div></section>`,
+${rampSection(report)}
+${loadSection(report)}`,
   );
+}
+
+function rampSection(report: RecoveryReport): Markup | null {
+  if (report.ramp.length === 0) return null;
+  const [headings = [], ...rows] = rampCells(report);
+  return markup`<section><h2>Ramp</h2><p class="note">Each row is one second.</p>
+<div class="scroll"><table><tr>${headings.map((text) => markup`<th class="number">${text}</th>`)}</tr>${rows.map(
+    (cells) => markup`<tr>${cells.map((text) => markup`<td class="number">${text}</td>`)}</tr>`,
+  )}</table></div></section>`;
+}
+
+function loadSection({ load, compared, baselineAt }: RecoveryReport): Markup | null {
+  if (compared.length === 0) return null;
+  return markup`<section><h2>Under load</h2><p class="note">${load.workers} writers for ${load.seconds} s, values of ${load.valueBytes} bytes. ${
+    baselineAt === ""
+      ? "There was no baseline to compare with."
+      : `The baseline was recorded at ${baselineAt}.`
+  }</p>
+<div class="scroll"><table><tr><th></th><th class="number">now</th><th class="number">before</th><th></th></tr>${compared.map(
+    ({ title, now, before, isWorse }) =>
+      markup`<tr><td class="text">${title}</td><td class="number">${now}</td><td class="number">${before || "–"}</td>${mark(!isWorse, isWorse ? "worse" : "")}</tr>`,
+  )}</table></div></section>`;
 }
 
 function mark(isGood: boolean, text: string): Markup {
