@@ -24,6 +24,8 @@ type Requests = {
 const keySpace = 1_000_000;
 const listedKeys = 500;
 const idleMs = 8000;
+/** etcd's generator reports no p99 for fewer calls. */
+const callsMin = 100;
 
 let generator: string | null | undefined;
 
@@ -76,7 +78,7 @@ const singleClient: Scenario = {
   async run(trial) {
     const { leader } = await findLeader(trial.cluster);
     const single = { connections: 1, clients: 1, ...smallPuts };
-    const calls = trial.sized(2000);
+    const calls = Math.max(callsMin, trial.sized(2000));
     await trial.measure(coldPut, calls, () => send(leader, single, calls));
     if (!trial.wants(warmPut, warmMemory)) return;
     await send(leader, { ...single, clients: 3 }, trial.sized(14_000));
@@ -127,7 +129,7 @@ function coldAndWarm(name: string, load: Concurrent): Scenario {
     const { leader } = await findLeader(trial.cluster);
     if (load.reads !== undefined)
       await writeListedKeys(leader, isList ? trial.sized(listedKeys) : listedKeys);
-    const calls = isList ? load.calls : trial.sized(load.calls);
+    const calls = isList ? load.calls : Math.max(callsMin, trial.sized(load.calls));
     await trial.measure(cold, calls, () => send(leader, load, calls));
     if (trial.wants(warm)) await trial.measure(warm, calls, () => send(leader, load, calls));
   };

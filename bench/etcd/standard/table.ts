@@ -140,4 +140,5 @@ Idle is the share of a core per member. Memory is the anonymous memory of the la
     return missing === false;
   });
   await (isGrowth ? printGrowth : printComparison)(available, servers);
+  console.log(`\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.`);
 }
