@@ -55,6 +55,9 @@ const pageBytesMax = 4 * 1024 * 1024;
 /** The same in rows, for a client. */
 const clientPageRowsMax = 1000;
 
+/** A read that does not fit into one step starts again. So that it wastes little, its size is estimated from this many rows. */
+const sampledRows = 16;
+
 const deferred: FirstPage = { ok: true, response: { isDeferred: true } };
 
 /** Reads ranges of one store. */
@@ -128,9 +131,12 @@ export class RangePages {
   ): BegunRead<ResponseTo<Request>> {
     const { store } = this;
     if (mayBeShort) {
-      let bytes = 0;
+      let [bytes, rows] = [0, 0];
       const bytesMax = account.allowedBytes;
-      const read = store.tryRead(request, { add: (more) => (bytes += more) <= bytesMax }, bytesMax);
+      const add = (more: number): boolean =>
+        (bytes += more) <= bytesMax &&
+        (++rows !== sampledRows || !this.exceeds(request, (bytesMax * rows) / bytes));
+      const read = store.tryRead(request, { add }, bytesMax);
       account.spend(bytes / workUnitBytes);
       if (read !== null && !isOverflow(read)) {
         if (!account.add(bytes)) throw account.responseError();
@@ -141,6 +147,12 @@ export class RangePages {
       ok: true,
       response: { request, start: () => store.startMeteredRead(request, account, options) },
     };
+  }
+
+  /** Whether a request is a range with a limit that has more rows than this. */
+  private exceeds(request: RangeRequest | TxnRequest, rows: number): boolean {
+    if (request.kind !== "range" || request.limit <= rows) return false;
+    return this.store.costOf({ ...request, limit: 0, revision: 0 }) > rows;
   }
 
   /** Completes a started read. A long one may wait for a slot, so its permission is checked when it starts. */

@@ -459,9 +459,13 @@ export class Store {
     meter: ResponseMeter,
     bytesMax: number,
   ): Result<ResponseTo<Request>> | null {
-    if (this.isLongRead(request)) return null;
-    // The keys were counted already.
-    const pace = new Pace(this.reads.costOf(request) + 1 + costOfBytes(bytesMax), meter);
+    this.assertUsable();
+    const { stepReads } = this.settings.tuning;
+    // The cost of a range's history is unknown, and usually small.
+    const isPast = request.kind === "range" && request.revision > 0 && request.revision < this.revision;
+    const keys = this.reads.costOf(isPast ? { ...request, revision: 0 } : request);
+    if (keys > stepReads) return null;
+    const pace = new Pace((isPast ? stepReads : keys + 1) + costOfBytes(bytesMax), meter);
     const step = this.readSteps(this.reads, request, pace).next();
     return step.done === true ? step.value : null;
   }
@@ -480,9 +484,10 @@ export class Store {
   }
 
   /** The work of a command in keys, as far as it can be known in advance. @internal */
-  costOf(command: Command): number {
+  costOf(command: Command | RangeRequest): number {
     const { kind } = command;
-    return kind === "put" || kind === "delete-range" || kind === "txn" ? this.reads.costOf(command) : 1;
+    const hasKeys = kind === "put" || kind === "delete-range" || kind === "txn" || kind === "range";
+    return hasKeys ? this.reads.costOf(command) : 1;
   }
 
   /** Estimates the bytes of the rows that a command would return. @internal */

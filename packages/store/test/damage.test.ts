@@ -34,6 +34,10 @@ function storedRecords() {
 const reads: readonly ((store: Store) => unknown)[] = [
   ...keys.map((key) => (store: Store) => store.range(rangeRequest({ key: b(key) }))),
   (store) => store.range(rangeRequest({ key: b("a"), rangeEnd: b("b"), revision: 20 })),
+  ...["a", "account/15", "account/4"].map(
+    (key) => (store: Store) =>
+      store.range(rangeRequest({ key: b(key), rangeEnd: b("b"), revision: 20, limit: 2 })),
+  ),
   (store) => store.range(rangeRequest({ key: b("a"), rangeEnd: b("b"), countOnly: true })),
   (store) => [store.leases.leases(), store.auth.users(), store.auth.roles(), store.revision],
   (store) => store.leases.leaseKeys(2n),

@@ -73,7 +73,7 @@ for (const [name, fields] of reads) {
   test(`a long read (${name}) sees the state at its start, despite concurrent writes`, () => {
     const store = fullStore();
     const request = rangeRequest({ ...all, ...fields });
-    const expected = store.range(request);
+    const expected = fullStore().range(request);
     const [result, turns] = finish(store, store.startRange(request));
     assert.deepEqual(result, expected);
     assert.ok(turns > 1 || request.countOnly, `${turns} turns`);

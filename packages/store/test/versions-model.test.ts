@@ -57,6 +57,7 @@ class Run {
     else if (roll < 83) this.crash();
     else if (roll < 85) feed(store, snapshotBytes(store, below(2) === 0), 10_000);
     else if (roll < 88) this.readPinned();
+    else if (roll < 93) this.readPages();
     else this.read();
   }
 
@@ -191,6 +192,25 @@ class Run {
       result.response.kvs.map((kv) => `${text(kv.key)}=${text(kv.value)}`),
       (isDescending ? rows.toReversed() : rows).slice(0, limit === 0 ? undefined : limit),
     );
+  }
+
+  /** Reads a list at one revision while the store changes. Some pages are left to other members. */
+  private readPages(): void {
+    const { below } = this;
+    const revision = this.revision - below(this.revision - Math.max(0, this.compacted - 1));
+    const isDescending = below(2) === 0;
+    const sortOrder = isDescending ? SortOrder.descend : SortOrder.ascend;
+    for (let [low, high] = [0, keyCount]; low < high && revision >= this.compacted; ) {
+      const range = { key: b(keyOf(low)), rangeEnd: high === keyCount ? Uint8Array.of(0) : b(keyOf(high)) };
+      const result = this.store.range(rangeRequest({ ...range, revision, sortOrder, limit: 1 }));
+      assert.ok(result.ok);
+      assert.equal(result.response.count, this.expected(low, high, revision).length);
+      // A request's bytes are valid only during its call.
+      for (const bytes of [range.key, range.rangeEnd]) bytes.fill(0);
+      if (isDescending === below(8) > 0) high -= below(200);
+      else low += below(200);
+      if (below(4) === 0) this.act();
+    }
   }
 
   private readPinned(): void {

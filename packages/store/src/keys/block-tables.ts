@@ -6,6 +6,7 @@ import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { CachedBlocks } from "../blocks/cached-blocks.ts";
 import { NumberedRecords } from "../blocks/numbered-records.ts";
 import { Table } from "./key-layout.ts";
+import { LinkCache } from "./link-cache.ts";
 import type { StorageTuning } from "./storage-tuning.ts";
 
 export type BlockTables = {
@@ -14,6 +15,7 @@ export type BlockTables = {
   readonly indexBlocks: CachedBlocks;
   readonly versionPages: NumberedRecords;
   readonly versionBlocks: CachedBlocks;
+  readonly links: LinkCache;
   readonly values: NumberedRecords;
 };
 
@@ -29,6 +31,7 @@ export function blockTables(
     indexBlocks: new CachedBlocks(records(Table.indexBlocks), cachedBlocks),
     versionPages: records(Table.versionPages),
     versionBlocks: new CachedBlocks(records(Table.versionBlocks), Math.ceil(cachedBlocks / 8)),
+    links: new LinkCache(cachedBlocks * 8),
     values: records(Table.values),
   };
 }

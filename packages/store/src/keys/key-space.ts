@@ -7,6 +7,7 @@ import type { BackendView } from "../backend/backend.ts";
 import type { WriteBuffer } from "../backend/write-buffer.ts";
 import { costOfBytes, type Pace, rowBytes, type Steps, writtenKeys } from "../steps.ts";
 import { invariant } from "../store-error.ts";
+import { CountCache } from "./count-cache.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
 import type { KeyRange } from "./key-range.ts";
 import { deletedKeyValue, type KeyValue } from "./key-value.ts";
@@ -64,6 +65,7 @@ export class KeySpace implements ReadableKeys {
   readonly counters: KeySpaceCounters;
   private readonly buffer: WriteBuffer;
   private readonly lessor: Lessor;
+  private readonly counts = new CountCache();
   /** How many keys the running command has changed, and the changes that were not taken yet. */
   private changes = 0;
   private applied: AppliedChange[] = [];
@@ -74,7 +76,7 @@ export class KeySpace implements ReadableKeys {
     this.buffer = buffer;
     this.versions = versions;
     this.lessor = lessor;
-    this.reader = new VersionReader(versions);
+    this.reader = new VersionReader(versions, this.counts);
     this.counters = counters;
   }
 
@@ -94,7 +96,7 @@ export class KeySpace implements ReadableKeys {
   /** The keys as they are now, through a view that was pinned now. */
   pinned(view: BackendView): ReadableKeys {
     const { revision, compactRevision } = this;
-    const reader = new VersionReader(this.versions.clone(view));
+    const reader = new VersionReader(this.versions.clone(view), this.counts);
     return { reader, revision, compactRevision, visibleRevision: revision };
   }
 
@@ -191,7 +193,7 @@ export class KeySpace implements ReadableKeys {
       // The command keeps the original, which becomes the state again when the command ends.
       const versions = this.versions.clone(this.buffer);
       const { applyDigest } = this.counters;
-      this.aside = { changes: 0, applyDigest, versions, reader: new VersionReader(versions) };
+      this.aside = { changes: 0, applyDigest, versions, reader: new VersionReader(versions, this.counts) };
       this.buffer.openDraft();
     }
     this.exchange(this.aside);

@@ -12,6 +12,7 @@ import { Block, BlockPacker, pageHeaderBytes } from "../blocks/block.ts";
 import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";
 import type { BlockTables } from "./block-tables.ts";
 import { deletedKeyValue, type KeyValue } from "./key-value.ts";
+import { followLinks, notCached } from "./link-cache.ts";
 import type { StorageTuning } from "./storage-tuning.ts";
 import {
   isApartAt,
@@ -44,12 +45,18 @@ export type ListedBlock = {
 const tailPlace: Place = -2;
 /** A longer value is not split, because the unused end of its last page matters less than another copy. */
 const splitPagesMax = 8;
+/** The links of this many versions on either side are cached with one that was read: keys that were written together are read together. */
+const linkedNeighbours = 16;
+/** What it costs to follow a cached link, in versions that are read. */
+const cachedLinkCost = 1 / 32;
 
 export class VersionLog {
   directory: Directory;
   /** The newest versions. They are stored with the state's header until they fill a block. */
   tail: Block = new Block().clear();
   nextSequence = 1;
+  /** What {@link lastBefore} has cost so far, in versions, for callers that pace their work. */
+  searchCost = 0;
   private readonly tables: BlockTables;
   private readonly view: BackendView;
   private readonly tuning: StorageTuning;
@@ -124,6 +131,27 @@ export class VersionLog {
   read(sequence: number): VersionRecord {
     const record = this.find(sequence);
     if (record === null) throw damagedState(`version ${sequence} is missing`);
+    return record;
+  }
+
+  /** The last version before `floor` of the key that has the version `sequence`, or 0. Throws `corrupt`. */
+  lastBefore(sequence: number, floor: number): number {
+    let at = sequence;
+    while (at >= floor) {
+      const cached = this.tables.links.follow(at, floor);
+      this.searchCost += cached === notCached ? 1 : cachedLinkCost;
+      at = cached === notCached ? followLinks(this.readLinks(at), floor) : cached;
+    }
+    return at;
+  }
+
+  private readLinks(sequence: number): VersionRecord {
+    const record = this.read(sequence);
+    const block = this.blockAt(this.placeOf(sequence));
+    const own = slotOf(block, sequence);
+    const end = Math.min(block.count, own + linkedNeighbours + 1);
+    for (let slot = Math.max(0, own - linkedNeighbours); slot < end; slot++)
+      this.tables.links.add(this.scanned.open(block, slot));
     return record;
   }
 

@@ -3,8 +3,9 @@
  * `corrupt` if it meets a damaged record.
  */
 
-import { noBytes, successorOf } from "@quorate/bytes";
+import { equalBytes, noBytes, successorOf } from "@quorate/bytes";
 import { costOfBytes, finish, Pace, portionKeys, type Steps, unbroken, writtenKeys } from "../steps.ts";
+import type { CountCache, KnownCount } from "./count-cache.ts";
 import { IndexCursor } from "./index-cursor.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
 import type { KeyIndex } from "./key-index.ts";
@@ -16,6 +17,9 @@ import type { Versions } from "./versions.ts";
 
 /** Stands for the current revision: read what is newest. */
 export const newest: number = Number.MAX_SAFE_INTEGER;
+
+/** What it costs to count a key by its entry in the index, in keys that are read. */
+const countedKeyCost = 0.25;
 
 /** A live key and its entry in the index. */
 export type LiveSlot = { readonly key: Uint8Array; readonly entry: IndexEntry };
@@ -32,12 +36,12 @@ export type SlotRun = {
 export class VersionReader {
   readonly log: VersionLog;
   readonly index: KeyIndex;
-  /** The number of versions that {@link sequenceAt} has passed, for callers that pace their work. */
-  passed = 0;
+  private readonly counts: CountCache;
   /** The last result of `log.after`. Later versions have later revisions, so it stays valid. */
   private boundary = { revision: -1, sequence: 0 };
 
-  constructor({ log, index }: Versions) {
+  constructor({ log, index }: Versions, counts: CountCache) {
+    this.counts = counts;
     this.log = log;
     this.index = index;
   }
@@ -83,15 +87,7 @@ export class VersionReader {
   sequenceAt(entry: IndexEntry, revision: number): number {
     if (entry.modRevision <= revision) return entry.sequence;
     if (this.boundary.revision !== revision) this.boundary = { revision, sequence: this.log.after(revision) };
-    const firstLater = this.boundary.sequence;
-    let { sequence } = entry;
-    while (sequence >= firstLater) {
-      const { previous, anchor, higherSkips } = this.log.read(sequence);
-      sequence =
-        higherSkips.findLast((skip) => skip >= firstLater) ?? (anchor >= firstLater ? anchor : previous);
-      this.passed++;
-    }
-    return sequence;
+    return this.log.lastBefore(entry.sequence, this.boundary.sequence);
   }
 
   /** The sequence number of the put of a key at exactly this revision; 0 if there is none, or it is no longer visible. */
@@ -147,25 +143,47 @@ export class VersionReader {
   }
 
   /**
-   * The number of live keys in a range at a revision. For an older revision two methods run, and the first to finish
-   * wins: scanning the range as it was, and adjusting the current count by the keys created and deleted since.
+   * The number of live keys in a range at a revision. For an older revision up to three methods run, and the first to finish
+   * wins: subtracting from the count for a list's previous page, adjusting the current count by the keys created and deleted
+   * since, and scanning the range as it was.
    */
   *countInSteps(range: KeyRange, revision: number, pace: Pace): Steps<number> {
     if (revision === newest || isEmptyRange(range)) return this.count(range, newest);
     const portion = new Pace(portionKeys);
+    const known = this.counts.around(range, revision);
     const ways = [this.countBack(range, revision, portion), this.countThen(range, revision, portion)];
+    if (known !== null) ways.unshift(this.countRest(known, range, portion));
     for (;;) {
       for (const way of ways) {
         const step = way.next();
-        if (step.done === true) return step.value;
+        if (step.done === true) {
+          this.counts.add(range, revision, step.value, known);
+          return step.value;
+        }
         if (pace.spend(portionKeys)) yield;
       }
     }
   }
 
+  private *countRest(known: KnownCount, { low, high }: KeyRange, pace: Pace): Steps<number> {
+    const isDescending = high !== null && equalBytes(known.low, low);
+    const passed = isDescending ? { low: high, high: known.high } : { low: known.low, high: low };
+    return known.count - (yield* this.countThen(passed, known.revision, pace));
+  }
+
   private *countThen(range: KeyRange, revision: number, pace: Pace): Steps<number> {
+    const { log } = this;
     let count = 0;
-    yield* this.visit(range, revision, false, pace, () => ++count > 0, false);
+    for (let cursor = new IndexCursor(this.index, range, false, true); cursor.next(); ) {
+      const { key, entry } = cursor;
+      const costBefore = log.searchCost;
+      const isKnown = entry.modRevision <= revision || (isLive(entry) && entry.createRevision <= revision);
+      if (isLive(isKnown ? entry : this.liveRecord(entry, revision))) count++;
+      if (!pace.spend((isKnown ? countedKeyCost : 1) + log.searchCost - costBefore + costOfBytes(key.length)))
+        continue;
+      yield;
+      cursor = new IndexCursor(this.index, restBehind(range, key, false), false, true);
+    }
     return count;
   }
 
@@ -216,14 +234,14 @@ export class VersionWalk {
     const { cursor, reader, revision, withValues } = this;
     if (!cursor.next()) return 0;
     const { key, entry } = cursor;
-    const passedBefore = reader.passed;
+    const costBefore = reader.log.searchCost;
     this.key = key;
     if (!withValues && entry.modRevision <= revision) this.kv = withoutValue(key, entry);
     else {
       const record = reader.liveRecord(entry, revision);
       this.kv = record !== null && withValues ? reader.log.keyValue(record, key) : withoutValue(key, record);
     }
-    return 1 + reader.passed - passedBefore + costOfBytes(key.length + (this.kv?.value.length ?? 0));
+    return 1 + reader.log.searchCost - costBefore + costOfBytes(key.length + (this.kv?.value.length ?? 0));
   }
 }
 

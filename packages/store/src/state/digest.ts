@@ -69,9 +69,9 @@ export function kvHashJob(
       take(value, from, at);
       return costOf(at - from);
     }
-    const passedBefore = reader.passed;
+    const costBefore = reader.log.searchCost;
     if (!walk.step()) return 0;
-    const cost = 1 + reader.passed - passedBefore;
+    const cost = 1 + reader.log.searchCost - costBefore;
     if (walk.sequence === 0) return cost;
     const kv = reader.version(walk.sequence, walk.key);
     isLiving = walk.isNewest && kv.version > 0;

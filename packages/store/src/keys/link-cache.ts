@@ -1,0 +1,72 @@
+/**
+ * A cache of the links between the versions of a key (`version-record.ts`), so that a historical read need not load a block for each
+ * version that it passes. Links never change and a state uses no sequence number twice, so nothing is ever invalidated.
+ *
+ * ```
+ * slot: tag · distances to the previous version, the anchor and three higher skips (0: none)
+ * ```
+ *
+ * Each version has one possible slot. Versions above level 0 have half of the slots to themselves, because every search passes them.
+ */
+
+import { levelOf, type VersionHead } from "./version-record.ts";
+
+const slotWords = 6;
+const distanceMax = 2 ** 31 - 1;
+
+/** Returned for a version that is not cached. */
+export const notCached = -1;
+
+export class LinkCache {
+  private readonly halfSlots: number;
+  /** Allocated by the first historical read. */
+  private words: Int32Array | null = null;
+
+  constructor(halfSlots: number) {
+    this.halfSlots = halfSlots;
+  }
+
+  /** As {@link followLinks}, or {@link notCached}. */
+  follow(sequence: number, floor: number): number {
+    const { words } = this;
+    const at = this.slotOf(sequence);
+    if (words === null || words[at] !== this.tagOf(sequence)) return notCached;
+    for (let word = at + slotWords - 1; word > at + 1; word--) {
+      const distance = words[word] as number;
+      if (distance !== 0 && sequence - distance >= floor) return sequence - distance;
+    }
+    const distance = words[at + 1] as number;
+    return distance === 0 ? 0 : sequence - distance;
+  }
+
+  /** Skips that do not fit are left out, which only makes a search longer. */
+  add({ sequence, previous, anchor, higherSkips }: VersionHead): void {
+    if (previous !== 0 && sequence - previous > distanceMax) return;
+    this.words ??= new Int32Array(2 * this.halfSlots * slotWords);
+    const { words } = this;
+    const at = this.slotOf(sequence);
+    words[at] = this.tagOf(sequence);
+    words[at + 1] = distanceOf(sequence, previous);
+    words[at + 2] = distanceOf(sequence, anchor);
+    for (let skip = 0; skip < slotWords - 3; skip++)
+      words[at + 3 + skip] =
+        skip < higherSkips.length ? distanceOf(sequence, higherSkips[skip] as number) : 0;
+  }
+
+  private slotOf(sequence: number): number {
+    return ((sequence % this.halfSlots) + (levelOf(sequence) === 0 ? 0 : this.halfSlots)) * slotWords;
+  }
+
+  private tagOf(sequence: number): number {
+    return 1 + Math.floor(sequence / this.halfSlots);
+  }
+}
+
+/** The earliest version from `floor` on that a version links to; if there is none, its previous version, or 0. */
+export function followLinks({ previous, anchor, higherSkips }: VersionHead, floor: number): number {
+  return higherSkips.findLast((skip) => skip >= floor) ?? (anchor >= floor ? anchor : previous);
+}
+
+function distanceOf(sequence: number, earlier: number): number {
+  return earlier === 0 || sequence - earlier > distanceMax ? 0 : sequence - earlier;
+}
