@@ -15,6 +15,7 @@ const portionItems = 2000;
 const itemBytes = 1024;
 /** The same where they are made of JSON, which takes longer. */
 const readItems = 500;
+const splitItems = 256;
 /** The wire type of messages. */
 const delimited = 2;
 
@@ -87,6 +88,26 @@ export function* writeInParts<T extends object>(
     }
   }
   return at;
+}
+
+/**
+ * Splits a message into messages whose encodings, joined, equal its own. Only its own lists are split, into parts of at most 256 items
+ * or about 256 KiB of values.
+ */
+export function* splitMessage<T extends object>(type: MessageType<T>, message: T): Generator<T, void, void> {
+  const properties = message as Properties;
+  for (const field of type.fields) {
+    if (!field.repeated || field.message?.() === undefined) {
+      yield only(type, field, properties);
+      continue;
+    }
+    const items = itemsOf(field, properties);
+    for (let [from, to] = [0, 0]; from < items.length; from = to) {
+      for (let weight = 0; weight < splitItems && to < items.length; to++)
+        weight += weightOf(items[to] as object);
+      yield only(type, field, { [field.property]: items.slice(from, to) });
+    }
+  }
 }
 
 /** A message as JSON text, a part at a time. */

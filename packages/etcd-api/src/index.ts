@@ -196,7 +196,14 @@ export {
   WatchResponse,
   watchService,
 } from "./gen/watch.ts";
-export { fromJsonTextInParts, isLong, sizeInParts, toJsonTextInParts, writeInParts } from "./in-parts.ts";
+export {
+  fromJsonTextInParts,
+  isLong,
+  sizeInParts,
+  splitMessage,
+  toJsonTextInParts,
+  writeInParts,
+} from "./in-parts.ts";
 export { JsonError } from "./json-error.ts";
 export { fromJson, fromJsonText, parseJson } from "./json-input.ts";
 export { type JsonObject, type JsonValue, toJson, toJsonText } from "./json-output.ts";

@@ -14,6 +14,7 @@ export {
 export { type MemoryShares, memoryBudgetBytesMin, memoryShares } from "./budget/memory-shares.ts";
 export { OverloadError } from "./budget/overload-error.ts";
 export { restartResponse, smallResponseBytes } from "./budget/response-memory.ts";
+export { RowMemory } from "./budget/row-memory.ts";
 export { sliceUnits, workUnitBytes } from "./budget/time-slices.ts";
 export { type CancelTimer, type Clock, pause, timerMsMax, type WallClock } from "./clock.ts";
 export { type ConnectionError, connectionErrorOf } from "./connection-error.ts";

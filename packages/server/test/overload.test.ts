@@ -6,6 +6,7 @@ import {
   leaseService,
   PutRequest,
   RangeRequest,
+  type RangeResponse,
   type RequestOp,
   SortOrder,
   SortTarget,
@@ -67,6 +68,55 @@ async function assertAllReturned(kit: ServerKit, ...connections: MeteredConnecti
     assert.equal(server.storeMember.store.figures().openReads, 0);
   }
 }
+
+describe("a list that is sent in pieces", () => {
+  const valueOf = (at: number): Buffer => Buffer.alloc(2000 + ((at * 997) % 8000), `${at},`);
+  async function startWithObjects() {
+    const { kit, server, light } = await start(0, ["a"], { memoryBudgetBytes: 256 * 1024 * 1024 });
+    for (let at = 0; at < 800; at++)
+      await server.call(put, { key: bytesOf(`doc/${1000 + at}`), value: valueOf(at) });
+    const assertList = ({ kvs, count }: RangeResponse, first: number, rows: number): void => {
+      assert.deepEqual([kvs.length, count], [rows, 800 - first]);
+      for (const [at, { value }] of kvs.entries()) assert.ok(valueOf(first + at).equals(value), `row ${at}`);
+    };
+    return { kit, server, light, assertList };
+  }
+
+  test("stays intact and charged while its client does not read and other lists reuse memory", async () => {
+    const { kit, server, light, assertList } = await startWithObjects();
+    const slow = new MeteredConnection(server, "slow:1", false);
+    const call = slow.begin(range, docs);
+    await kit.time.advance(100);
+    assert.ok(
+      call.bufferedBytes > 0 && call.bufferedBytes < 300_000,
+      `${call.bufferedBytes} bytes were encoded`,
+    );
+    assert.ok(statistics(server).responseBytes > 800 * 5900);
+    const { revision } = server.storeMember.store;
+    await server.put("later");
+    const pages = [50, 500, 50, 600].flatMap((limit, at) =>
+      [0, revision].map((past) => {
+        const first = 7 * at + (past % 5);
+        const page = { ...docs, key: bytesOf(`doc/${1000 + first}`), limit, revision: past };
+        return { first, limit, call: light.begin(range, page) };
+      }),
+    );
+    for (const page of pages) assertList(await kit.time.run(page.call.response()), page.first, page.limit);
+    slow.resume();
+    assertList(await kit.time.run(call.response()), 0, 800);
+    await assertAllReturned(kit);
+  });
+
+  test("returns its memory when the client cancels in the middle", async () => {
+    const { kit, server, light, assertList } = await startWithObjects();
+    const slow = new MeteredConnection(server, "slow:1", false);
+    const call = slow.begin(range, docs);
+    await kit.time.advance(100);
+    call.read();
+    await assertAllReturned(kit, slow);
+    assertList(await kit.time.run(light.begin(range, docs).response()), 0, 800);
+  });
+});
 
 describe("large reads", () => {
   const orders = {

@@ -99,7 +99,8 @@ export class RangePages {
     const limit = request.limit > 0 ? Math.min(request.limit, rows) : rows;
     const wanted = { ...request, key: after === null ? request.key : successorOf(after), limit };
     const isPast = request.revision > 0 && request.revision < this.store.revision;
-    return isPast ? this.begin(wanted, account, { bytesMax }) : this.store.range(wanted, { bytesMax });
+    if (isPast) return this.begin(wanted, account, { bytesMax });
+    return this.store.range(wanted, { bytesMax, memory: account?.rowMemory });
   }
 
   private begin(request: RangeRequest, account: CallAccount | undefined, options?: RangeOptions): BegunRead {
@@ -130,13 +131,14 @@ export class RangePages {
     options?: RangeOptions,
   ): BegunRead<ResponseTo<Request>> {
     const { store } = this;
+    const withMemory = { ...options, memory: account.rowMemory };
     if (mayBeShort) {
       let [bytes, rows] = [0, 0];
       const bytesMax = account.allowedBytes;
       const add = (more: number): boolean =>
         (bytes += more) <= bytesMax &&
         (++rows !== sampledRows || !this.exceeds(request, (bytesMax * rows) / bytes));
-      const read = store.tryRead(request, { add }, bytesMax);
+      const read = store.tryRead(request, { add }, bytesMax, withMemory);
       account.spend(bytes / workUnitBytes);
       if (read !== null && !isOverflow(read)) {
         if (!account.add(bytes)) throw account.responseError();
@@ -145,7 +147,7 @@ export class RangePages {
     }
     return {
       ok: true,
-      response: { request, start: () => store.startMeteredRead(request, account, options) },
+      response: { request, start: () => store.startMeteredRead(request, account, withMemory) },
     };
   }
 

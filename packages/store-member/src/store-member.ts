@@ -450,8 +450,13 @@ export class StoreMember {
     return this.hashKvAs("hash", revision);
   }
 
-  private hashKvAs(kind: LongReadKind, revision: number): Promise<Result<KvHash>> {
-    const start = () => resultJob(this.store.startKvHash(revision));
+  /** As {@link StoreMember.hashKv}, but faster and without `historyHash`. @internal */
+  hashLiveKeys(revision: number): Promise<Result<KvHash>> {
+    return this.hashKvAs("hash", revision, false);
+  }
+
+  private hashKvAs(kind: LongReadKind, revision: number, withHistory = true): Promise<Result<KvHash>> {
+    const start = () => resultJob(this.store.startKvHash(revision, withHistory));
     return this.measured("hash", () => this.longReads.run(kind, start));
   }
 

@@ -21,6 +21,12 @@ export function costOfBytes(bytes: number): number {
   return bytes / pageBytes;
 }
 
+/** Memory for the values of a response. @internal */
+export type ValueMemory = {
+  /** Bytes with arbitrary contents; null if the caller must allocate them. */
+  cut(length: number): Uint8Array | null;
+};
+
 /** Counts the memory of a response while it is built. */
 export type ResponseMeter = {
   /** Adds bytes of rows, or removes them if negative. False ends the read: the response does not fit. */

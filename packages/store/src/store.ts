@@ -46,7 +46,7 @@ import { scrubRecords } from "./state/scrub.ts";
 import { type Hasher, sha256 } from "./state/sha256.ts";
 import { SnapshotReader } from "./state/snapshot.ts";
 import { SnapshotFormat } from "./state/snapshot-parser.ts";
-import { nativeRecords, portableRecords } from "./state/snapshot-records.ts";
+import { nativeRecords, portableRecords, RecordWriter } from "./state/snapshot-records.ts";
 import {
   GenerationWriter,
   type RestoredGeneration,
@@ -458,6 +458,7 @@ export class Store {
     request: Request,
     meter: ResponseMeter,
     bytesMax: number,
+    options?: RangeOptions,
   ): Result<ResponseTo<Request>> | null {
     this.assertUsable();
     const { stepReads } = this.settings.tuning;
@@ -466,7 +467,7 @@ export class Store {
     const keys = this.reads.costOf(isPast ? { ...request, revision: 0 } : request);
     if (keys > stepReads) return null;
     const pace = new Pace((isPast ? stepReads : keys + 1) + costOfBytes(bytesMax), meter);
-    const step = this.readSteps(this.reads, request, pace).next();
+    const step = this.readSteps(this.reads, request, pace, options).next();
     return step.done === true ? step.value : null;
   }
 
@@ -790,11 +791,11 @@ export class Store {
     return leaseKeysJob(this.buffer.pin(), this.state.generation, id);
   }
 
-  /** Starts HashKV at a revision (0: the current one). */
-  startKvHash(revision: number): Result<DigestJob<KvHash>> {
+  /** Starts HashKV at a revision (0: the current one). Without `withHistory` it reads only live keys, and has no `historyHash`. */
+  startKvHash(revision: number, withHistory = true): Result<DigestJob<KvHash>> {
     return this.startDigest(revision, (at) => {
       const view = this.buffer.pin();
-      return kvHashJob(view, this.state.keys.pinned(view), at, this.encryption?.resealings ?? 0);
+      return kvHashJob(view, this.state.keys.pinned(view), at, this.encryption?.resealings ?? 0, withHistory);
     });
   }
 
@@ -836,11 +837,12 @@ export class Store {
     const { generation, meta, keys, rows } = this.state;
     if (isNative) for (const part of [keys.versions, rows]) part.save();
     const view = this.buffer.pin();
+    const records = new RecordWriter();
     const source = isNative
-      ? nativeRecords(view, generation, encodeMeta(meta))
-      : portableRecords(view, generation, encodePortableMeta(meta), keys.pinned(view));
+      ? nativeRecords(records, view, generation, encodeMeta(meta))
+      : portableRecords(records, view, generation, encodePortableMeta(meta), keys.pinned(view));
     const format = isNative ? SnapshotFormat.native : SnapshotFormat.portable;
-    return new SnapshotReader(view, format, source, this.newHasher());
+    return new SnapshotReader(view, format, source, records, this.newHasher());
   }
 
   /**

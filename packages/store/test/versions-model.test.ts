@@ -58,6 +58,7 @@ class Run {
     else if (roll < 85) feed(store, snapshotBytes(store, below(2) === 0), 10_000);
     else if (roll < 88) this.readPinned();
     else if (roll < 93) this.readPages();
+    else if (roll < 95) this.hashLiveKeys();
     else this.read();
   }
 
@@ -220,6 +221,13 @@ class Run {
     job.response.step(this.below(500));
     for (let left = 5; left > 0; left--) this.act();
     assert.deepEqual(runJob(job.response), before.response);
+  }
+
+  private hashLiveKeys(): void {
+    const revision = this.revision - this.below(this.revision - Math.max(0, this.compacted - 1));
+    const job = this.store.startKvHash(revision, false);
+    assert.ok(job.ok);
+    assert.partialDeepStrictEqual(this.store.hashKv(revision), { response: runJob(job.response) });
   }
 }
 

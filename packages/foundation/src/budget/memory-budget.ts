@@ -13,6 +13,7 @@ import {
   restartResponse,
   smallResponseBytes,
 } from "./response-memory.ts";
+import type { RowMemory } from "./row-memory.ts";
 import { type LoopClock, TimeSlices } from "./time-slices.ts";
 
 /** Essential work keeps leases, registrations and the member alive. Bulk work is a large read. The rest is normal. */
@@ -133,6 +134,8 @@ export class CallAccount implements ResponseHolder {
   /** Maintained by `ResponseMemory`. */
   builtBytes = 0;
   unsentBytes = 0;
+  /** Set by a handler that keeps no row beyond its response. The memory is reused when that has been sent. */
+  rowMemory: RowMemory | undefined = undefined;
   /** Called when the account is closed. A call waits in one queue at a time, which sets this. */
   onClose: (() => void) | null = null;
   private readonly shared: Shared;
@@ -296,6 +299,11 @@ export class CallAccount implements ResponseHolder {
     if (this.isClosed) return Promise.reject(callEnded());
     this.client.work += stepUnits;
     return this.shared.responses.nextStep(this);
+  }
+
+  /** What {@link add} has counted. */
+  get rowBytes(): number {
+    return this.builtBytes / this.responseCopies;
   }
 
   /** The keys and values that one response may have. */

@@ -13,6 +13,7 @@ import { bytesText } from "../measurements.ts";
 import type { ClientUsage } from "./clients.ts";
 import type { MemoryShares } from "./memory-shares.ts";
 import { OverloadError } from "./overload-error.ts";
+import type { RowMemory } from "./row-memory.ts";
 import type { LoopClock } from "./time-slices.ts";
 
 /** A response of up to this many bytes of keys and values is small. */
@@ -47,6 +48,7 @@ export type ResponseHolder = {
   /** Charged for a response that is being built, and for written bytes. */
   builtBytes: number;
   unsentBytes: number;
+  readonly rowMemory?: RowMemory | undefined;
 };
 
 type Unsent = { readonly wire: ResponseWire; seenBytes: number; stalledChecks: number };
@@ -112,6 +114,7 @@ export class ResponseMemory {
   /** Releases a response that was encoded or abandoned. */
   releaseBuilt(holder: ResponseHolder): void {
     if (this.incomplete.size > 0) this.incomplete.delete(holder);
+    holder.rowMemory?.forget();
     const { builtBytes } = holder;
     if (builtBytes === 0) return;
     holder.builtBytes = 0;
@@ -145,6 +148,7 @@ export class ResponseMemory {
    */
   nextStep(holder: ResponseHolder): Promise<void> {
     if (holder.builtBytes > 0) this.incomplete.add(holder);
+    else holder.rowMemory?.forget();
     const calls = this.waiting.get(holder.client) ?? new Map<ResponseHolder, PromiseWithResolvers<void>>();
     this.waiting.set(holder.client, calls);
     const step = calls.get(holder) ?? Promise.withResolvers<void>();

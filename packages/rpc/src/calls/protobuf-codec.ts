@@ -58,6 +58,20 @@ function* encodeFrameInParts(type: MessageType<object>, message: object): Steps<
   return frame;
 }
 
+/** The prefix of a message of `size` bytes. */
+export function prefixOf(size: number): Uint8Array {
+  const prefix = Buffer.alloc(prefixBytes);
+  prefix.writeUInt32BE(size, 1);
+  return prefix;
+}
+
+/** Encodes a message of `size` bytes without a prefix. */
+export function encodePiece(type: MessageType<object>, message: object, size: number): Uint8Array {
+  const piece = allocate(size);
+  if (type.write(message, piece, size) !== 0) throw changed(type.name);
+  return piece;
+}
+
 /** The memory of a large frame that has been sent. Encoding into it is much faster than into memory that the CPU has not cached. */
 let spare: ArrayBufferLike | null = null;
 /** Smaller frames may share their memory with other buffers. */

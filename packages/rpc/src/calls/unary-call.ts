@@ -3,13 +3,15 @@
  * client's half-close.
  */
 
+import { isLong } from "@quorate/etcd-api";
 import { type CancelTimer, workUnitBytes } from "@quorate/foundation";
 import { type CallCodec, type MessageSource, runSteps } from "./call-codec.ts";
 import { type CallEnvironment, callCanceled, deadlineExceeded, statusOf } from "./call-environment.ts";
 import type { TracedCall } from "./call-tracer.ts";
 import type { CallReceiver, CallWire } from "./call-wire.ts";
 import type { Decompress } from "./compression.ts";
-import { recycleFrame } from "./protobuf-codec.ts";
+import { LongResponse, piecesOf } from "./long-response.ts";
+import { protobufCodec, recycleFrame } from "./protobuf-codec.ts";
 import type { RequestContext } from "./request-context.ts";
 import { largeMessageBytes, type Route } from "./router.ts";
 import { RpcCode } from "./rpc-error.ts";
@@ -31,6 +33,7 @@ export class UnaryCall implements CallReceiver {
   private isEnded = false;
   private cancelTimer: CancelTimer | null = null;
   private traced: TracedCall | null = null;
+  private sending: LongResponse | null = null;
 
   constructor(
     environment: CallEnvironment,
@@ -79,7 +82,9 @@ export class UnaryCall implements CallReceiver {
     }
   }
 
-  onDrain(): void {}
+  onDrain(): void {
+    this.sending?.onDrain();
+  }
 
   onClose(): void {
     if (!this.isEnded) {
@@ -87,6 +92,7 @@ export class UnaryCall implements CallReceiver {
       this.context.abort(reason);
       this.finish(reason.code);
     }
+    this.sending?.onClose();
     this.context.account.close();
   }
 
@@ -198,6 +204,13 @@ export class UnaryCall implements CallReceiver {
     if (this.isEnded) return;
     let frame: Uint8Array;
     try {
+      const mayWait = this.context.account.rowMemory?.isUsed === true && this.wire.copiesFrames === true;
+      if (mayWait && this.codec === protobufCodec && isLong(this.route.method.response, response)) {
+        this.sendInPieces(response).catch((error: unknown) =>
+          this.isEnded ? this.wire.abort?.() : this.fail(error),
+        );
+        return;
+      }
       const steps = this.codec.encodeInParts(this.route, response);
       if (steps !== null) {
         runSteps(steps, this.environment.clock).then(
@@ -214,12 +227,34 @@ export class UnaryCall implements CallReceiver {
     this.send(frame);
   }
 
+  /** Only for rows in the call's own memory: others may keep more alive than they are charged for. */
+  private async sendInPieces(response: object): Promise<void> {
+    const { environment, route, wire } = this;
+    const { account } = this.context;
+    const pieces = await runSteps(piecesOf(route.method.response, response), environment.clock);
+    if (this.isEnded) return;
+    const sending = new LongResponse(route.method.response, pieces, wire);
+    this.sending = sending;
+    this.finish(RpcCode.ok);
+    environment.observer.sent(route, sending.totalBytes);
+    const { rowMemory, rowBytes } = account;
+    account.rowMemory = undefined;
+    account.releaseBuilt();
+    account.holdUnsent(Math.max(rowBytes, sending.totalBytes), sending);
+    await sending.send(environment.clock);
+    this.sending = null;
+    rowMemory?.recycle();
+    wire.end(null, RpcCode.ok, "");
+    account.close();
+  }
+
   private send(frame: Uint8Array): void {
     if (this.isEnded) return;
     const { wire } = this;
     const { account } = this.context;
     this.finish(RpcCode.ok);
     this.environment.observer.sent(this.route, frame.length);
+    account.rowMemory?.recycle();
     wire.end(frame, RpcCode.ok, "");
     if (wire.bufferedBytes === 0) {
       if (wire.copiesFrames === true) recycleFrame(frame);

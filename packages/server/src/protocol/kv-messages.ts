@@ -2,7 +2,6 @@
  * Converts KV requests to store commands, and store results to KV responses, without copying bytes.
  *
  * Request bytes stay views of the received data: encoding a command copies them, and a read ends with its call.
- * Response bytes are encoded in the same event-loop iteration, before the store can change.
  */
 
 import type * as etcd from "@quorate/etcd-api";

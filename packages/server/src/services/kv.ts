@@ -4,6 +4,7 @@
 
 import type * as etcd from "@quorate/etcd-api";
 import { kvService } from "@quorate/etcd-api";
+import { RowMemory } from "@quorate/foundation";
 import type { Router } from "@quorate/rpc";
 import { isReadOnlyTxn, type RangeResponse, type Response, txnOperationsMax } from "@quorate/store";
 import { etcdError } from "../protocol/error-table.ts";
@@ -33,6 +34,8 @@ export function registerKv(router: Router, core: ServerCore, guard: LeaderGuard)
   router.unary(methods.range, (request, context) => {
     const consistency = request.serializable ? "serializable" : "linearizable";
     const storeRequest = toStoreRange(request);
+    if (request.rangeEnd.length > 0 && context.account !== undefined)
+      context.account.rowMemory = new RowMemory();
     return core.respond(context, (options) => storeMember.range(storeRequest, consistency, options), ofRange);
   });
 

@@ -53,13 +53,13 @@ export function registerMaintenance(router: Router, core: BaseCore, guard: Leade
 
   // etcd hashes its whole file; here the same data give the same hash on every member: that of HashKV, now.
   router.unary(methods.hash, async () => {
-    const result = await core.storeMember.hashKv(0);
+    const result = await core.storeMember.hashLiveKeys(0);
     if (!result.ok) throw rejectionError(result.code);
     return { header: core.header(core.revision), hash: result.response.hash };
   });
 
   router.unary(methods.hashKV, async (request) => {
-    const result = await core.storeMember.hashKv(request.revision);
+    const result = await core.storeMember.hashLiveKeys(request.revision);
     if (!result.ok) throw rejectionError(result.code);
     const { store } = core.storeMember;
     const { hash, hashRevision, compactRevision } = result.response;

@@ -33,7 +33,7 @@ const digestBytes = 32;
 /** The size of one read, small enough not to stall the event loop. */
 const readBytes = 256 * 1024;
 
-/** Splits a state and a registry section into the blobs of a snapshot file; the last one is the SHA-256. */
+/** Splits a state and a registry section into the blobs of a snapshot file; the last one is the SHA-256. Blobs may be views of the chunks. */
 export async function* snapshotBlobs(
   state: AsyncIterable<Uint8Array>,
   registry: AsyncIterable<Uint8Array> | Iterable<Uint8Array> = [],
@@ -53,8 +53,13 @@ export async function* snapshotBlobs(
     let at = 0;
     while (at < chunk.length) {
       const part = chunk.subarray(at, at + snapshotChunkBytes - filled);
-      blob.set(part, filled);
       at += part.length;
+      if (part.length === snapshotChunkBytes) {
+        hash.update(part);
+        yield part;
+        continue;
+      }
+      blob.set(part, filled);
       filled += part.length;
       if (filled < snapshotChunkBytes) continue;
       hash.update(blob);

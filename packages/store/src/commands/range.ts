@@ -7,7 +7,16 @@ import { type Decryptor, decryptRows } from "../encryption/encrypted-value.ts";
 import { type KeyRange, keyRange } from "../keys/key-range.ts";
 import type { KeyValue } from "../keys/key-value.ts";
 import type { VersionReader } from "../keys/version-reader.ts";
-import { costOfBytes, finish, type Pace, portionKeys, rowBytes, type Steps, unbroken } from "../steps.ts";
+import {
+  costOfBytes,
+  finish,
+  type Pace,
+  portionKeys,
+  rowBytes,
+  type Steps,
+  unbroken,
+  type ValueMemory,
+} from "../steps.ts";
 import type { RangeResponse } from "./outcome.ts";
 import { type RangeRequest, SortOrder, SortTarget } from "./request.ts";
 
@@ -28,6 +37,8 @@ export type RangeOptions = {
   readonly bytesMax?: number;
   /** Reads even while the CORRUPT alarm is raised. Only for the server's own views of the store. Default false. */
   readonly ignoresAlarm?: boolean;
+  /** Holds the values of rows that are read in key order. @internal */
+  readonly memory?: ValueMemory | undefined;
 };
 
 const noOptions: RangeOptions = {};
@@ -123,7 +134,7 @@ function* manyRows(
     return { kvs: [], more: false, count: yield* reader.countInSteps(range, revision, pace) };
   }
   if (options.bytesMax !== undefined)
-    return yield* pageRows(reader, request, range, revision, options.bytesMax, pace);
+    return yield* pageRows(reader, request, range, revision, options.bytesMax, pace, options.memory);
   const { limit, sortOrder, sortTarget } = request;
   const filtered = hasFilters(request);
   if (sortOrder !== SortOrder.none && sortTarget !== SortTarget.key) {
@@ -143,6 +154,7 @@ function* manyRows(
     reverse,
     pace,
     needsValues(request),
+    options.memory,
   );
   if (pace.isOverflowed) return noRows;
   const found = opened === null ? first : first.map(opened);
@@ -161,6 +173,7 @@ function* pageRows(
   revision: number,
   bytesMax: number,
   pace: Pace,
+  memory: ValueMemory | undefined,
 ): Steps<RangeRows> {
   const kvs: KeyValue[] = [];
   let bytes = 0;
@@ -171,7 +184,7 @@ function* pageRows(
     if (!more) kvs.push(kv);
     return !more && pace.keep(rowBytes(kv));
   };
-  yield* reader.visit(range, revision, false, pace, take, !keysOnly);
+  yield* reader.visit(range, revision, false, pace, take, !keysOnly, memory);
   return { kvs, more, count: kvs.length };
 }
 
@@ -184,10 +197,11 @@ function* firstRows(
   reverse: boolean,
   pace: Pace,
   withValues: boolean,
+  memory: ValueMemory | undefined,
 ): Steps<KeyValue[]> {
   const found: KeyValue[] = [];
   const take = (kv: KeyValue): boolean => pace.keep(rowBytes(kv)) && found.push(kv) !== rowsMax;
-  yield* reader.visit(range, revision, reverse, pace, take, withValues);
+  yield* reader.visit(range, revision, reverse, pace, take, withValues, memory);
   return found;
 }
 

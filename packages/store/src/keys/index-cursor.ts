@@ -5,7 +5,16 @@
 import { noBytes } from "@quorate/bytes";
 import { nowhere, type Place } from "../blocks/directory.ts";
 import type { DeltaEntry } from "./index-delta.ts";
-import { compareKey, type IndexEntry, isTombstoneAt, lowerBound, readEntry, readKey } from "./index-entry.ts";
+import {
+  compareKey,
+  type IndexEntry,
+  isTombstoneAt,
+  keyEnd,
+  keyStart,
+  lowerBound,
+  readEntry,
+  readKey,
+} from "./index-entry.ts";
 import type { KeyIndex } from "./key-index.ts";
 import { isEmptyRange, type KeyRange } from "./key-range.ts";
 
@@ -43,10 +52,25 @@ export class IndexCursor {
 
   /** Throws `corrupt`. */
   next(): boolean {
+    if (!this.nextEntry()) return false;
+    this.key = this.readKey();
+    return true;
+  }
+
+  /** The key of {@link entry}. Valid only until the index is read again, as is {@link keyBytes}. */
+  readKey(): Uint8Array {
+    return readKey(this.bytes, this.start);
+  }
+
+  get keyBytes(): number {
+    return keyEnd(this.bytes, this.start) - keyStart(this.bytes, this.start);
+  }
+
+  /** As {@link next}, without copying the key. */
+  nextEntry(): boolean {
     const { directory } = this.index;
     while (this.place !== nowhere) {
       if (this.advance()) {
-        this.key = readKey(this.bytes, this.start);
         this.entry = readEntry(this.bytes, this.start);
         return true;
       }

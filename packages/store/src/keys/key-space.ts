@@ -262,5 +262,10 @@ export class KeySpace implements ReadableKeys {
 
 /** Continues a digest over a version without its value. Members of all releases compare the digest, so its input must not change. */
 export function digestOfHead(kv: KeyValue, digest: number): number {
-  return crc32c(recordHead, crc32c(kv.key, digest), 0, writeRecordHead(recordHead, kv));
+  return crc32c(
+    recordHead,
+    crc32c(kv.key, digest),
+    0,
+    writeRecordHead(recordHead, 0, kv, kv.sealed === true),
+  );
 }

@@ -7,11 +7,13 @@
  * ```
  *
  * Each version has one possible slot. Versions above level 0 have half of the slots to themselves, because every search passes them.
+ * The results of recent searches are cached too.
  */
 
 import { levelOf, type VersionHead } from "./version-record.ts";
 
 const slotWords = 6;
+const resultSlotsMax = 8192;
 const distanceMax = 2 ** 31 - 1;
 
 /** Returned for a version that is not cached. */
@@ -21,9 +23,10 @@ export class LinkCache {
   private readonly halfSlots: number;
   /** Allocated by the first historical read. */
   private words: Int32Array | null = null;
+  private results: Float64Array | null = null;
 
-  constructor(halfSlots: number) {
-    this.halfSlots = halfSlots;
+  constructor(halfSlotsMax: number) {
+    this.halfSlots = 2 ** (31 - Math.clz32(halfSlotsMax));
   }
 
   /** As {@link followLinks}, or {@link notCached}. */
@@ -37,6 +40,21 @@ export class LinkCache {
     }
     const distance = words[at + 1] as number;
     return distance === 0 ? 0 : sequence - distance;
+  }
+
+  /** Where the search from a version to before `floor` ended, or {@link notCached}. */
+  resultOf(sequence: number, floor: number): number {
+    const { results } = this;
+    const at = this.resultSlotOf(sequence);
+    return results?.[at] === sequence && results[at + 1] === floor ? (results[at + 2] as number) : notCached;
+  }
+
+  addResult(sequence: number, floor: number, result: number): void {
+    this.results ??= new Float64Array(Math.min(this.halfSlots, resultSlotsMax) * 3);
+    const at = this.resultSlotOf(sequence);
+    this.results[at] = sequence;
+    this.results[at + 1] = floor;
+    this.results[at + 2] = result;
   }
 
   /** Skips that do not fit are left out, which only makes a search longer. */
@@ -54,7 +72,11 @@ export class LinkCache {
   }
 
   private slotOf(sequence: number): number {
-    return ((sequence % this.halfSlots) + (levelOf(sequence) === 0 ? 0 : this.halfSlots)) * slotWords;
+    return ((sequence & (this.halfSlots - 1)) + (levelOf(sequence) === 0 ? 0 : this.halfSlots)) * slotWords;
+  }
+
+  private resultSlotOf(sequence: number): number {
+    return (sequence & (Math.min(this.halfSlots, resultSlotsMax) - 1)) * 3;
   }
 
   private tagOf(sequence: number): number {

@@ -17,7 +17,7 @@ import { records, Table } from "./key-layout.ts";
 import type { KeyValue } from "./key-value.ts";
 
 const revisionBytes = 7;
-const changeKeyBytes = 2 + revisionBytes + 4;
+export const changeKeyBytes: number = 2 + revisionBytes + 4;
 
 const flagTombstone = 1;
 const flagLease = 2;
@@ -29,22 +29,38 @@ export const recordHeadBytesMax = 33;
 /** The record of a deletion. Its revision is in its key. */
 export const tombstone: Uint8Array = Uint8Array.of(flagTombstone);
 
-/** Writes a record without its value at the start of `bytes`, and returns its length. */
-export function writeRecordHead(bytes: Uint8Array, kv: KeyValue): number {
-  const { lease } = kv;
-  bytes[0] = (lease === 0n ? 0 : flagLease) | (kv.sealed === true ? flagEncrypted : 0);
-  let at = writeVarint(bytes, 1, kv.createRevision);
-  at = writeVarint(bytes, at, kv.modRevision);
-  at = writeVarint(bytes, at, kv.version);
+type RecordHead = Pick<KeyValue, "createRevision" | "modRevision" | "version" | "lease">;
+
+/** The size of a record without its value. */
+export function recordHeadBytes({ createRevision, modRevision, version, lease }: RecordHead): number {
+  return (
+    1 +
+    varintLength(createRevision) +
+    varintLength(modRevision) +
+    varintLength(version) +
+    (lease === 0n ? 0 : 8)
+  );
+}
+
+/** Writes a record without its value, and returns the position after it. */
+export function writeRecordHead(
+  bytes: Uint8Array,
+  start: number,
+  head: RecordHead,
+  isEncrypted: boolean,
+): number {
+  const { lease } = head;
+  bytes[start] = (lease === 0n ? 0 : flagLease) | (isEncrypted ? flagEncrypted : 0);
+  let at = writeVarint(bytes, start + 1, head.createRevision);
+  at = writeVarint(bytes, at, head.modRevision);
+  at = writeVarint(bytes, at, head.version);
   return lease === 0n ? at : writeU64be(bytes, at, lease);
 }
 
 export function encodeRecord(kv: KeyValue): Uint8Array {
   if (kv.version === 0) return tombstone;
-  const { createRevision, modRevision, version, lease, value } = kv;
-  const numbers = varintLength(createRevision) + varintLength(modRevision) + varintLength(version);
-  const record = records.cut(1 + numbers + (lease === 0n ? 0 : 8) + value.length);
-  record.set(value, writeRecordHead(record, kv));
+  const record = records.cut(recordHeadBytes(kv) + kv.value.length);
+  record.set(kv.value, writeRecordHead(record, 0, kv, kv.sealed === true));
   return record;
 }
 
@@ -91,9 +107,14 @@ export function historyKey(generation: number, key: Uint8Array, modRevision: num
 export function changeKey(generation: number, revision: number, number: number): Uint8Array {
   const bytes = new Uint8Array(changeKeyBytes);
   bytes[0] = generation;
-  bytes[1] = Table.changes;
-  writeU32be(bytes, writeRevision(bytes, 2, revision), number);
+  writeChangeKey(bytes, 1, revision, number);
   return bytes;
+}
+
+/** Writes the key of a change without its generation, and returns the position after it. */
+export function writeChangeKey(bytes: Uint8Array, at: number, revision: number, number: number): number {
+  bytes[at] = Table.changes;
+  return writeU32be(bytes, writeRevision(bytes, at + 1, revision), number);
 }
 
 /** A stored change. `previousRevision` names the version that it superseded; 0: none. */

@@ -8,9 +8,11 @@
 import { noBytes, partOf } from "@quorate/bytes";
 import type { BackendView } from "../backend/backend.ts";
 import { checksumBytes, damagedState } from "../backend/checked-records.ts";
-import { Block, BlockPacker, pageHeaderBytes } from "../blocks/block.ts";
+import { Block, BlockPacker, copyBytes, pageHeaderBytes } from "../blocks/block.ts";
 import { Directory, type DirectoryShape, nowhere, type Place, type Row } from "../blocks/directory.ts";
+import type { ValueMemory } from "../steps.ts";
 import type { BlockTables } from "./block-tables.ts";
+import { records } from "./key-layout.ts";
 import { deletedKeyValue, type KeyValue } from "./key-value.ts";
 import { followLinks, notCached } from "./link-cache.ts";
 import type { StorageTuning } from "./storage-tuning.ts";
@@ -62,6 +64,8 @@ export class VersionLog {
   private readonly tuning: StorageTuning;
   private readonly record = new VersionRecord();
   private readonly scanned = new VersionRecord();
+  /** The stored block of the last {@link seek} and its sequence numbers, because the next one usually needs it again. */
+  private readonly sought = { id: 0, stamp: 0, first: 0, last: -1 };
 
   constructor(tables: BlockTables, view: BackendView, tuning: StorageTuning) {
     this.tables = tables;
@@ -111,9 +115,24 @@ export class VersionLog {
 
   /** The first version from a sequence number on, or null. The record is valid until the next read. Throws `corrupt`. */
   seek(sequence: number): VersionRecord | null {
+    const { sought } = this;
+    if (sequence < sought.first || sequence > sought.last) return this.seekBlock(sequence);
+    const block = this.tables.versionBlocks.read(this.view, sought.id, sought.stamp);
+    const isDense = sought.last - sought.first === block.count - 1;
+    return this.record.open(block, isDense ? sequence - sought.first : slotOf(block, sequence));
+  }
+
+  private seekBlock(sequence: number): VersionRecord | null {
+    const { directory, sought } = this;
     let place = this.placeOf(sequence);
-    if (place === nowhere) place = this.orTail(this.directory.first);
+    if (place === nowhere) place = this.orTail(directory.first);
     const block = this.blockAt(place);
+    if (place !== tailPlace) {
+      sought.id = directory.get(place, Column.id);
+      sought.stamp = directory.get(place, Column.stamp);
+      sought.first = directory.get(place, Column.sequence);
+      sought.last = sequenceAt(block, block.count - 1);
+    }
     const slot = slotOf(block, sequence);
     if (slot < block.count) return this.record.open(block, slot);
     if (place === tailPlace) return null;
@@ -136,12 +155,15 @@ export class VersionLog {
 
   /** The last version before `floor` of the key that has the version `sequence`, or 0. Throws `corrupt`. */
   lastBefore(sequence: number, floor: number): number {
-    let at = sequence;
-    while (at >= floor) {
-      const cached = this.tables.links.follow(at, floor);
+    const { links } = this.tables;
+    let at = links.resultOf(sequence, floor);
+    if (at !== notCached) return at;
+    for (at = sequence; at >= floor; ) {
+      const cached = links.follow(at, floor);
       this.searchCost += cached === notCached ? 1 : cachedLinkCost;
       at = cached === notCached ? followLinks(this.readLinks(at), floor) : cached;
     }
+    links.addResult(sequence, floor, at);
     return at;
   }
 
@@ -156,12 +178,20 @@ export class VersionLog {
   }
 
   /** The version that was just read, with its value. `key` is its key. Throws `corrupt`. */
-  keyValue(record: VersionRecord, key: Uint8Array): KeyValue {
+  keyValue(record: VersionRecord, key: Uint8Array, memory?: ValueMemory): KeyValue {
     const { createRevision, modRevision, version, lease } = record;
     if (version === 0) return deletedKeyValue(key, modRevision);
-    const value = this.readValue(record);
+    const value = this.readValue(record, memory);
     if (!record.isEncrypted) return { key, value, createRevision, modRevision, version, lease };
     return { key, value, createRevision, modRevision, version, lease, sealed: true };
+  }
+
+  /** Copies the value of the version that was just read, and returns the position after it. Throws `corrupt`. */
+  copyValue(record: VersionRecord, target: Uint8Array, at: number): number {
+    const { apartBytes } = record;
+    if (apartBytes > 0)
+      copyBytes(this.tables.values.peek(this.view, record.sequence), 0, apartBytes, target, at);
+    return record.copyInlineValue(target, at + apartBytes);
   }
 
   /**
@@ -267,6 +297,7 @@ export class VersionLog {
     packer.finish();
     for (const id of freeIds) tables.versionBlocks.remove(id);
     directory.splice(first, place - first, rows);
+    this.sought.last = -1;
   }
 
   /**
@@ -286,13 +317,15 @@ export class VersionLog {
     return apart.length;
   }
 
-  private readValue(record: VersionRecord): Uint8Array {
+  private readValue(record: VersionRecord, memory: ValueMemory | undefined): Uint8Array {
     const { sequence, apartBytes, valueBytes } = record;
-    if (apartBytes === 0) return record.value();
-    const { values } = this.tables;
-    return apartBytes === valueBytes
-      ? values.read(this.view, sequence)
-      : record.value(values.peek(this.view, sequence));
+    if (valueBytes === 0) return noBytes;
+    // The response keeps the plaintext instead.
+    const lent = record.isEncrypted ? null : (memory?.cut(valueBytes) ?? null);
+    if (lent === null && apartBytes === valueBytes) return this.tables.values.read(this.view, sequence);
+    const value = lent ?? records.cut(valueBytes);
+    this.copyValue(record, value, 0);
+    return value;
   }
 
   private closeTail(): void {

@@ -4,7 +4,16 @@
  */
 
 import { equalBytes, noBytes, successorOf } from "@quorate/bytes";
-import { costOfBytes, finish, Pace, portionKeys, type Steps, unbroken, writtenKeys } from "../steps.ts";
+import {
+  costOfBytes,
+  finish,
+  Pace,
+  portionKeys,
+  type Steps,
+  unbroken,
+  type ValueMemory,
+  writtenKeys,
+} from "../steps.ts";
 import type { CountCache, KnownCount } from "./count-cache.ts";
 import { IndexCursor } from "./index-cursor.ts";
 import { type IndexEntry, isLive } from "./index-entry.ts";
@@ -120,11 +129,12 @@ export class VersionReader {
     pace: Pace,
     take: (kv: KeyValue) => boolean,
     withValues = true,
+    memory?: ValueMemory,
   ): Steps<void> {
     const costMax = Math.min(portionKeys, pace.portion);
     for (let rest = range, isOver = false; !isOver; ) {
       let cost = 0;
-      const walk = this.walk(rest, revision, reverse, withValues);
+      const walk = new VersionWalk(this, rest, revision, reverse, withValues, memory);
       while (cost < costMax && !isOver) {
         const spent = walk.step();
         cost += spent;
@@ -174,15 +184,20 @@ export class VersionReader {
   private *countThen(range: KeyRange, revision: number, pace: Pace): Steps<number> {
     const { log } = this;
     let count = 0;
-    for (let cursor = new IndexCursor(this.index, range, false, true); cursor.next(); ) {
-      const { key, entry } = cursor;
+    for (let cursor = new IndexCursor(this.index, range, false, true); cursor.nextEntry(); ) {
+      const { entry } = cursor;
       const costBefore = log.searchCost;
       const isKnown = entry.modRevision <= revision || (isLive(entry) && entry.createRevision <= revision);
       if (isLive(isKnown ? entry : this.liveRecord(entry, revision))) count++;
-      if (!pace.spend((isKnown ? countedKeyCost : 1) + log.searchCost - costBefore + costOfBytes(key.length)))
+      if (
+        !pace.spend(
+          (isKnown ? countedKeyCost : 1) + log.searchCost - costBefore + costOfBytes(cursor.keyBytes),
+        )
+      )
         continue;
+      const rest = restBehind(range, cursor.readKey(), false);
       yield;
-      cursor = new IndexCursor(this.index, restBehind(range, key, false), false, true);
+      cursor = new IndexCursor(this.index, rest, false, true);
     }
     return count;
   }
@@ -215,6 +230,7 @@ export class VersionWalk {
   private readonly cursor: IndexCursor;
   private readonly revision: number;
   private readonly withValues: boolean;
+  private readonly memory: ValueMemory | undefined;
 
   constructor(
     reader: VersionReader,
@@ -222,7 +238,9 @@ export class VersionWalk {
     revision: number,
     reverse: boolean,
     withValues: boolean,
+    memory?: ValueMemory,
   ) {
+    this.memory = memory;
     this.reader = reader;
     this.cursor = new IndexCursor(reader.index, range, reverse, revision !== newest);
     this.revision = revision;
@@ -239,7 +257,10 @@ export class VersionWalk {
     if (!withValues && entry.modRevision <= revision) this.kv = withoutValue(key, entry);
     else {
       const record = reader.liveRecord(entry, revision);
-      this.kv = record !== null && withValues ? reader.log.keyValue(record, key) : withoutValue(key, record);
+      this.kv =
+        record !== null && withValues
+          ? reader.log.keyValue(record, key, this.memory)
+          : withoutValue(key, record);
     }
     return 1 + reader.log.searchCost - costBefore + costOfBytes(key.length + (this.kv?.value.length ?? 0));
   }

@@ -144,25 +144,33 @@ export class VersionRecord implements VersionHead {
     return this;
   }
 
+  get keyBytes(): number {
+    return this.keyEnd - this.keyStart;
+  }
+
   /** A copy of the key. */
   key(): Uint8Array {
-    const key = records.cut(this.keyEnd - this.keyStart);
-    copyBytes(this.bytes, this.keyStart, this.keyEnd, key, 0);
+    const key = records.cut(this.keyBytes);
+    this.copyKey(key, 0);
     return key;
+  }
+
+  /** Copies the key, and returns the position after it. */
+  copyKey(target: Uint8Array, at: number): number {
+    return copyBytes(this.bytes, this.keyStart, this.keyEnd, target, at);
+  }
+
+  /** The same for the part of the value that is not stored apart. */
+  copyInlineValue(target: Uint8Array, at: number): number {
+    return copyBytes(this.bytes, this.end - this.valueBytes + this.apartBytes, this.end, target, at);
   }
 
   /** A copy of the value. `apart` starts with the part that is stored apart. */
   value(apart: Uint8Array = noBytes): Uint8Array {
-    const { valueBytes, apartBytes, end } = this;
+    const { valueBytes, apartBytes } = this;
     if (valueBytes === 0) return noBytes;
     const value = records.cut(valueBytes);
-    copyBytes(
-      this.bytes,
-      end - valueBytes + apartBytes,
-      end,
-      value,
-      copyBytes(apart, 0, apartBytes, value, 0),
-    );
+    this.copyInlineValue(value, copyBytes(apart, 0, apartBytes, value, 0));
     return value;
   }
 }

@@ -5,13 +5,12 @@
 
 import { noBytes } from "@quorate/bytes";
 import { IndexCursor } from "./index-cursor.ts";
-import { isLive } from "./index-entry.ts";
+import { type IndexEntry, isLive } from "./index-entry.ts";
 import type { VersionReader } from "./version-reader.ts";
+import type { VersionRecord } from "./version-record.ts";
 
 export class VisibleVersions {
-  /** The key that the last step reached. */
-  key: Uint8Array = noBytes;
-  /** The version that it found; 0 if it found none. */
+  /** The version that the last step found; 0 if it found none. */
   sequence = 0;
   /** Whether the key has no later version, up to the revision. */
   isNewest = false;
@@ -24,28 +23,44 @@ export class VisibleVersions {
   /** The key's versions that have not been returned yet, the newest first, and the next one to examine. */
   private readonly found: number[] = [];
   private earlier = 0;
+  /** The version that the last step has read. */
+  private record: VersionRecord | null = null;
+  private readonly isWanted: (entry: IndexEntry) => boolean;
 
-  /** Lists the versions up to `revision`. The state must be pinned. */
-  constructor(reader: VersionReader, revision: number, compactRevision: number) {
+  /** Lists the versions up to `revision`. The state must be pinned. `isWanted` is called once for each key, in order. */
+  constructor(
+    reader: VersionReader,
+    revision: number,
+    compactRevision: number,
+    isWanted: (entry: IndexEntry) => boolean = () => true,
+  ) {
+    this.isWanted = isWanted;
     this.reader = reader;
     this.cursor = new IndexCursor(reader.index, { low: noBytes, high: null }, false, true);
     this.revision = revision;
     this.compactRevision = compactRevision;
   }
 
+  /** The version that the last step found, valid until the log is read again. Throws `corrupt`. */
+  read(): VersionRecord {
+    return this.record?.sequence === this.sequence ? this.record : this.reader.log.read(this.sequence);
+  }
+
   /** Does a small amount of work, and returns false at the end. */
   step(): boolean {
     const { cursor, found, reader, compactRevision } = this;
     this.sequence = 0;
+    this.record = null;
     if (this.earlier === 0 && found.length === 0) {
-      if (!cursor.next()) return false;
-      const { key, entry } = cursor;
-      this.key = key;
+      if (!cursor.nextEntry()) return false;
+      const { entry } = cursor;
+      if (!this.isWanted(entry)) return true;
       if (entry.modRevision > compactRevision) this.earlier = reader.sequenceAt(entry, this.revision);
       else if (isLive(entry) || entry.modRevision === compactRevision) found.push(entry.sequence);
     }
     if (this.earlier !== 0) {
       const record = reader.log.find(this.earlier);
+      this.record = record;
       if (record !== null && (record.version > 0 || record.modRevision >= compactRevision))
         found.push(this.earlier);
       this.earlier = record !== null && record.modRevision > compactRevision ? record.previous : 0;

@@ -4,12 +4,14 @@
  * the backend.
  */
 
-import { ByteWriter, crc32c, noBytes } from "@quorate/bytes";
+import { ByteWriter, crc32c, noBytes, varintBytesMax, writeU64be, writeVarint } from "@quorate/bytes";
 import type { PinnedView } from "../backend/backend.ts";
+import { IndexCursor } from "../keys/index-cursor.ts";
 import { Table } from "../keys/key-layout.ts";
 import type { ReadableKeys } from "../keys/key-space.ts";
-import type { KeyValue } from "../keys/key-value.ts";
-import type { VersionReader } from "../keys/version-reader.ts";
+import type { VersionLog } from "../keys/version-log.ts";
+import { newest, type VersionReader } from "../keys/version-reader.ts";
+import type { VersionRecord } from "../keys/version-record.ts";
 import { VisibleVersions } from "../keys/visible-versions.ts";
 import { type DigestJob, jobOf } from "../steps.ts";
 import type { Hasher } from "./sha256.ts";
@@ -37,6 +39,7 @@ export type KvHash = {
 const versionBytes = 1024;
 /** Longer values are hashed in slices. */
 const sliceBytes = 1024 * 1024;
+const batchBytes = 8192;
 
 /** What to read or to hash a value costs, in versions. */
 function costOf(valueBytes: number): number {
@@ -49,46 +52,82 @@ export function kvHashJob(
   { reader, compactRevision }: ReadableKeys,
   revision: number,
   resealings: number,
+  withHistory: boolean,
 ): DigestJob<KvHash> {
-  const walk = new VisibleVersions(reader, revision, compactRevision);
-  const writer = new ByteWriter({ capacityBytes: 1024 });
-  let hash = crc32c(Uint8Array.of(Table.current));
-  let historyHash = 0;
-  /** The unhashed remainder of a long value, and whether its key has no later version. */
-  let value = noBytes;
-  let at = 0;
-  let isLiving = false;
-  const take = (bytes: Uint8Array, from: number, to: number): void => {
-    historyHash = crc32c(bytes, historyHash, from, to);
-    if (isLiving) hash = crc32c(bytes, hash, from, to);
+  const { log } = reader;
+  const keys = new IndexCursor(reader.index, { low: noBytes, high: null }, false, true);
+  const versions = new VisibleVersions(reader, revision, compactRevision);
+  const living = new BatchedCrc(crc32c(Uint8Array.of(Table.current)));
+  const history = new BatchedCrc(0);
+  /** The unhashed remainder of a long value, and the hashes that it belongs to. */
+  let rest = noBytes;
+  let crcs: readonly BatchedCrc[] = [];
+  const [onlyLiving, onlyHistory, both] = [[living], [history], [living, history]];
+  const take = (record: VersionRecord): number => {
+    const isLong = record.valueBytes > sliceBytes;
+    for (const crc of crcs) crc.addVersion(record, isLong ? null : log);
+    if (isLong) rest = log.keyValue(record, noBytes).value;
+    return costOf(record.keyBytes + record.valueBytes);
+  };
+  const nextLiving = (): number => {
+    if (!keys.nextEntry()) return 0;
+    const record = reader.liveRecord(keys.entry, revision);
+    crcs = onlyLiving;
+    return record === null ? 1 : take(record);
+  };
+  const nextVisible = (): number => {
+    if (!versions.step()) return 0;
+    if (versions.sequence === 0) return 1;
+    const record = versions.read();
+    crcs = versions.isNewest && record.version > 0 ? both : onlyHistory;
+    return 1 + take(record);
   };
   const next = (): number => {
-    if (at < value.length) {
-      const from = at;
-      at = Math.min(value.length, from + sliceBytes);
-      take(value, from, at);
-      return costOf(at - from);
+    if (rest.length > 0) {
+      const slice = rest.subarray(0, sliceBytes);
+      rest = rest.subarray(slice.length);
+      for (const crc of crcs) crc.add(slice);
+      return costOf(slice.length);
     }
-    const costBefore = reader.log.searchCost;
-    if (!walk.step()) return 0;
-    const cost = 1 + reader.log.searchCost - costBefore;
-    if (walk.sequence === 0) return cost;
-    const kv = reader.version(walk.sequence, walk.key);
-    isLiving = walk.isNewest && kv.version > 0;
-    if (kv.value.length <= sliceBytes) {
-      take(writeVersion(writer.reset(), kv).view(), 0, writer.length);
-      return cost + costOf(kv.value.length);
-    }
-    take(writeHead(writer.reset(), kv).varint(kv.value.length).view(), 0, writer.length);
-    ({ value } = kv);
-    at = 0;
-    return cost + costOf(value.length);
+    const costBefore = log.searchCost;
+    return (withHistory ? nextVisible() : nextLiving()) + (log.searchCost - costBefore);
   };
   const result = (): KvHash => ({
-    ...{ hash, compactRevision, hashRevision: revision, historyHash },
+    ...{ hash: living.flush(), compactRevision, hashRevision: revision },
+    ...(withHistory ? { historyHash: history.flush() } : {}),
     ...(resealings === 0 ? {} : { resealings }),
   });
   return jobOf(next, result, () => view.close());
+}
+
+/** A CRC-32C of versions, which is several times faster over many at once. */
+class BatchedCrc {
+  private readonly writer = new ByteWriter({ capacityBytes: 1024 });
+  private crc: number;
+
+  constructor(crc: number) {
+    this.crc = crc;
+  }
+
+  /** Adds the version that was just read; without the log, all but the bytes of its value. */
+  addVersion(record: VersionRecord, log: VersionLog | null): void {
+    const { writer } = this;
+    writeHead(writer, record);
+    if (log !== null) writeValue(writer, record, log);
+    if (writer.length >= batchBytes) this.flush();
+  }
+
+  add(bytes: Uint8Array): void {
+    this.crc = crc32c(bytes, this.flush());
+  }
+
+  /** Returns the checksum so far. */
+  flush(): number {
+    const { writer } = this;
+    this.crc = crc32c(writer.bytes, this.crc, 0, writer.length);
+    writer.reset();
+    return this.crc;
+  }
 }
 
 /** Starts a SHA-256 over the keys that live at `revision`. Independent of the compacted revision. Closes `view`, which `reader` reads. */
@@ -101,12 +140,18 @@ export function liveShaJob(
 ): DigestJob<Uint8Array> {
   const writer = new ByteWriter({ capacityBytes: 1024 }).varint(revision);
   hasher.update(writer.view());
-  const walk = reader.walk({ low: noBytes, high: null }, readRevision);
+  const { log } = reader;
+  const keys = new IndexCursor(reader.index, { low: noBytes, high: null }, false, readRevision !== newest);
   const next = (): number => {
-    const cost = walk.step();
-    if (cost === 0 || walk.kv === null) return cost;
-    hasher.update(writeVersion(writer.reset(), walk.kv).view());
-    return Math.max(cost, costOf(walk.kv.value.length));
+    if (!keys.nextEntry()) return 0;
+    const costBefore = log.searchCost;
+    const record = reader.liveRecord(keys.entry, readRevision);
+    if (record !== null) {
+      writeHead(writer.reset(), record);
+      writeValue(writer, record, log);
+      hasher.update(writer.view());
+    }
+    return costOf(record === null ? 0 : writer.length) + log.searchCost - costBefore;
   };
   return jobOf(
     next,
@@ -115,17 +160,22 @@ export function liveShaJob(
   );
 }
 
-/** A version or a tombstone as digests see it: every field, unambiguously. */
-function writeVersion(writer: ByteWriter, kv: KeyValue): ByteWriter {
-  writeHead(writer, kv);
-  return kv.version === 0 ? writer : writer.block(kv.value);
+/** A version or a tombstone as digests see it, up to the bytes of its value: every field, unambiguously. */
+function writeHead(writer: ByteWriter, record: VersionRecord): void {
+  writer.reserve(record.keyBytes + 5 * varintBytesMax + 9);
+  const { bytes } = writer;
+  let at = record.copyKey(bytes, writeVarint(bytes, writer.length, record.keyBytes));
+  at = writeVarint(bytes, at, record.modRevision);
+  bytes[at++] = record.version > 0 ? 1 : 0;
+  if (record.version > 0) {
+    at = writeVarint(bytes, at, record.createRevision);
+    at = writeU64be(bytes, writeVarint(bytes, at, record.version), record.lease);
+    at = writeVarint(bytes, at, record.valueBytes);
+  }
+  writer.length = at;
 }
 
-/** The same without the value. */
-function writeHead(writer: ByteWriter, kv: KeyValue): ByteWriter {
-  writer
-    .block(kv.key)
-    .varint(kv.modRevision)
-    .flag(kv.version > 0);
-  return kv.version === 0 ? writer : writer.varint(kv.createRevision).varint(kv.version).u64be(kv.lease);
+function writeValue(writer: ByteWriter, record: VersionRecord, log: VersionLog): void {
+  writer.reserve(record.valueBytes);
+  writer.length = log.copyValue(record, writer.bytes, writer.length);
 }
