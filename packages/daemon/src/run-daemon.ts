@@ -190,6 +190,7 @@ async function runServer(
         events.take(event);
         removal.take(event);
       },
+      messageEvents: false,
       onStoreEvent: (event) => events.take({ source: "store", event }),
       ...(audit === null ? {} : { onAudit: (record) => audit.write(record) }),
       exitOnFailure: false,

@@ -31,6 +31,8 @@ export type ServerOptions = StartLimits & {
   readonly recentLog?: () => readonly string[];
   /** Receives the events of the member, its core and its links. Must not throw. Default: none. */
   readonly onEvent?: (event: SourcedEvent) => void;
+  /** Whether the events include two for each Raft message, at a tenth of a lightly loaded member's CPU time. Default true. */
+  readonly messageEvents?: boolean;
   /** Receives the events of the store. Must not throw. Default: none. */
   readonly onStoreEvent?: (event: StoreEvent) => void;
   /** Receives the records of the audit log. Must not throw. Default: none. */

@@ -38,9 +38,14 @@ export class Fuse {
     try {
       return await work();
     } catch (error) {
-      const typed = asStorageError(error);
-      if (typed instanceof StorageError && fatal.includes(typed.code)) this.blow(typed);
-      throw typed;
+      throw this.note(error, fatal);
     }
+  }
+
+  /** Returns the typed form of an error, and blows if it has one of the fatal codes. */
+  note(error: unknown, fatal: readonly StorageErrorCode[]): unknown {
+    const typed = asStorageError(error);
+    if (typed instanceof StorageError && fatal.includes(typed.code)) this.blow(typed);
+    return typed;
   }
 }

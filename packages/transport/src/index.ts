@@ -55,7 +55,7 @@ export { MemoryTransport, type MemoryTransportOptions } from "./memory/memory-tr
 export { findOwnHost, resolveName } from "./names.ts";
 export { makeNodeClock, type NodeClock, nodeRandom, nodeWallClock } from "./node-seams.ts";
 export { RateLimit } from "./snapshots/rate-limit.ts";
-export { nodeSockets, type Sockets } from "./sockets.ts";
+export { consumeSocket, nodeSockets, type Sockets } from "./sockets.ts";
 export { Inquirer, type InquirerOptions, type InquiryResponse, type Tunnel } from "./tcp/inquiry.ts";
 export { isPortOpen } from "./tcp/port-probe.ts";
 export { TcpTransport, type TcpTransportOptions } from "./tcp/tcp-transport.ts";

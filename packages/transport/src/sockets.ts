@@ -2,7 +2,8 @@
  * The socket seam: plain TCP as `node:net` provides it. The simulator replaces it with streams in virtual time. TLS always uses Node's.
  */
 
-import { connect, createServer, isIP, type LookupFunction, type Server, type Socket } from "node:net";
+import { connect, createServer, isIP, type LookupFunction, type Server, Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import type { HostPort } from "./address.ts";
 import { resolveHost } from "./names.ts";
 
@@ -40,5 +41,23 @@ export function connectOptions({
     port,
     lookup: (_host, { all }, done) =>
       queueMicrotask(() => (all === true ? done(null, found) : done(null, first.address, first.family))),
+  };
+}
+
+/**
+ * Like `socket.on("data", listener)`, for a socket's only consumer. While the socket flows, its bytes bypass the stream's
+ * buffering, which costs a lightly loaded member a twentieth of its CPU time. Node offers that (`onread`) only for outgoing
+ * connections without TLS.
+ * @internal
+ */
+export function consumeSocket(socket: Duplex, listener: (bytes: Buffer) => void): void {
+  socket.on("data", listener);
+  // A socket reads until `push` returns false. Other streams expect a call of `_read` after each `push`.
+  if (!(socket instanceof Socket)) return;
+  const push = socket.push.bind(socket);
+  socket.push = (bytes: Buffer | null): boolean => {
+    if (bytes === null || socket.readableFlowing !== true || socket.readableLength > 0) return push(bytes);
+    listener(bytes);
+    return true;
   };
 }

@@ -59,6 +59,26 @@ describe("TCP liveness", () => {
     );
   });
 
+  test(
+    "a ping that is nearly due goes with a heartbeat, and starts the next period",
+    {},
+    async (one, acceptor) => {
+      await connect(one, acceptor);
+      const pings = () =>
+        acceptor.lane(Lane.urgent)?.units.filter(({ type }) => type === FrameType.ping) ?? [];
+      for (const passedMs of [50, 30]) {
+        one.clock.advanceSync(passedMs);
+        one.transport.send([heartbeat(1, 2, 0)]);
+      }
+      one.clock.advanceSync(100);
+      await until(() => pings().length === 3);
+      assert.deepEqual(
+        pings().map(({ payload }) => decodePing(payload).sentAtMs),
+        [1000, 1080, 1180],
+      );
+    },
+  );
+
   test("a pong gives round trip and clock offset", {}, async (one, acceptor) => {
     await connect(one, acceptor);
     const urgent = acceptor.lane(Lane.urgent);

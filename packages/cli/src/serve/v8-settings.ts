@@ -1,5 +1,5 @@
 /**
- * V8's garbage collection settings for a member process.
+ * V8's garbage collection and compilation settings for a member process.
  */
 
 import { availableParallelism } from "node:os";
@@ -18,4 +18,9 @@ export function applyV8Settings(): void {
   // Calls in flight often outlive one collection. V8 would then allocate all later ones among the old objects, where they keep
   // what they point to alive long after their response.
   setFlagsFromString("--no-allocation-site-pretenuring");
+  // A lightly loaded member takes hours to run a function a few thousand times. The cheap optimizing compiler repays its cost
+  // early, and the expensive one only under a heavy load. The defaults are 400, 500 and 3,000.
+  setFlagsFromString("--invocation-count-for-maglev=150");
+  setFlagsFromString("--minimum-invocations-after-ic-update=50");
+  setFlagsFromString("--invocation-count-for-turbofan=20000");
 }

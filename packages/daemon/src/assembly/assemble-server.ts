@@ -58,7 +58,7 @@ import { withRealPorts } from "./member-settings.ts";
 /** What the server attaches to its member. */
 export type MemberWiring = Pick<
   StoreMemberSettings,
-  "tracer" | "onEvent" | "onStoreEvent" | "onWork" | "encryption" | "signal" | "memory"
+  "tracer" | "onEvent" | "messageEvents" | "onStoreEvent" | "onWork" | "encryption" | "signal" | "memory"
 >;
 
 /** A running member, and the ID of its cluster. */
@@ -300,7 +300,7 @@ function rpcSeams({ simulatedSockets: sockets, clock, wallNow }: ServerSeams): R
 
 function memberWiring(
   settings: ServerSettings,
-  { log, onEvent, onStoreEvent, tracing, signal }: ServerOptions,
+  { log, onEvent, messageEvents = true, onStoreEvent, tracing, signal }: ServerOptions,
   { http, health, keyring }: { http: ServerHttp; health: MemberHealth; keyring: Keyring | null },
 ): MemberWiring {
   return {
@@ -311,6 +311,7 @@ function memberWiring(
       http.dashboard.note(event);
       onEvent?.(event);
     },
+    messageEvents,
     onStoreEvent: (event) => {
       http.member.store.noteEvent(event);
       onStoreEvent?.(event);

@@ -45,6 +45,7 @@ export async function startNodeServer(
     log: true,
     recentLog: true,
     onEvent: true,
+    messageEvents: true,
     onStoreEvent: true,
     onAudit: true,
     tracing: true,

@@ -159,7 +159,7 @@ export class PeerServer {
       onSnapshotProgress: () => undefined,
       // Proposals are frequent, and create their own promise.
       onRequest: (peer, kind, bytes) =>
-        kind === requestKind.propose ? this.answerProposals(bytes) : this.answer(peer, kind, bytes),
+        kind === requestKind.propose ? this.answerProposals(peer, bytes) : this.answer(peer, kind, bytes),
       onInquiry: async (bytes) =>
         (await this.answerOperator(bytes)) ??
         (await this.management.answerInquiry(bytes)) ??
@@ -268,7 +268,7 @@ export class PeerServer {
     return this.engine.node.role === Role.leader && known !== undefined && known.match > 0;
   }
 
-  private answerProposals(bytes: Uint8Array): Promise<Uint8Array> {
+  private answerProposals(peer: NodeId, bytes: Uint8Array): Promise<Uint8Array> {
     if (!this.engine.isRunning || this.engine.conditions.isIsolated) {
       return Promise.resolve(
         encodePlacement(definiteError("stopped", "this member is not accepting proposals")),
@@ -277,6 +277,7 @@ export class PeerServer {
     return new Promise((resolve) => {
       const { term, batch, carried = null } = decodeProposals(bytes);
       this.engine.proposals.takeRemote({
+        peer,
         term,
         batch,
         carried,

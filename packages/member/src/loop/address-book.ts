@@ -12,6 +12,8 @@ import type { LoopContext } from "./context.ts";
 export class AddressBook {
   private readonly loop: LoopContext;
   private isMoveTold = false;
+  /** The registered addresses that the last poll found correct. */
+  private checked: readonly string[] | undefined;
 
   constructor(loop: LoopContext) {
     this.loop = loop;
@@ -51,6 +53,9 @@ export class AddressBook {
     const { id, node, replica } = this.loop;
     const isCurrent = node.lead !== none && replica.applied === node.commit;
     if (this.isMoveTold || (!isCurrent && !isAlone)) return;
+    const known = replica.roster.get(id)?.addresses;
+    if (known === this.checked) return;
+    this.checked = known;
     const move = this.move();
     if (move === null) return;
     this.isMoveTold = true;

@@ -32,9 +32,9 @@ import type { Replica } from "../replica/replica.ts";
 import { describeMember } from "../replica/roster.ts";
 import { type TickTiming, tickMs } from "../timing.ts";
 import type { MemberTracer } from "../tracer.ts";
+import { AppendBatcher } from "./append-batcher.ts";
 import { Applier } from "./apply.ts";
 import { CommitGate } from "./commit-gate.ts";
-import { CommitNotices } from "./commit-notices.ts";
 import { Conditions } from "./conditions.ts";
 import type { EngineDeps, LoopContext } from "./context.ts";
 import { coreConfig } from "./core.ts";
@@ -94,7 +94,7 @@ export class Engine implements LoopContext {
   private readonly leadership: LeadershipWatch;
   private readonly heartbeats: HeartbeatWatch;
   private readonly gate: CommitGate;
-  private readonly notices: CommitNotices;
+  private readonly batcher: AppendBatcher;
 
   private inbox: Message[] = [];
   private finished: Message[] = [];
@@ -137,7 +137,7 @@ export class Engine implements LoopContext {
     this.heartbeats = new HeartbeatWatch(deps.timing.heartbeatTicks * tickMs, (peers, lateMs) =>
       this.emit({ kind: "heartbeat-late", peers, lateMs }),
     );
-    this.notices = new CommitNotices(clock, (messages) => this.transport.send(messages));
+    this.batcher = new AppendBatcher(clock, this.node, (messages) => this.transport.send(messages));
     this.conditions = new Conditions(this, {
       refuse: (error) => this.refuseWaiting(error),
       noteActive: (id) => this.proposals.submit({ kind: "member-active", id }, deps.limits.requestTimeoutMs),
@@ -146,7 +146,7 @@ export class Engine implements LoopContext {
     this.progress = new ProgressMonitor(this, conditions);
     conditions.polled.push(this.progress);
     this.ticker = new Ticker(this, conditions);
-    this.proposals = new Proposals(this, conditions);
+    this.proposals = new Proposals(this, conditions, this.batcher);
     this.flusher = new StateFlusher(this);
     this.links = new PeerLinks(this, conditions);
     const { flusher, links, proposals } = this;
@@ -195,7 +195,7 @@ export class Engine implements LoopContext {
   private end(makeError: () => MemberError): void {
     this.endError = makeError();
     this.ticker.stop();
-    this.notices.release();
+    this.batcher.reset();
     this.proposals.end(makeError);
     this.reads.rejectAll(makeError);
     this.recovery.rejectAll(makeError);
@@ -354,7 +354,7 @@ export class Engine implements LoopContext {
     if (this.tracer !== null) this.tracer.send(messages);
     const marked = this.incarnationGuard.mark(messages, this.transport.deliversClusterIncarnation === true);
     this.heartbeats.note(messages, this.now);
-    this.notices.send(marked, this.proposals.awaitedIndex);
+    this.batcher.send(marked);
   }
 
   private writeFinished(responses: readonly Message[], report: WriteReport): void {
@@ -428,6 +428,7 @@ export class Engine implements LoopContext {
     const { tracer } = this;
     for (const message of inbox) {
       this.progress.noteMessage(message, nowMs);
+      this.batcher.noteMessage(message);
       if (tracer !== null) tracer.receive(message);
       const admitted = this.tailGuard.filter(message);
       if (admitted !== null) this.check(this.node.step(admitted));
@@ -513,6 +514,7 @@ export class Engine implements LoopContext {
     if (!this.leadership.note(lead, term, role)) return;
     const nowMs = this.clock.now();
     if (isTermNew || lead !== none) this.reads.retryForNewTerm(term);
+    this.batcher.reset();
     if (role === Role.leader) this.tailGuard.noteElected();
     this.conditions.noteLead(lead, nowMs);
     this.emit({ kind: "leader-changed", lead, term, role });

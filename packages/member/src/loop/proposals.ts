@@ -16,6 +16,7 @@ import { definiteError, indeterminateError, MemberError } from "../member-error.
 import { decodePlacement, encodeProposals, type Placement, requestKind } from "../peer-requests.ts";
 import { type EnvelopeBody, encodeEnvelope, type Origin } from "../replica/envelope.ts";
 import type { Applied } from "../replica/replica.ts";
+import type { AppendBatcher } from "./append-batcher.ts";
 import type { Conditions } from "./conditions.ts";
 import type { LoopContext } from "./context.ts";
 import { toMemberError } from "./core.ts";
@@ -27,6 +28,7 @@ type Outgoing = { readonly serial: number; readonly data: Uint8Array };
 
 /** Proposals that a peer sent to this leader; `answer` is called once. */
 export type RemoteBatch = {
+  readonly peer: NodeId;
   /** The term in which they are to get into the log, or never. */
   readonly term: number;
   readonly batch: readonly Uint8Array[];
@@ -56,8 +58,7 @@ export class Proposals {
   private readonly conditions: Pick<Conditions, "refusal">;
   private readonly table: ProposalTable;
   readonly times: WriteTimes;
-  /** The last entry that another member waits for: a peer proposed it, or it changes the membership. */
-  awaitedIndex = 0;
+  private readonly batcher: AppendBatcher;
   private nextSerial = 1;
   private waiting: Outgoing[] = [];
   private remote: RemoteBatch[] = [];
@@ -65,8 +66,9 @@ export class Proposals {
   /** A member that has just denied being the leader. It is not tried again until the core has newer information. */
   private avoided: { readonly lead: NodeId; readonly term: number } | null = null;
 
-  constructor(loop: LoopContext, conditions: Pick<Conditions, "refusal">) {
+  constructor(loop: LoopContext, conditions: Pick<Conditions, "refusal">, batcher: AppendBatcher) {
     this.loop = loop;
+    this.batcher = batcher;
     this.conditions = conditions;
     this.times = new WriteTimes(() => loop.clock.now());
     const { proposalsMax, proposalBytesMax } = loop.limits;
@@ -126,7 +128,7 @@ export class Proposals {
       const { node, clock } = this.loop;
       this.table.add(serial, 0, clock.now() + timeoutMs, this.traced(serial, { resolve, reject }));
       const outcome = node.proposeConfChange(change);
-      this.awaitedIndex = node.lastIndex;
+      this.batcher.noteChange(node.lastIndex);
       if (outcome.ok) this.place(serial, node.lastIndex, node.term, true);
       else this.table.refuse(serial, toMemberError(outcome));
       this.loop.wake();
@@ -244,7 +246,7 @@ export class Proposals {
     if (this.remote.length === 0) return;
     const { remote } = this;
     this.remote = [];
-    for (const { term, batch, carried, answer } of remote) {
+    for (const { peer, term, batch, carried, answer } of remote) {
       const { node, tracer } = this.loop;
       if (node.role !== Role.leader || node.term !== term) {
         answer(definiteError("no-leader", `this member is not the leader in term ${term}`));
@@ -255,8 +257,8 @@ export class Proposals {
         answer(toMemberError(outcome));
         continue;
       }
-      this.awaitedIndex = node.lastIndex;
       const index = node.lastIndex - batch.length + 1;
+      this.batcher.noteProposed(peer, index, node.lastIndex);
       if (tracer !== null && carried !== null) tracer.accept(carried, index);
       answer({ index, term: node.term });
     }
@@ -315,7 +317,7 @@ export class Proposals {
       route.inFlight--;
     }
     this.takeAnswer(lead, term, batch, answer);
-    this.loop.wake();
+    if (this.waiting.length > 0) this.loop.wake();
   }
 
   private takeAnswer(

@@ -170,6 +170,9 @@ export class Snapshotter {
     const ageMs = nowMs - this.lastAtMs;
     const place = replica.durablePlace;
     if (place === null || place.index <= this.lastIndex || ageMs < lightEveryMs) return;
+    // The usual case on a lightly loaded member, which is cheaper to recognize than the exact gain.
+    if (ageMs < limits.snapshotAgeMs && place.index + 1 - log.storage.firstIndex() < limits.snapshotEntries)
+      return;
     const gain = this.retention.cutIndex(null) + 1 - log.storage.firstIndex();
     if (gain < (ageMs >= limits.snapshotAgeMs ? 1 : limits.snapshotEntries)) return;
     const { index, term, roster } = place;

@@ -108,7 +108,7 @@ async function startServer(
   const server = await startEmbeddedServer(
     { ...settings, memoryBudgetBytes, ...(settings.join === undefined && { clusterToken: standaloneToken }) },
     {
-      ...{ ...options, log, exitOnFailure: false },
+      ...{ ...options, log, exitOnFailure: false, messageEvents: false },
       recentLog: () => recent.lines(),
       onEvent: (event) => {
         events.take(event);

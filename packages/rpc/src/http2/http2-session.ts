@@ -8,6 +8,7 @@
 
 import type { Duplex } from "node:stream";
 import type { CancelTimer, Clock } from "@quorate/foundation";
+import { consumeSocket } from "@quorate/transport";
 import { TokenBucket } from "../rate-limit.ts";
 import { FrameFlag, FrameType, SettingId, windowBytesDefault } from "./frame.ts";
 import { FrameReader, type FrameSink } from "./frame-reader.ts";
@@ -176,7 +177,7 @@ export class Http2Session implements FrameSink {
 
   private listen(): void {
     const { socket } = this;
-    socket.on("data", (bytes: Buffer) => this.read(bytes));
+    consumeSocket(socket, (bytes) => this.read(bytes));
     socket.on("drain", () => {
       this.sender.drained();
       if (!this.sender.isFlooded && !this.isOver) socket.resume();

@@ -18,8 +18,11 @@ import {
   type OpenMode,
 } from "./disk.ts";
 
-/** Bytes of zeros per write while preallocating: large enough to be fast, small enough to let others in between. */
-const fillBytes = 1024 * 1024;
+/**
+ * Bytes of zeros per write while preallocating. Linux caches a write in pages of up to its size, and each later write to such a
+ * page costs time in proportion to that size.
+ */
+const fillBytes = 128 * 1024;
 /** Bytes of zeros between two syncs, so that the sync of the log next door never waits for a whole segment. */
 const fillSyncBytes = 8 * 1024 * 1024;
 
@@ -231,7 +234,8 @@ class NodeFile implements DiskFile {
   readonly writeDurably = process.platform === "linux" ? this.writeThrough.bind(this) : undefined;
   private handle: number | null;
   /** A second one, through which every write syncs itself; opened when it is first needed. */
-  private syncingHandle: Promise<number> | null = null;
+  private syncingHandle: number | null = null;
+  private opening: Promise<number> | null = null;
 
   constructor(path: string, handle: number) {
     this.path = path;
@@ -275,20 +279,32 @@ class NodeFile implements DiskFile {
     await this.writeTo(this.opened(), bytes, position);
   }
 
-  private async writeThrough(bytes: Uint8Array, position: number): Promise<void> {
-    this.opened();
-    const flags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
-    this.syncingHandle ??= settle<number>(this.path, (done) => fs.open(this.path, flags, done));
-    await this.writeTo(await this.syncingHandle, bytes, position);
+  private writeThrough(bytes: Uint8Array, position: number): Promise<void> {
+    const handle = this.syncingHandle;
+    if (handle !== null && this.handle !== null) return this.writeTo(handle, bytes, position);
+    return this.openSyncing().then((opened) => this.writeTo(opened, bytes, position));
   }
 
-  private async writeTo(handle: number, bytes: Uint8Array, position: number): Promise<void> {
-    let written = 0;
-    while (written < bytes.length) {
-      written += await settle<number>(this.path, (done) =>
-        fs.write(handle, bytes, written, bytes.length - written, position + written, done),
-      );
-    }
+  private async openSyncing(): Promise<number> {
+    this.opened();
+    const flags = fs.constants.O_WRONLY | fs.constants.O_DSYNC;
+    this.opening ??= settle<number>(this.path, (done) => fs.open(this.path, flags, done));
+    this.syncingHandle = await this.opening;
+    return this.syncingHandle;
+  }
+
+  /** Every entry of the log passes here, so it uses a single promise. */
+  private writeTo(handle: number, bytes: Uint8Array, position: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let written = 0;
+      const next = (error: Error | null, count: number): void => {
+        if (error !== null) return reject(diskError(this.path, error));
+        written += count;
+        if (written === bytes.length) return resolve();
+        fs.write(handle, bytes, written, bytes.length - written, position + written, next);
+      };
+      next(null, 0);
+    });
   }
 
   async preallocate(bytes: number): Promise<void> {
@@ -316,7 +332,7 @@ class NodeFile implements DiskFile {
   async close(): Promise<void> {
     const handle = this.opened();
     this.handle = null;
-    const syncing = await this.syncingHandle?.catch(() => undefined);
+    const syncing = await this.opening?.catch(() => undefined);
     if (syncing !== undefined) await settle<void>(this.path, (done) => fs.close(syncing, done));
     await settle<void>(this.path, (done) => fs.close(handle, done));
   }

@@ -2,6 +2,7 @@
  * Group commit: while one batch is being written, everything that arrives forms the next batch.
  */
 
+import { toError } from "@quorate/foundation";
 import { type HardState, none, type SnapshotMetadata } from "@quorate/raft";
 import type { DiskFile } from "../disk/disk.ts";
 import type { StorageEvent } from "../event.ts";
@@ -87,6 +88,8 @@ export class LogWriter {
   private running: Promise<void> | null = null;
   private marking: Promise<void> | null = null;
   private startedAt: number | null = null;
+  /** When only the sync of the write in flight was left to do. */
+  private writtenAt = 0;
   private buffer = new Uint8Array(64 * 1024);
   /**
    * The part of the buffer that the last batch used. Many batches have the same size, and creating the view is
@@ -137,9 +140,13 @@ export class LogWriter {
    * Takes an append; resolves when it is durable.
    * @throws StorageError (by rejection) `busy`, `misuse`: nothing changed; else the log has failed
    */
-  async append(part: WriterPart): Promise<void> {
-    this.take(part);
-    await this.tail;
+  append(part: WriterPart): Promise<void> {
+    try {
+      this.take(part);
+      return this.tail;
+    } catch (error) {
+      return Promise.reject(toError(error));
+    }
   }
 
   private take(part: WriterPart): void {
@@ -243,9 +250,11 @@ export class LogWriter {
     while (this.queue.length > 0) {
       const group = this.takeGroup();
       try {
-        await fuse.guard(() => this.write(group), fatal);
+        fuse.check();
+        await this.write(group);
         for (const waiting of group) waiting.resolve();
-      } catch (error) {
+      } catch (cause) {
+        const error = fuse.note(cause, fatal);
         this.fail(error);
         for (const { reject } of [...group, ...this.queue.splice(0)]) reject(error);
         this.queueBytes = 0;
@@ -293,10 +302,10 @@ export class LogWriter {
     const frame = { sequence, segmentId, segmentSeed: segments.seed, offset: this.offset, hardState };
     const isVote = hardState.term !== this.durable.term || hardState.vote !== this.durable.vote;
     const { seed, log } = this.begin(file, bytes, frame, parts);
-    const state = isVote
-      ? states.write({ hardState, sequence, durable: this.sequence, end: this.end })
-      : null;
-    const [writtenAt] = await Promise.all([log, state]);
+    await (isVote
+      ? Promise.all([log, states.write({ hardState, sequence, durable: this.sequence, end: this.end })])
+      : log);
+    const { writtenAt } = this;
     const base = this.offset;
     this.offset += bytes;
     this.sequence = sequence;
@@ -317,20 +326,20 @@ export class LogWriter {
       void segments.prepareSpare(false);
   }
 
-  /** Begins to write a batch where the log ends; `seed` is its header's checksum, `log` as of {@link finish}. */
+  /** Begins to write a batch where the log ends; `seed` is its header's checksum, and `log` resolves when it is durable. */
   private begin(
     file: DiskFile,
     bytes: number,
     frame: BatchFrame,
     parts: readonly WriterPart[],
-  ): { readonly seed: number; readonly log: Promise<number> } {
+  ): { readonly seed: number; readonly log: Promise<void> } {
     if (bytes <= Math.max(sliceBytes, this.options.batchBytesMax + batchBytes(0))) {
       const room = this.roomFor(bytes);
       const seed = encodeBatch(room.bytes, room.view, frame, parts);
       if (file.writeDurably === undefined)
         return { seed, log: this.finish(file, file.write(room.bytes, this.offset)) };
-      const encodedAt = this.options.now();
-      return { seed, log: file.writeDurably(room.bytes, this.offset).then(() => encodedAt) };
+      this.writtenAt = this.options.now();
+      return { seed, log: file.writeDurably(room.bytes, this.offset) };
     }
     const header = new Uint8Array(batchHeaderBytes);
     const seed = encodeBatchHeader(header, viewOf(header), frame, parts);
@@ -346,12 +355,11 @@ export class LogWriter {
     }
   }
 
-  /** Makes a batch durable; resolves with the time at which only the sync was left to do. */
-  private async finish(file: DiskFile, written: Promise<void>): Promise<number> {
+  /** Makes a batch durable. */
+  private async finish(file: DiskFile, written: Promise<void>): Promise<void> {
     await written;
-    const writtenAt = this.options.now();
+    this.writtenAt = this.options.now();
     await file.datasync();
-    return writtenAt;
   }
 
   /** Shows the core what has become durable; returns the number of entries. */

@@ -7,6 +7,7 @@ import type { Clock } from "@quorate/foundation";
 import type { NodeId } from "@quorate/raft";
 import type { Direction, DisconnectCause } from "../event.ts";
 import type { TcpLimits } from "../limits.ts";
+import { consumeSocket } from "../sockets.ts";
 import { WireError } from "../transport-error.ts";
 import {
   FrameReader,
@@ -80,7 +81,7 @@ export class Connection {
   start(handlers: ConnectionHandlers, rest: Uint8Array): void {
     this.handlers = handlers;
     const socket = this.socket;
-    socket.on("data", (bytes: Buffer) => this.onData(bytes));
+    consumeSocket(socket, (bytes) => this.onData(bytes));
     socket.on("drain", () => this.onDrain());
     socket.on("error", (error: Error) => this.close("error", error.message));
     socket.on("end", () => this.close("closed", "the peer closed the connection"));
@@ -103,7 +104,9 @@ export class Connection {
     if (this.closed) return;
     const frame = makeFrame(type, this.identity.lane, flags, this.sequence, payload, from, to);
     this.noteFrame(frame.length);
-    this.socket.write(frame, this.onWritten);
+    // A callback costs a task of its own, and progress matters only while the socket buffers.
+    if (this.socket.writableLength === 0) this.socket.write(frame);
+    else this.socket.write(frame, this.onWritten);
   }
 
   /** Writes one frame around some pieces, which are not copied: they must not change any more. */

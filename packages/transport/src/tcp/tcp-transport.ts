@@ -94,6 +94,7 @@ export class TcpTransport implements Transport {
   /** Outgoing snapshot transfers, including replaced ones until they have closed their readers. */
   private readonly sending: Set<Promise<void>> = new Set();
   private cancelTick: CancelTimer = () => {};
+  private tickDueAtMs = Number.POSITIVE_INFINITY;
   private isolated = false;
   private suspended = false;
   private closed = false;
@@ -198,8 +199,11 @@ export class TcpTransport implements Transport {
   send(messages: readonly Message[]): void {
     for (const message of messages) checkOutbound(message, this.environment.self);
     if (this.closed) return;
-    const touched = new Set<Peer>();
+    const touched: Peer[] = [];
+    let hasHeartbeat = false;
     for (const message of messages) {
+      hasHeartbeat ||=
+        message.type === MessageType.MsgHeartbeat || message.type === MessageType.MsgHeartbeatResp;
       const peer = this.isOffline ? undefined : this.peersById.get(message.to);
       if (peer === undefined) {
         this.noteUnreachable(message.to);
@@ -208,10 +212,13 @@ export class TcpTransport implements Transport {
         this.sendSnapshot(peer, message);
       } else {
         peer.send(message);
-        touched.add(peer);
+        if (!touched.includes(peer)) touched.push(peer);
       }
     }
     for (const peer of touched) peer.pump();
+    // Pings that are nearly due go with a heartbeat, so that idle members wake up once for both.
+    const { clock, limits } = this.environment;
+    if (hasHeartbeat && clock.now() >= this.tickDueAtMs - limits.heartbeatMs / 4) this.tick();
   }
 
   note(peer: NodeId, type: MessageType, bytes: Uint8Array): void {
@@ -432,13 +439,17 @@ export class TcpTransport implements Transport {
 
   private scheduleTick(): void {
     const { clock, limits } = this.environment;
-    const dueAtMs = clock.now() + limits.heartbeatMs;
-    this.cancelTick = clock.setTimer(() => {
-      const nowMs = clock.now();
-      const late = nowMs - dueAtMs > latenessHeartbeats * limits.heartbeatMs;
-      this.scheduleTick();
-      for (const peer of this.peersById.values()) peer.tick(nowMs, late);
-    }, limits.heartbeatMs);
+    this.cancelTick();
+    this.tickDueAtMs = clock.now() + limits.heartbeatMs;
+    this.cancelTick = clock.setTimer(() => this.tick(), limits.heartbeatMs);
+  }
+
+  private tick(): void {
+    const { clock, limits } = this.environment;
+    const nowMs = clock.now();
+    const late = nowMs - this.tickDueAtMs > latenessHeartbeats * limits.heartbeatMs;
+    this.scheduleTick();
+    for (const peer of this.peersById.values()) peer.tick(nowMs, late);
   }
 }
 
