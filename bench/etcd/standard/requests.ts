@@ -1,6 +1,6 @@
 /**
  * The loads of etcd's `benchmark` tool, sent to the leader, and an idle cluster. Cold rows measure a new cluster's first
- * calls, and warm rows the same calls afterwards.
+ * calls, and warm rows later ones.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -23,7 +23,7 @@ type Requests = {
 
 const keySpace = 1_000_000;
 const listedKeys = 500;
-const idleMs = 8000;
+const idleMs = 5000;
 /** etcd's generator reports no p99 for fewer calls. */
 const callsMin = 100;
 
@@ -105,13 +105,50 @@ const idle: Scenario = {
 };
 
 type Concurrent = Requests & {
+  readonly name: string;
   readonly calls: number;
-  /** Whether the load reads the keys under `/list/`, and whether it reads all of them. */
+  /** Whether the load reads one of the keys under `/list/`, or all of them. */
   readonly reads?: "key" | "list";
 };
 
-async function writeListedKeys(leader: string, count: number): Promise<void> {
-  await using client = await connect({ endpoints: [leader] });
+const manyPuts: Concurrent = {
+  name: "put, 1,000 clients",
+  connections: 20,
+  clients: 1000,
+  calls: 300_000,
+  ...smallPuts,
+};
+
+const laterLoads: readonly Concurrent[] = [
+  {
+    ...{ name: "put of 4 KiB, 200 clients", connections: 20, clients: 200, calls: 20_000 },
+    args: `put --key-size 64 --val-size 4096 --key-space-size ${keySpace}`,
+    call: puts(4096, keySpace),
+  },
+  {
+    ...{ name: "transaction of 100 puts", connections: 10, clients: 10, calls: 1000 },
+    args: `txn-put --txn-ops 100 --key-size 32 --val-size 256 --key-space-size ${keySpace}`,
+    call: bulk(Infinity),
+  },
+  {
+    ...{ name: "compare-and-swap", connections: 20, clients: 200, calls: 10_000 },
+    args: "stm --keys 100000 --keys-per-txn 2 --txn-wr-percent 50 --isolation s --val-size 256",
+    call: null,
+  },
+  {
+    ...{ name: "linearizable get", connections: 20, clients: 1000, calls: 60_000, reads: "key" },
+    args: "range /list/1 --consistency l",
+    call: range("/list/1"),
+  },
+  {
+    ...{ name: "list of 500 keys", connections: 10, clients: 10, calls: 600, reads: "list" },
+    args: "range /list/ /list0 --consistency l",
+    call: range("/list/", "/list0"),
+  },
+];
+
+async function writeListedKeys({ cluster }: Trial, count: number): Promise<void> {
+  await using client = await connect({ endpoints: [(await findLeader(cluster)).leader] });
   let next = 0;
   const write = async (): Promise<void> => {
     while (next < count) await client.put(`/list/${next++}`, new Uint8Array(1000));
@@ -119,50 +156,56 @@ async function writeListedKeys(leader: string, count: number): Promise<void> {
   await Promise.all(Array.from({ length: 50 }, write));
 }
 
-/** Sends the load twice. The size multiplies the keys of a list, and otherwise the calls. */
-function coldAndWarm(name: string, load: Concurrent): Scenario {
+/** Measures a share of the load's calls. The size multiplies the keys of a list, and otherwise the calls. */
+async function measure(trial: Trial, row: Row, load: Concurrent, share: number): Promise<void> {
+  const { leader } = await findLeader(trial.cluster);
+  const calls = Math.max(
+    callsMin,
+    load.reads === "list" ? load.calls * share : trial.sized(load.calls * share),
+  );
+  await trial.measure(row, calls, () => send(leader, load, calls));
+}
+
+const rowOf = ({ name }: Concurrent, state: string): Row => ({ name: `${name}, ${state}`, unit: "µs" });
+const [coldPuts, warmPuts] = [rowOf(manyPuts, "cold"), rowOf(manyPuts, "warm")];
+const warmLoads = new Map(laterLoads.map((load) => [rowOf(load, "warm"), load]));
+
+/**
+ * The loads in order on one cluster, which the first one fills and warms up. Quorate gets cheaper as V8 optimizes its code, and etcd
+ * more expensive as its database grows, so these rows and the cold ones are the two ends of a range.
+ */
+const filledCluster: Scenario = {
+  rows: [coldPuts, warmPuts, ...warmLoads.keys()],
+  prepare: () => prepare(manyPuts),
+  async run(trial) {
+    await measure(trial, coldPuts, manyPuts, 0.1);
+    if (!trial.wants(warmPuts, ...warmLoads.keys())) return;
+    await measure(trial, warmPuts, manyPuts, 0.9);
+    await writeListedKeys(trial, trial.sized(listedKeys));
+    for (const [row, load] of warmLoads)
+      if (trial.wants(row) && prepare(load) === false) await measure(trial, row, load, 1);
+  },
+};
+
+/** A tenth of the load on a new cluster. Reads are then repeated in full, while the store is still small. */
+function newCluster(load: Concurrent): Scenario {
   const isList = load.reads === "list";
-  const cold: Row = { name: `${name}, cold`, unit: "µs" };
-  const growth = isList && { growsWith: { count: listedKeys, noun: "keys" } };
-  const warm: Row = { name: `${name}, warm`, unit: "µs", ...growth };
-  const run = async (trial: Trial): Promise<void> => {
-    const { leader } = await findLeader(trial.cluster);
-    if (load.reads !== undefined)
-      await writeListedKeys(leader, isList ? trial.sized(listedKeys) : listedKeys);
-    const calls = isList ? load.calls : Math.max(callsMin, trial.sized(load.calls));
-    await trial.measure(cold, calls, () => send(leader, load, calls));
-    if (trial.wants(warm)) await trial.measure(warm, calls, () => send(leader, load, calls));
+  const cold = rowOf(load, "cold");
+  const small = {
+    ...rowOf(load, "small store"),
+    ...(isList && { growsWith: { count: listedKeys, noun: "keys" } }),
   };
-  return { rows: [cold, warm], prepare: () => prepare(load), run };
+  const run = async (trial: Trial): Promise<void> => {
+    if (load.reads !== undefined) await writeListedKeys(trial, isList ? trial.sized(listedKeys) : listedKeys);
+    await measure(trial, cold, load, 0.1);
+    if (trial.wants(small)) await measure(trial, small, load, 1);
+  };
+  return { rows: load.reads === undefined ? [cold] : [cold, small], prepare: () => prepare(load), run };
 }
 
 export const requests: readonly Scenario[] = [
   singleClient,
   idle,
-  coldAndWarm("put, 1,000 clients", { connections: 20, clients: 1000, calls: 30_000, ...smallPuts }),
-  coldAndWarm("put of 4 KiB, 200 clients", {
-    ...{ connections: 20, clients: 200, calls: 8000 },
-    args: `put --key-size 64 --val-size 4096 --key-space-size ${keySpace}`,
-    call: puts(4096, keySpace),
-  }),
-  coldAndWarm("transaction of 100 puts", {
-    ...{ connections: 10, clients: 10, calls: 500 },
-    args: `txn-put --txn-ops 100 --key-size 32 --val-size 256 --key-space-size ${keySpace}`,
-    call: bulk(Infinity),
-  }),
-  coldAndWarm("compare-and-swap", {
-    ...{ connections: 20, clients: 200, calls: 8000 },
-    args: "stm --keys 100000 --keys-per-txn 2 --txn-wr-percent 50 --isolation s --val-size 256",
-    call: null,
-  }),
-  coldAndWarm("linearizable get", {
-    ...{ connections: 20, clients: 1000, calls: 40_000, reads: "key" },
-    args: "range /list/1 --consistency l",
-    call: range("/list/1"),
-  }),
-  coldAndWarm("list of 500 keys", {
-    ...{ connections: 10, clients: 10, calls: 500, reads: "list" },
-    args: "range /list/ /list0 --consistency l",
-    call: range("/list/", "/list0"),
-  }),
+  filledCluster,
+  ...laterLoads.map(newCluster),
 ];

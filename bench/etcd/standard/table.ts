@@ -53,7 +53,7 @@ function formatUs(us: number): string {
 }
 
 function formatCell({ unit }: Row, samples: readonly Sample[]): string {
-  if (samples.length === 0) return "failed";
+  if (samples.length === 0) return "no result";
   const of = (read: (sample: Sample) => number | null | undefined): number =>
     median(samples.map((sample) => read(sample) ?? 0));
   const value = of(({ value }) => value);
