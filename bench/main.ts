@@ -37,6 +37,7 @@ const benchmarks = new Map<string, readonly [summary: string, options: string | 
     store: ["the key-value store on both backends", "[--keys N] [--dir PATH] [--million | --churn MINUTES]"],
     tracing: ["the CPU time of a write with and without tracing", ""],
     transport: ["the peer codec and a TCP link", "[SECONDS]"],
+    typed: ["snapshots and migrations of a typed machine", "[--records LIST]"],
   } as const),
 );
 

@@ -249,6 +249,47 @@ test(
 );
 
 test(
+  "commands run during a migration for reads, which share it and see every earlier command",
+  options,
+  async (context) => {
+    const deploy = await makeCluster(context, ["a", "b"]);
+    let startedCount = 0;
+    let isHeld = true;
+    const machine = version1.upgrade({
+      *migrate({ total }) {
+        startedCount++;
+        while (isHeld) yield;
+        return { total, isMigrated: true };
+      },
+      commands: version1.commands,
+    });
+    // b keeps the cluster at version 1.
+    const [a] = await Promise.all([deploy("a", machine), deploy("b", version1)]);
+    const session = await a.openSession({ timeoutMs: 30_000 });
+    const read = (callOptions: CallOptions = { timeoutMs: 30_000 }) =>
+      a.read((state) => state.isMigrated && state.total, { ...callOptions, consistency: "stale" });
+    const first = read();
+    await until(() => startedCount === 1);
+    const later = [];
+    for (let count = 0; count < 5; count++) {
+      await session.propose("add", 1);
+      later.push(read());
+    }
+    await assert.rejects(read({ timeoutMs: 20 }), { code: "timeout" });
+    await assert.rejects(read({ signal: AbortSignal.timeout(20) }), { code: "aborted" });
+    isHeld = false;
+    assert.deepEqual(await Promise.all([first, ...later]), [0, 5, 5, 5, 5, 5]);
+    assert.equal(startedCount, 2);
+
+    isHeld = true;
+    await session.propose("add", 1);
+    const stopped = assert.rejects(read(), { code: "stopped" });
+    await until(() => startedCount === 3);
+    await Promise.all([a.stop(), stopped]);
+  },
+);
+
+test(
   "pausing proposals keeps their order, honours their timeouts and signals, and expires",
   options,
   async () => {

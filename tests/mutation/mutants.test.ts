@@ -7,7 +7,7 @@ import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { describe, it } from "node:test";
-import { checkerTitles } from "@quorate/sim";
+import { makeExperiment, withTypedRuns } from "@quorate/sim";
 import { stackInvariants } from "../../packages/stack-sim/src/all-workloads.ts";
 import { killerOf } from "./campaigns.ts";
 import { loadMutants, MutantError, mutantFlag, mutate, parseMutant, root } from "./mutant.ts";
@@ -15,7 +15,7 @@ import { loadMutants, MutantError, mutantFlag, mutate, parseMutant, root } from 
 /** Failures that no checker reports. */
 const otherVerdicts = new Set(["crash", "linearizability"]);
 const mutants = loadMutants();
-const titles = new Map([...checkerTitles, ...stackInvariants]);
+const titles = new Map([...withTypedRuns(makeExperiment()).titles, ...stackInvariants]);
 
 describe("mutants", () => {
   for (const mutant of mutants) {

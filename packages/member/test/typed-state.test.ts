@@ -12,11 +12,20 @@ import {
   type MachineOutcome,
   MachineRunner,
   type MachineVersion,
+  type SnapshotReader,
 } from "../src/index.ts";
 
 function run(runner: MachineRunner, name: string, input?: unknown): MachineOutcome {
   const data = runner.encode({ kind: "command", name, input });
   return runner.apply([{ index: 1, term: 1, data }])[0] as MachineOutcome;
+}
+
+/** Reads the rest of a snapshot. */
+function bytesOf(reader: SnapshotReader): Uint8Array {
+  const chunks: Uint8Array[] = [];
+  for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) chunks.push(chunk);
+  reader.close();
+  return Buffer.concat(chunks);
 }
 
 function restored(machine: MachineVersion, snapshot: Uint8Array): MachineRunner {
@@ -67,7 +76,7 @@ test("entries and snapshots of format 1 are written and read byte for byte", () 
   assert.equal(hex(runner.encode({ kind: "command", name: "put", input: everyKind() })), fixture.entry);
   assert.equal(hex(encodeEntry({ kind: "switch", version: 2 })), "01000102");
   runner.apply([{ index: 1, term: 1, data: Buffer.from(fixture.entry, "hex") }]);
-  assert.equal(hex(runner.snapshot()), fixture.snapshot);
+  assert.equal(hex(bytesOf(runner.snapshot())), fixture.snapshot);
   const state = stateOf(restored(holder, Buffer.from(fixture.snapshot, "hex"))) as {
     value: ReturnType<typeof everyKind>;
   };
@@ -101,7 +110,7 @@ test("a cycle and a chain of 50,000 objects survive a snapshot", () => {
   last.next = first;
   const runner = new MachineRunner(holder);
   assert.equal(run(runner, "put", first).kind, "returned");
-  assert.equal(restored(holder, runner.snapshot()).digest(), runner.digest());
+  assert.equal(restored(holder, bytesOf(runner.snapshot())).digest(), runner.digest());
 });
 
 type State = {
@@ -178,9 +187,110 @@ test("random commands act as on plain objects, change nothing if they throw, and
       if (script.fails) assert.equal(outcome.kind, "threw");
       else assert.deepEqual(outcome, { kind: "returned", value: play(plain, script) });
       assert.equal(shown(stateOf(runner)), shown(plain), `seed ${seed}, round ${round}`);
-      if (random.below(10) === 0) runner = restored(machine, runner.snapshot());
+      if (random.below(10) === 0) runner = restored(machine, bytesOf(runner.snapshot()));
     }
   }
+});
+
+test("a snapshot and a migration see the state at their start, while commands run between their steps", () => {
+  const machine = defineMachine({ initial: initial(), commands: { play } });
+  const next = machine.upgrade({ migrate: (state) => state, commands: {} });
+  const random = randomStream(1, "steps");
+  const runner = new MachineRunner(next, 1);
+  const playOnce = (): unknown =>
+    run(runner, "play", {
+      steps: [0, 1, 2].map(() => [random.below(steps.length), "abcde7"[random.below(6)], random.below(8)]),
+      fails: random.below(4) === 0,
+    });
+  playOnce();
+  for (let round = 0; round < 200; round++) {
+    const expected = bytesOf(runner.snapshot());
+    const [reader, migration] = [runner.snapshot(), runner.migrationTo(next)];
+    const chunks: Uint8Array[] = [];
+    for (let chunk = reader.next(); chunk !== null; chunk = reader.next()) {
+      chunks.push(chunk);
+      migration.step();
+      playOnce();
+    }
+    assert.ok(chunks.length > 5);
+    assert.deepEqual(Buffer.concat(chunks), expected, `round ${round}`);
+    assert.equal(shown(migration.finish().state.value), shown(stateOf(restored(machine, expected))));
+  }
+});
+
+test("a snapshot is restored from chunks of any size, and not if it is truncated or too long", () => {
+  const source = new MachineRunner(holder);
+  run(source, "put", { ...everyKind(), long: "ü".repeat(100) });
+  const bytes = bytesOf(source.snapshot());
+  const runner = new MachineRunner(holder);
+  const before = runner.digest();
+  for (let length = 0; length < bytes.length; length++)
+    assert.throws(() => restored(holder, bytes.subarray(0, length)), FormatError);
+  assert.throws(() => restored(holder, Uint8Array.of(...bytes, 0)), /trailing/);
+  const writer = runner.restore();
+  for (const byte of bytes) writer.write(Uint8Array.of(byte));
+  assert.equal(runner.digest(), before);
+  writer.finish();
+  assert.equal(runner.digest(), source.digest());
+});
+
+test("a switch is applied in bounded steps, and is invisible until the last", () => {
+  let migratedCount = 0;
+  const machine = holder.upgrade({
+    *migrate({ value }) {
+      const names = new Map<number, string>();
+      for (const id of value as readonly number[]) {
+        names.set(id, `name ${migratedCount++ % 30_000}`);
+        yield;
+      }
+      return { names };
+    },
+    commands: { count: (state) => state.names.size satisfies number },
+  });
+  const runner = new MachineRunner(machine);
+  run(runner, "put", [...Array(30_000).keys()]);
+  const before = bytesOf(runner.snapshot());
+  const reader = runner.snapshot();
+  assert.ok((reader.next()?.length ?? 0) < before.length / 3);
+  const commands = [encodeEntry({ kind: "switch", version: 2 })].map((data) => ({ index: 2, term: 1, data }));
+  let midway = before;
+  for (let last = 0; runner.applySome(commands).length === 0; last = migratedCount) {
+    assert.ok(migratedCount - last <= 128);
+    assert.equal(runner.activeVersion, 1);
+    if (last === 128) midway = bytesOf(runner.snapshot());
+  }
+  assert.notEqual(midway, before);
+  assert.deepEqual(midway, before);
+  assert.deepEqual(run(runner, "count"), { kind: "returned", value: 30_000 });
+  // A member that crashes in the middle starts from such a snapshot, and replays the switch.
+  const restarted = restored(machine, midway);
+  restarted.apply(commands);
+  run(restarted, "count");
+  assert.equal(restarted.digest(), runner.digest());
+});
+
+test("a snapshot from the leader cancels a switch that is partly applied", () => {
+  const machine = holder.upgrade({ migrate: ({ value }) => ({ values: [value] }), commands: {} });
+  const commands = [{ index: 3, term: 1, data: encodeEntry({ kind: "switch", version: 2 }) }];
+  const [runner, leader] = [new MachineRunner(machine, 1), new MachineRunner(machine)];
+  run(runner, "put", "old");
+  run(leader, "put", "new");
+  assert.deepEqual(runner.applySome(commands), []);
+  const writer = runner.restore();
+  writer.write(bytesOf(leader.snapshot()));
+  writer.finish();
+  runner.apply(commands);
+  assert.deepEqual(stateOf(runner), { values: ["new"] });
+});
+
+test("the digest of a trial is the one that release 557648e computes", () => {
+  const wrapping = holder.upgrade({ migrate: ({ value }) => ({ values: [value] }), commands: {} });
+  const digests = [wrapping, holder.upgrade({ commands: {} })].map((machine) => {
+    const runner = new MachineRunner(machine, 1);
+    run(runner, "put", everyKind());
+    return runner.migrationTo(machine).finish().digest;
+  });
+  assert.deepEqual(digests, ["b3-d33740bc-8c78847a", "b0-95d6674f-6e9585b0"]);
 });
 
 test("a command that stores an unserializable value fails, names it, and changes nothing", async () => {
@@ -278,11 +388,11 @@ test("a version switch whose dry run saw another state is skipped by old and new
   run(before, "put", 1);
   run(before, "put", 2);
   for (const machine of [holder, broken, fixed]) {
-    const runner = restored(machine, before.snapshot());
+    const runner = restored(machine, bytesOf(before.snapshot()));
     runner.apply(switchAfter(1));
     assert.equal(runner.digest(), before.digest());
   }
-  const runner = restored(fixed, before.snapshot());
+  const runner = restored(fixed, bytesOf(before.snapshot()));
   runner.apply(switchAfter(2));
   assert.equal(runner.activeVersion, 2);
 });

@@ -21,6 +21,7 @@ export {
   shrinkPlan,
 } from "./campaign/shrink-plan.ts";
 export { type RunOptions, type RunReport, type RunStatistics, Simulation } from "./campaign/simulation.ts";
+export { withTypedRuns } from "./campaign/typed-runs.ts";
 export type { Client } from "./clients/client.ts";
 export { Grammar, SharedKnowledge } from "./clients/grammar.ts";
 export { isSingleCall } from "./clients/single-calls.ts";

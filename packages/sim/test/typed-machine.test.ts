@@ -7,9 +7,13 @@ import {
   type Checker,
   defineMachineWorkload,
   makeExperiment,
+  parseScenarios,
   readMachineModule,
   runPlan,
   type SwarmOptions,
+  scenarioOfFailure,
+  withTypedRuns,
+  writeScenario,
 } from "@quorate/sim";
 
 /** About half of all seeds get to the last version. */
@@ -99,6 +103,18 @@ test("members agree while two versions are deployed, and the version only rises"
     [...Map.groupBy(seen, String)].map(([versions, runs]) => `${versions}: ${runs.length} runs`).join("; "),
   );
   assert.ok(seen.some((versions) => /^1.*3$/.test(versions)));
+});
+
+test("default campaigns run a typed machine, also from a saved scenario", { timeout: 120_000 }, async () => {
+  const experiment = withTypedRuns(makeExperiment());
+  assert.notEqual(experiment.plan(31).workload.kind, "typed");
+  const plan = experiment.plan(29, { members: 3, safetyMs: 4000 });
+  assert.equal(plan.workload.kind, "typed");
+  const { verdict, figures } = await runPlan(plan, experiment.run);
+  assert.equal(verdict.kind, "pass", JSON.stringify(verdict));
+  assert.ok(figures.answered > 0);
+  const [saved] = parseScenarios(writeScenario(scenarioOfFailure(plan, verdict)));
+  assert.equal(saved && experiment.scenario(saved).plan.workload.kind, "typed");
 });
 
 test("a migration that is not deterministic violates D1", async () => {

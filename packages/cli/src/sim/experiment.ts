@@ -15,6 +15,7 @@ import {
   readPluginModule,
   readWorkloadModule,
   type SwarmOptions,
+  withTypedRuns,
 } from "@quorate/sim";
 import { usageError } from "../command-error.ts";
 import { isStandardInput } from "../file-arguments.ts";
@@ -57,10 +58,8 @@ export async function loadExperiment(options: SimOptions): Promise<Experiment> {
     const mayBeFile = scenario !== undefined && (isStandardInput(scenario) || existsSync(scenario));
     // Loading the servers takes time.
     if (!(scenario === undefined ? drawsStack : mayBeFile)) return experiment;
-    return (await import("@quorate/stack-sim")).withWholeStack(
-      experiment,
-      trace === true ? printTrace : null,
-    );
+    const { withWholeStack } = await import("@quorate/stack-sim");
+    return withTypedRuns(withWholeStack(experiment, trace === true ? printTrace : null));
   } catch (error) {
     if (error instanceof ModuleShapeError) throw usageError(error.message);
     throw error;

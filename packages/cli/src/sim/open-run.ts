@@ -64,9 +64,10 @@ async function find(source: string, options: SimOptions): Promise<Scenario> {
   }
   const planOf = (from: Experiment): Plan =>
     makeCampaignOptions({ options, experiment: from, takeStrays: () => [] }).makePlan(Number(source));
-  if (planOf(await loadExperiment(options)).workload.kind === "stack")
+  const { kind } = planOf(await loadExperiment(options)).workload;
+  if (kind === "stack" || kind === "typed")
     process.stderr.write(
-      `This opens the core-only run of seed ${source}. The page cannot show its whole-stack run: use --seed ${source} --trace.\n`,
+      `This opens the core-only run of seed ${source}. The page cannot show its ${kind === "stack" ? "whole-stack" : "typed-machine"} run: use --seed ${source} ${kind === "stack" ? "--trace" : "--logs DIR"}.\n`,
     );
   const plan = planOf(experiment);
   const { verdict } = await runPlan(plan, experiment.run);

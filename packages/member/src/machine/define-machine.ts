@@ -62,10 +62,13 @@ export type Machine<State, Commands> = MachineVersion & {
   /**
    * Returns the next version. The cluster switches to it through the log once every member has it, and `migrate` converts the state at
    * that log position. `commands` is the complete new set; write `...previous.commands` to keep the former ones.
+   *
+   * A `migrate` function blocks the member until it returns. For a large state, write a generator that yields after each record and
+   * returns the new state; the member does other work in between.
    * @throws MemberError `invalid`
    */
   upgrade<NextCommands extends object, Next = State>(next: {
-    readonly migrate?: (state: State) => Next;
+    readonly migrate?: (state: State) => Generator<unknown, Next, undefined> | Next;
     readonly commands: NextCommands &
       MachineCommands<NoInfer<Next>> &
       NoInfer<SameSignatures<Commands, NextCommands>>;
@@ -116,7 +119,7 @@ function makeMachine<State, Commands extends MachineCommands<never>>(
     upgrade(next) {
       checkNames("upgrade", next, ["migrate", "commands"]);
       const { migrate = null } = next;
-      if (migrate !== null) checkFunction("migrate", migrate);
+      if (migrate !== null && classOf(migrate) !== "GeneratorFunction") checkFunction("migrate", migrate);
       return makeMachine(version + 1, next.commands, { previous: machine, migrate }) as never;
     },
   };
@@ -140,8 +143,13 @@ function checkNames(caller: string, given: unknown, names: readonly string[]): v
 }
 
 function checkFunction(what: string, value: unknown): void {
-  require(Object.prototype.toString.call(value) ===
-    "[object Function]", `${what} must be a synchronous function; do asynchronous work before you propose, and pass its outcome as input`);
+  require(classOf(value) ===
+    "Function", `${what} must be a synchronous function; do asynchronous work before you propose, and pass its outcome as input`);
+}
+
+/** The built-in kind of a value, also of one from another realm. */
+export function classOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
 function require(holds: boolean, message: string): void {

@@ -14,7 +14,7 @@
 
 import { ByteWriter, encodeText, startsWith } from "@quorate/bytes";
 import { ByteReader, FormatError } from "../format.ts";
-import { readValue, writeValue } from "./value-codec.ts";
+import { Decoder, Encoder, readValue, writeValue } from "./value-codec.ts";
 
 const format = 1;
 const magic = encodeText("QMCH");
@@ -48,7 +48,7 @@ export function decodeEntry(bytes: Uint8Array): {
 } {
   const reader = new ByteReader(bytes);
   checkFormat(reader, "entry");
-  const initial = reader.flag() ? readState(new ByteReader(reader.block())) : null;
+  const initial = reader.flag() ? decodeState(reader.block()) : null;
   const request = readRequest(reader);
   reader.finish();
   return { request, initial };
@@ -69,36 +69,113 @@ function readRequest(reader: ByteReader): MachineRequest {
 }
 
 /** @throws UnsupportedValueError */
-export function encodeState(state: VersionedState, name: string, writer = new ByteWriter()): Uint8Array {
-  return writeValue(writer.varint(state.version), name, state.value).detach();
+export function encodeState(state: VersionedState, name: string): Uint8Array {
+  return writeValue(new ByteWriter().varint(state.version), name, state.value).detach();
 }
 
-export function encodeSnapshot(state: VersionedState, changeCount: number): Uint8Array {
-  return encodeState(state, "the state", new ByteWriter().raw(magic).varint(format).varint(changeCount));
+function decodeState(bytes: Uint8Array): VersionedState {
+  const decoder = new StateDecoder("state");
+  decoder.write(bytes);
+  return decoder.finish().state;
 }
 
-/** @throws FormatError */
-export function decodeSnapshot(bytes: Uint8Array): {
-  readonly state: VersionedState;
-  readonly changeCount: number;
-} {
-  if (!startsWith(bytes, magic))
-    throw new FormatError(
-      "the data were not written by a machine from defineMachine; use another data directory",
-    );
-  const reader = new ByteReader(bytes, magic.length);
-  checkFormat(reader, "snapshot");
-  const changeCount = reader.varint();
-  return { state: readState(reader), changeCount };
+/** Encodes a state or a snapshot in chunks, as it was when the encoder was created. */
+export class StateEncoder {
+  private readonly writer = new ByteWriter();
+  /** Null when it is done. */
+  private encoder: Encoder | null;
+
+  /** With `changeCount`, it writes a snapshot. @throws UnsupportedValueError */
+  constructor(state: VersionedState, name: string, changeCount: number | null = null) {
+    if (changeCount !== null) this.writer.raw(magic).varint(format).varint(changeCount);
+    this.encoder = new Encoder(this.writer.varint(state.version), [[name, state.value]]);
+  }
+
+  get isDone(): boolean {
+    return this.encoder === null;
+  }
+
+  /** Must be called before an object of the state changes. */
+  preserve(value: object): void {
+    this.encoder?.preserve(value);
+  }
+
+  /** The next chunk, of about `size` elements; null at the end. @throws UnsupportedValueError */
+  next(size: number): Uint8Array | null {
+    if (this.encoder === null) return null;
+    if (this.encoder.writeContents(size)) this.close();
+    const chunk = this.writer.copy();
+    this.writer.reset();
+    return chunk;
+  }
+
+  close(): void {
+    this.encoder = null;
+  }
 }
 
-function readState(reader: ByteReader): VersionedState {
-  const version = reader.varint();
-  const value = readValue(reader);
-  reader.finish();
-  if (typeof value !== "object" || value === null)
-    throw new FormatError("a machine's state is not an object");
-  return { version, value };
+type DecodedState = { readonly state: VersionedState; readonly changeCount: number };
+
+/** Decodes a state or a snapshot as its chunks arrive. They may be split anywhere. */
+export class StateDecoder {
+  private readonly kind: "state" | "snapshot";
+  /** The bytes that are not decoded yet. */
+  private readonly pending = new ByteWriter();
+  private readonly reader = new ByteReader();
+  private readonly decoder = new Decoder(this.reader);
+  private decoded: DecodedState | null = null;
+
+  constructor(kind: "state" | "snapshot") {
+    this.kind = kind;
+  }
+
+  write(chunk: Uint8Array): void {
+    const { pending, decoder } = this;
+    pending.raw(chunk);
+    try {
+      this.decode();
+    } catch (error) {
+      // The element continues in the next chunk. If it is invalid instead, it fails again in `finish`.
+      if (!(error instanceof FormatError)) throw error;
+    }
+    if (decoder.position === 0) return;
+    pending.bytes.copyWithin(0, decoder.position, pending.length);
+    pending.length -= decoder.position;
+    decoder.position = 0;
+  }
+
+  /** @throws FormatError */
+  finish(): DecodedState {
+    const decoded = this.decode();
+    this.reader.finish();
+    return decoded;
+  }
+
+  private decode(): DecodedState {
+    this.reader.open(this.pending.view());
+    this.decoded ??= this.readRoot();
+    this.decoder.readContents();
+    return this.decoded;
+  }
+
+  private readRoot(): DecodedState {
+    const { reader } = this;
+    let changeCount = 0;
+    if (this.kind === "snapshot") {
+      if (!startsWith(this.pending.view(), magic))
+        throw new FormatError(
+          "the data were not written by a machine from defineMachine; use another data directory",
+        );
+      reader.view(magic.length);
+      checkFormat(reader, "snapshot");
+      changeCount = reader.varint();
+    }
+    const version = reader.varint();
+    const value = this.decoder.read();
+    if (typeof value !== "object" || value === null)
+      throw new FormatError("a machine's state is not an object");
+    return { state: { version, value }, changeCount };
+  }
 }
 
 function checkFormat(reader: ByteReader, what: string): void {

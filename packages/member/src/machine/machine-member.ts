@@ -8,6 +8,7 @@ import { definiteError, MemberError } from "../member-error.ts";
 import { CommandGate } from "./command-gate.ts";
 import type { CommandInput, CommandResult } from "./define-machine.ts";
 import type { MachineOutcome, MachineRunner } from "./machine-runner.ts";
+import { runQuery } from "./transaction.ts";
 import { VersionSwitch } from "./version-switch.ts";
 
 /** A command's input, which may be omitted if it takes none, and the options of the call. */
@@ -38,6 +39,7 @@ export class MachineMember<State, Commands> {
   private readonly clock: MemberClock;
   private readonly gate: CommandGate;
   private readonly versionSwitch: VersionSwitch;
+  private waitingReads = 0;
 
   /** Use `startMember`. @internal */
   constructor(member: Member<MachineOutcome>, runner: MachineRunner, clock: MemberClock) {
@@ -69,7 +71,7 @@ export class MachineMember<State, Commands> {
 
   /**
    * Runs a synchronous query on the state, linearizably by default, and resolves with a copy of its result. Changes to the state are
-   * undone. Until this member's version is active, the query sees a migrated copy.
+   * undone. Until this member's version is active, the query waits for a migrated copy, which only a `timeoutMs` in the options limits.
    * @throws what the query or that migration throws; MemberError
    */
   read<Value>(query: (state: State) => Value, options: ReadOptions = {}): Promise<Value> {
@@ -77,6 +79,7 @@ export class MachineMember<State, Commands> {
       return Promise.reject(
         definiteError("invalid", "read takes a function of the state, such as (state) => state.count"),
       );
+    if (this.runner.needsMigration(this.runner.machine)) return this.readMigrated(query, options);
     return this.member.read(() => this.runner.query(query), options);
   }
 
@@ -127,6 +130,28 @@ export class MachineMember<State, Commands> {
   /** Calls {@link stop}, for `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  private async readMigrated<Value>(query: (state: State) => Value, options: ReadOptions): Promise<Value> {
+    const { clock, member, runner } = this;
+    const { timeoutMs = Number.POSITIVE_INFINITY, signal } = options;
+    const deadlineMs = clock.now() + timeoutMs;
+    await member.read(() => undefined, options);
+    if (!runner.needsMigration(runner.machine)) return runner.query(query);
+    if (this.waitingReads >= member.limits.readsMax)
+      throw definiteError("too-many-requests", `${this.waitingReads} reads are waiting for a migrated state`);
+    const { promise: late, reject } = Promise.withResolvers<never>();
+    const expire = (): void =>
+      reject(definiteError("timeout", "the read timed out while the state was migrated"));
+    const cancel = Number.isFinite(deadlineMs) ? clock.setTimer(expire, deadlineMs - clock.now()) : null;
+    this.waitingReads++;
+    try {
+      const migrated = () => Promise.race([this.versionSwitch.migrations.migrate(runner.machine), late]);
+      return runQuery((await untilAborted(migrated, signal)).finish().state.value, query);
+    } finally {
+      this.waitingReads--;
+      cancel?.();
+    }
   }
 
   private async send<Result>(

@@ -5,20 +5,27 @@
  * therefore runs under the same version on every member and in every replay, whichever newer versions a member's code has.
  */
 
-import { ByteWriter, crc32, crc32c } from "@quorate/bytes";
+import { ByteWriter } from "@quorate/bytes";
 import { ByteReader, FormatError } from "../format.ts";
 import { definiteError } from "../member-error.ts";
-import type { Command, ResultCodec, SnapshotWriter, StateMachine } from "../replica/state-machine.ts";
+import type {
+  Command,
+  ResultCodec,
+  SnapshotReader,
+  SnapshotWriter,
+  StateMachine,
+} from "../replica/state-machine.ts";
 import { isMachine, type MachineCommands, type MachineVersion, versionsOf } from "./define-machine.ts";
 import {
   decodeEntry,
-  decodeSnapshot,
   encodeEntry,
-  encodeSnapshot,
   encodeState,
   type MachineRequest,
+  StateDecoder,
+  StateEncoder,
   type VersionedState,
 } from "./machine-format.ts";
+import { Digest, Migration, migrationsOf, stepSizeMax, stepSizes } from "./migration.ts";
 import { runCommand, runQuery } from "./transaction.ts";
 import { copyValue, readValue, UnsupportedValueError, writeValue } from "./value-codec.ts";
 
@@ -30,8 +37,7 @@ export type MachineOutcome =
   /** The active version has no such command. */
   | { readonly kind: "unknown"; readonly version: number };
 
-/** The state on which a migration was tried, and a digest of its result. It is the same on all members that may switch. */
-export type MigrationTrial = { readonly changeCount: number; readonly digest: string };
+type SwitchRequest = Extract<MachineRequest, { kind: "switch" }>;
 
 const initialBytesMax = 64 * 1024;
 const messageLengthMax = 1000;
@@ -70,15 +76,19 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   private state: VersionedState;
   /** How many commands and switches the cluster has applied. It identifies the state on which a migration was tried. */
   private changeCount = 0;
-  /** The state as a newer version sees it, until the next change. */
-  private preview: VersionedState | null = null;
-  /** The digest of the preview, since several members may request a trial at once. */
-  private readonly digests = new WeakMap<VersionedState, string>();
+  private readonly firstStepSize: number;
+  /** The migrations of the present state, complete or not, by version. */
+  private readonly migrations = new Map<number, Migration>();
+  /** The migration for the switch entry that is partly applied. */
+  private switching: Migration | null = null;
+  /** The encoders of snapshots and migrations that may still read the state as it was. */
+  private encoders: readonly StateEncoder[] = [];
 
-  /** @throws MemberError `invalid` */
-  constructor(machine: MachineVersion) {
+  /** A simulation passes a small `firstStepSize`, in elements. @throws MemberError `invalid` */
+  constructor(machine: MachineVersion, firstStepSize = stepSizeMax) {
     if (!isMachine(machine)) throw definiteError("invalid", "machine must be what defineMachine() returns");
     this.machine = machine;
+    this.firstStepSize = firstStepSize;
     this.versions = versionsOf(machine);
     const [{ version, origin }] = this.versions;
     const value = "initial" in origin ? origin.initial : {};
@@ -106,60 +116,73 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     return asInvalid(() => encodeEntry(request, this.changeCount > 0 ? null : this.initial));
   }
 
-  /** Runs a query on the state as `machine` sees it. Before the switch to that version, this is a migrated copy. */
+  /** Whether the state must be migrated before `machine` can read it. */
+  needsMigration(machine: MachineVersion): boolean {
+    return machine.version > this.state.version && migrationsOf(this.state.version, machine).length > 0;
+  }
+
+  /** Runs a query on the state as `machine` sees it. If that needs a migration, it runs without a pause. */
   query<Result>(query: (state: never) => Result, machine = this.machine): Result {
-    return runQuery(this.stateFor(machine).value, query);
+    const { value } = this.needsMigration(machine) ? this.migrationTo(machine).finish().state : this.state;
+    return runQuery(value, query);
   }
 
-  /** The state as a version sees it; the caller must not change it. @throws what a migration throws */
-  stateFor(machine: MachineVersion): VersionedState {
-    if (machine.version <= this.state.version) return this.state;
-    if (this.preview?.version !== machine.version) this.preview = migrate(this.state, machine);
-    return this.preview;
-  }
-
-  /** Runs the migrations up to a version on a copy of the state. @throws what a migration throws */
-  tryMigration(version: number): MigrationTrial {
-    const { changeCount } = this;
-    const migrated = this.stateFor(this.codeOf(version));
-    // Until the first entry, the members may have different initial states.
-    if (changeCount === 0) return { changeCount, digest: "" };
-    const digest = this.digests.get(migrated) ?? digestOf(encodeState(migrated, "the state"));
-    if (migrated === this.preview) this.digests.set(migrated, digest);
-    return { changeCount, digest };
+  /** The migration of the present state. The caller must run it to its end, and must not change its result. */
+  migrationTo(machine: MachineVersion): Migration {
+    let migration = this.migrations.get(machine.version);
+    if (migration === undefined || migration.hasFailed) {
+      migration = new Migration(this.state, this.changeCount, machine, this.firstStepSize);
+      this.migrations.set(machine.version, migration);
+      this.track(migration.source);
+    }
+    return migration;
   }
 
   apply(commands: readonly Command[]): readonly MachineOutcome[] {
-    return commands.map(({ data, index }) => {
+    let outcomes = this.applySome(commands);
+    while (outcomes.length < commands.length)
+      outcomes = outcomes.concat(this.applySome(commands.slice(outcomes.length)));
+    return outcomes;
+  }
+
+  /** Stops at a switch whose migration needs more steps. */
+  applySome(commands: readonly Command[]): readonly MachineOutcome[] {
+    const outcomes: MachineOutcome[] = [];
+    for (const { data, index } of commands) {
       // checkCommand has accepted these bytes, so only a later release of Quorate can have written what fails here.
       const { request, initial } = asOwnTrouble(() => decodeEntry(data));
+      const first = this.changeCount === 0 ? initial : null;
+      if (request.kind === "command") {
+        if (first !== null) this.adopt(first);
+        this.noteChange();
+        outcomes.push(this.run(request.name, request.input, index));
+        continue;
+      }
       // The log alone decides this, so members without the version skip the entry too, and so does a replay with other code.
-      if (request.kind === "switch" && (request.changeCount ?? this.changeCount) !== this.changeCount)
-        return { kind: "returned", value: this.state.version };
-      if (initial !== null && this.changeCount === 0) this.adopt(initial);
-      this.changeCount++;
-      // The members have compared the result of the trial, and a second migration would only prolong their pause.
-      if (request.kind !== "switch" || request.changeCount === undefined) this.preview = null;
-      return request.kind === "switch"
-        ? this.switchTo(request.version, index)
-        : this.run(request.name, request.input, index);
-    });
+      const isSkipped = (request.changeCount ?? this.changeCount) !== this.changeCount;
+      if (!isSkipped && !this.switchTo(request, first ?? this.state, index)) break;
+      outcomes.push({ kind: "returned", value: this.state.version });
+    }
+    return outcomes;
   }
 
   checkCommand(command: Uint8Array): void {
     decodeEntry(command);
   }
 
-  snapshot(): Uint8Array {
-    return encodeSnapshot(this.state, this.changeCount);
+  snapshot(): SnapshotReader {
+    const encoder = new StateEncoder(this.state, "the state", this.changeCount);
+    const nextSize = stepSizes(this.firstStepSize);
+    this.track(encoder);
+    return { next: () => encoder.next(nextSize()), close: () => encoder.close() };
   }
 
   restore(): SnapshotWriter {
-    const chunks = new ByteWriter();
+    const decoder = new StateDecoder("snapshot");
     return {
-      write: (chunk) => void chunks.raw(chunk),
+      write: (chunk) => decoder.write(chunk),
       finish: () => {
-        const { state, changeCount } = decodeSnapshot(chunks.view());
+        const { state, changeCount } = decoder.finish();
         this.adopt(state);
         this.changeCount = changeCount;
       },
@@ -168,15 +191,18 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
   }
 
   digest(): string {
-    return digestOf(this.snapshot());
+    const encoder = new StateEncoder(this.state, "the state", this.changeCount);
+    return new Digest().add(encoder.next(Number.POSITIVE_INFINITY) as Uint8Array).text;
   }
 
   private run(name: string, input: unknown, index: number): MachineOutcome {
     const { commands, version } = this.activeCode();
     if (!Object.hasOwn(commands, name)) return { kind: "unknown", version };
     try {
-      const value = runCommand(this.state.value, (state) =>
-        (commands as MachineCommands<never>)[name]?.(state, input as never, { index }),
+      const value = runCommand(
+        this.state.value,
+        (state) => (commands as MachineCommands<never>)[name]?.(state, input as never, { index }),
+        this.beforeChange,
       );
       return { kind: "returned", value };
     } catch (cause) {
@@ -184,28 +210,57 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
     }
   }
 
-  private switchTo(version: number, index: number): MachineOutcome {
-    if (version > this.state.version) {
-      const machine = this.codeOf(version);
-      try {
-        this.state = this.stateFor(machine);
-      } catch (cause) {
-        // Skipping the entry would be unsafe: once the migration is fixed, a replay would switch here, and the other members have not.
-        throw new MachineVersionError(
-          `the migration to version ${version} of the machine failed at entry ${index}: ${messageOf(cause)}; fix migrate, and restart the members that stopped here`,
-          { cause },
-        );
-      }
-      this.switchCount++;
+  private track(encoder: StateEncoder): void {
+    this.encoders = [...this.encoders.filter(({ isDone }) => !isDone), encoder];
+  }
+
+  private readonly beforeChange = (value: object): void => {
+    for (const encoder of this.encoders) encoder.preserve(value);
+  };
+
+  /** Does one step of a switch, and returns whether it is complete. Until then nothing changes. */
+  private switchTo(request: SwitchRequest, from: VersionedState, index: number): boolean {
+    this.codeOf(from.version);
+    const state = request.version > from.version ? this.migrateSome(request, from, index) : from;
+    if (state === null) return false;
+    if (state !== from) this.switchCount++;
+    this.adopt(state);
+    this.noteChange();
+    return true;
+  }
+
+  private migrateSome(request: SwitchRequest, from: VersionedState, index: number): VersionedState | null {
+    const { version } = request;
+    const machine = this.codeOf(version);
+    if (migrationsOf(from.version, machine).length === 0) return { version, value: from.value };
+    // The members have compared the result of the trial, and a second migration would only prolong their pause.
+    const wasTried = request.changeCount !== undefined && from === this.state;
+    this.switching ??= wasTried
+      ? this.migrationTo(machine)
+      : new Migration(from, this.changeCount, machine, this.firstStepSize);
+    try {
+      return this.switching.step()?.state ?? null;
+    } catch (cause) {
+      // Skipping the entry would be unsafe: once the migration is fixed, a replay would switch here, and the other members have not.
+      throw new MachineVersionError(
+        `the migration to version ${version} of the machine failed at entry ${index}: ${messageOf(cause)}; fix migrate, and restart the members that stopped here`,
+        { cause },
+      );
     }
-    this.preview = null;
-    return { kind: "returned", value: this.state.version };
+  }
+
+  private noteChange(): void {
+    this.changeCount++;
+    if (this.migrations.size > 0) this.migrations.clear();
   }
 
   private adopt(state: VersionedState): void {
     this.codeOf(state.version);
+    // The former value never changes again.
+    if (state.value !== this.state.value) this.encoders = [];
     this.state = state;
-    this.preview = null;
+    this.migrations.clear();
+    this.switching = null;
   }
 
   private activeCode(): MachineVersion {
@@ -223,25 +278,6 @@ export class MachineRunner implements StateMachine<MachineOutcome> {
         : `the cluster has switched to version ${version} of the machine, but this member's code ends at version ${this.machine.version}; deploy the newer code, because a switch cannot be rolled back`,
     );
   }
-}
-
-/** Runs the migrations up to `machine` on a copy. Without any, the result shares the state's value. */
-function migrate(state: VersionedState, machine: MachineVersion): VersionedState {
-  let { value } = state;
-  for (const { version, origin } of versionsOf(machine)) {
-    if (version <= state.version || !("migrate" in origin) || origin.migrate === null) continue;
-    const migrated: unknown = origin.migrate(
-      (value === state.value ? copyValue("the state", value) : value) as never,
-    );
-    if (typeof migrated !== "object" || migrated === null)
-      throw new TypeError(`migrate must return the new state as an object, not ${String(migrated)}`);
-    value = copyValue("the migrated state", migrated);
-  }
-  return { version: machine.version, value };
-}
-
-function digestOf(bytes: Uint8Array): string {
-  return [bytes.length, crc32(bytes), crc32c(bytes)].map((part) => part.toString(16)).join("-");
 }
 
 /** The text of whatever was thrown. Never throws. */

@@ -6,7 +6,7 @@
  * state to anything outside it.
  */
 
-import { getEntry, keysOf, setEntry, UndoLog } from "./undo-log.ts";
+import { type BeforeChange, getEntry, keysOf, setEntry, UndoLog } from "./undo-log.ts";
 import {
   copyValue,
   copyValues,
@@ -19,8 +19,12 @@ import {
 } from "./value-codec.ts";
 
 /** Returns a copy of the result of `command`. If it throws or leaves an unsupported value, the state is unchanged. */
-export function runCommand<Result>(state: object, command: (state: never) => Result): Result {
-  const transaction = new Transaction();
+export function runCommand<Result>(
+  state: object,
+  command: (state: never) => Result,
+  beforeChange: BeforeChange,
+): Result {
+  const transaction = new Transaction(beforeChange);
   try {
     const result = transaction.run(state, command);
     transaction.commit();
@@ -33,7 +37,7 @@ export function runCommand<Result>(state: object, command: (state: never) => Res
 
 /** Returns a copy of the result of `query`. Whatever it changes, for example by sorting an array, is undone. */
 export function runQuery<Result>(state: object, query: (state: never) => Result): Result {
-  const transaction = new Transaction();
+  const transaction = new Transaction(() => undefined);
   try {
     return transaction.run(state, query);
   } finally {
@@ -44,7 +48,7 @@ export function runQuery<Result>(state: object, query: (state: never) => Result)
 type AnyMap = Map<unknown, unknown>;
 
 class Transaction implements ProxyHandler<object> {
-  private readonly log = new UndoLog();
+  private readonly log: UndoLog;
   /** What the function got for each object of the state: a proxy, or the date or bytes themselves. */
   private readonly views = new Map<object, object>();
   private readonly targets = new Map<unknown, object>();
@@ -54,6 +58,10 @@ class Transaction implements ProxyHandler<object> {
   /** Index ranges `[lo, hi)` that may have become holes. */
   private readonly gaps: (readonly [array: unknown[], lo: number, hi: number])[] = [];
   private isOpen = true;
+
+  constructor(beforeChange: BeforeChange) {
+    this.log = new UndoLog(beforeChange);
+  }
 
   run<Result>(state: object, work: (state: never) => Result): Result {
     let result: Result;

@@ -9,12 +9,21 @@ type KeyOrder = { readonly ranks: Map<unknown, number>; next: number };
 
 const keyOrders = new WeakMap<object, KeyOrder>();
 
+/** Called with an object of the state that is about to change. */
+export type BeforeChange = (value: object) => void;
+
 /** The changes of one command to arrays, plain objects, maps and sets. */
 export class UndoLog {
   private readonly steps: (() => void)[] = [];
   private readonly reordered: object[] = [];
+  private readonly beforeChange: BeforeChange;
+
+  constructor(beforeChange: BeforeChange) {
+    this.beforeChange = beforeChange;
+  }
 
   set(container: object, key: unknown, value: unknown): void {
+    this.beforeChange(container);
     if (hasEntry(container, key)) {
       const before = getEntry(container, key);
       this.steps.push(() => setEntry(container, key, before));
@@ -30,6 +39,7 @@ export class UndoLog {
   /** Returns whether the key was there. */
   delete(container: object, key: unknown): boolean {
     if (!hasEntry(container, key)) return false;
+    this.beforeChange(container);
     const before = getEntry(container, key);
     const ranks = Array.isArray(container) ? null : keyOrderOf(container).ranks;
     const rank = ranks?.get(key) ?? 0;
@@ -44,6 +54,7 @@ export class UndoLog {
 
   /** @throws RangeError for an invalid length */
   setLength(array: unknown[], length: number): void {
+    this.beforeChange(array);
     // Unlike a loop over the indexes, this skips holes quickly.
     const removed = Object.entries(array.slice(length));
     this.keepLength(array);
@@ -55,6 +66,7 @@ export class UndoLog {
 
   /** Records the contents of a value whose changes cannot be intercepted. */
   keep(value: Date | Uint8Array): void {
+    this.beforeChange(value);
     if (value instanceof Uint8Array) {
       const before = value.slice();
       this.steps.push(() => value.set(before));

@@ -3,11 +3,13 @@
  * exactly like the original: the order of keys and shared references are kept, or a member that restored a snapshot would diverge.
  *
  * A value is a tag and its fields. Objects are numbered as they appear, and a repeated one is a reference to its number. The contents
- * of containers follow the roots, breadth first, each as a count and its values. Nesting therefore needs no stack.
+ * of containers follow the roots, breadth first, each as a count and its values. Nesting therefore needs no stack, and both
+ * directions can pause between any two elements.
  */
 
 import { ByteWriter } from "@quorate/bytes";
 import { ByteReader, FormatError } from "../format.ts";
+import { readText, writeShortAscii } from "./short-text.ts";
 
 /** Stored in logs and snapshots: never renumber. */
 const Tag = {
@@ -57,20 +59,20 @@ export type CopyRules = {
 
 /** Appends a value. @throws UnsupportedValueError */
 export function writeValue(writer: ByteWriter, name: string, value: unknown): ByteWriter {
-  new Encoder(writer, {}).writeAll([[name, value]]);
+  new Encoder(writer, [[name, value]]).writeContents(Number.POSITIVE_INFINITY);
   return writer;
 }
 
 /** Reads what {@link writeValue} wrote. The result shares no memory with the input. @throws FormatError */
 export function readValue(reader: ByteReader): unknown {
-  return new Decoder(reader, []).readAll(1)[0];
+  return new Decoder(reader).readAll(1)[0];
 }
 
 /** Copies values as a snapshot and a restore would. References between them are kept. @throws UnsupportedValueError */
 export function copyValues(values: readonly NamedValue[], rules: CopyRules = {}): readonly unknown[] {
   const writer = new ByteWriter();
-  const encoder = new Encoder(writer, rules);
-  encoder.writeAll(values);
+  const encoder = new Encoder(writer, values, rules);
+  encoder.writeContents(Number.POSITIVE_INFINITY);
   return new Decoder(new ByteReader(writer.view()), encoder.kept).readAll(values.length);
 }
 
@@ -85,28 +87,81 @@ export function isPrimitive(value: unknown): boolean {
   return value === null || (type !== "object" && type !== "function" && type !== "symbol");
 }
 
-/** A container whose contents are still to be written, and where it was found. */
-type Found = { readonly value: object; readonly parent: Found | null; readonly key: unknown };
+/** The elements of a container, and their keys unless it is an array or a set. For a date or bytes, a copy is the only element. */
+type Contents = { readonly keys: readonly unknown[] | null; readonly values: readonly unknown[] };
 
-class Encoder {
+const noContents: Contents = { keys: null, values: [] };
+/** So many bytes are about as much work as an element. */
+const bytesPerElement = 64;
+/** The parent of a root. */
+const noParent = -1;
+
+/** Writes values as they were when it was created, provided that it gets {@link preserve} before each change. */
+export class Encoder {
   readonly kept: object[] = [];
   private readonly writer: ByteWriter;
   private readonly rules: CopyRules;
   private readonly numbers = new Map<object, number>();
-  private readonly containers: Found[] = [];
+  /** By number: each object, and for error messages the number of its container and its key there. */
+  private readonly objects: object[] = [];
+  private readonly parents: number[] = [];
+  private readonly names: unknown[] = [];
+  private preserved: Map<object, Contents> | null = null;
+  /** The number of the object whose contents are being written, those contents, and how many of them are written. */
+  private current = noParent;
+  private contents = noContents;
+  private at = 0;
 
-  constructor(writer: ByteWriter, rules: CopyRules) {
+  /** Writes the roots, without their contents. @throws UnsupportedValueError */
+  constructor(writer: ByteWriter, roots: readonly NamedValue[], rules: CopyRules = {}) {
     this.writer = writer;
     this.rules = rules;
+    for (const [name, value] of roots) this.write(value, name);
   }
 
-  writeAll(roots: readonly NamedValue[]): void {
-    for (const [name, value] of roots) this.write(value, null, name);
-    // The list grows while it is read.
-    for (const container of this.containers) this.writeContents(container);
+  /** Writes about `size` more elements, and returns whether all are written. @throws UnsupportedValueError */
+  writeContents(size: number): boolean {
+    const { writer } = this;
+    const lengthMax = writer.length + size * bytesPerElement;
+    for (let left = size; left > 0 && writer.length < lengthMax; left--) {
+      if (this.at < this.contents.values.length) this.writeElement();
+      else if (this.current + 1 < this.objects.length) this.beginContents();
+      else return true;
+    }
+    return false;
   }
 
-  private write(value: unknown, parent: Found | null, key: unknown): void {
+  /** Takes a shallow copy of an object that is about to change, unless it has one or needs none. */
+  preserve(value: object): void {
+    if (this.contents.values === value) this.contents = copyContents(value);
+    if ((this.numbers.get(value) ?? Number.POSITIVE_INFINITY) <= this.current) return;
+    this.preserved ??= new Map();
+    if (!this.preserved.has(value)) this.preserved.set(value, copyContents(value));
+  }
+
+  private beginContents(): void {
+    const value = this.objects[++this.current] as object;
+    if (isLeaf(value)) return;
+    if (!Array.isArray(value) && !(value instanceof Set) && Object.getOwnPropertySymbols(value).length > 0)
+      throw new UnsupportedValueError(`a key of ${this.pathOf(this.current)}`, "a symbol");
+    this.contents = this.preserved?.get(value) ?? contentsOf(value);
+    this.at = 0;
+    this.writer.varint(this.contents.values.length);
+  }
+
+  private writeElement(): void {
+    const { keys, values } = this.contents;
+    const at = this.at++;
+    const value = values[at];
+    if (keys !== null) {
+      this.writeKey(keys[at]);
+      this.write(value, keys[at]);
+    } else if (this.objects[this.current] instanceof Set) this.writeKey(value);
+    else if (at in values) this.write(value, at);
+    else throw new UnsupportedValueError(this.pathTo(this.current, at), "a hole in an array");
+  }
+
+  private write(value: unknown, key: unknown): void {
     const { writer } = this;
     if (value === undefined) writer.u8(Tag.undefined);
     else if (value === null) writer.u8(Tag.null);
@@ -118,8 +173,8 @@ class Encoder {
         .u8(Tag.bigint)
         .flag(value < 0n)
         .text((value < 0n ? -value : value).toString(16));
-    else if (typeof value === "object") this.writeObject(value, parent, key);
-    else throw new UnsupportedValueError(pathOf(parent, key), `a ${typeof value}`);
+    else if (typeof value === "object") this.writeObject(value, key);
+    else throw new UnsupportedValueError(this.pathTo(this.current, key), `a ${typeof value}`);
   }
 
   private writeNumber(value: number): void {
@@ -133,6 +188,7 @@ class Encoder {
 
   private writeText(text: string): void {
     const { writer } = this;
+    if (writeShortAscii(writer, Tag.text, text)) return;
     if (text.isWellFormed()) {
       writer.u8(Tag.text).text(text);
       return;
@@ -141,7 +197,7 @@ class Encoder {
     for (let at = 0; at < text.length; at++) writer.u16(text.charCodeAt(at));
   }
 
-  private writeObject(given: object, parent: Found | null, key: unknown): void {
+  private writeObject(given: object, key: unknown): void {
     const { writer, numbers, rules } = this;
     const value = rules.unwrap?.(given) ?? given;
     if (rules.keeps?.(value) === true) {
@@ -156,44 +212,48 @@ class Encoder {
     const tag = tagOf(value);
     if (tag === null)
       throw new UnsupportedValueError(
-        pathOf(parent, key),
+        this.pathTo(this.current, key),
         `an instance of ${value.constructor?.name || "a class"}`,
       );
     numbers.set(value, numbers.size);
     writer.u8(tag);
-    if (tag === Tag.date) this.writeNumber((value as Date).getTime());
-    else if (tag === Tag.bytes) writer.block(value as Uint8Array);
-    else this.containers.push({ value, parent, key });
+    this.objects.push(value);
+    this.parents.push(this.current);
+    this.names.push(key);
+    if (tag !== Tag.date && tag !== Tag.bytes) return;
+    const leaf = this.preserved?.get(value)?.values[0] ?? value;
+    if (tag === Tag.date) this.writeNumber((leaf as Date).getTime());
+    else writer.block(leaf as Uint8Array);
   }
 
-  private writeContents(found: Found): void {
-    const { value } = found;
-    if (Array.isArray(value)) {
-      this.writer.varint(value.length);
-      for (let at = 0; at < value.length; at++) {
-        if (!(at in value)) throw new UnsupportedValueError(pathOf(found, at), "a hole in an array");
-        this.write(value[at], found, at);
-      }
-    } else if (value instanceof Set) {
-      this.writer.varint(value.size);
-      for (const element of value) this.writeKey(element, found);
-    } else {
-      if (Object.getOwnPropertySymbols(value).length > 0)
-        throw new UnsupportedValueError(`a key of ${pathOf(found.parent, found.key)}`, "a symbol");
-      const entries: readonly (readonly [unknown, unknown])[] =
-        value instanceof Map ? [...value] : Object.entries(value);
-      this.writer.varint(entries.length);
-      for (const [key, element] of entries) {
-        this.writeKey(key, found);
-        this.write(element, found, key);
-      }
-    }
+  private writeKey(key: unknown): void {
+    if (!isPrimitive(key)) throw keyError(this.pathOf(this.current));
+    this.write(key, key);
   }
 
-  private writeKey(key: unknown, found: Found): void {
-    if (!isPrimitive(key)) throw keyError(pathOf(found.parent, found.key));
-    this.write(key, found, key);
+  private pathOf(number: number, stepsLeft = pathStepsMax): string {
+    return this.pathTo(this.parents[number] ?? noParent, this.names[number], stepsLeft);
   }
+
+  private pathTo(parent: number, key: unknown, stepsLeft = pathStepsMax): string {
+    if (parent === noParent) return String(key);
+    return `${stepsLeft === 0 ? "…" : this.pathOf(parent, stepsLeft - 1)}${describeKey(key)}`;
+  }
+}
+
+/** An array is not copied. V8 lists a million entries of a map in milliseconds, but only if keys and values are listed apart. */
+function contentsOf(container: object): Contents {
+  if (Array.isArray(container)) return { keys: null, values: container };
+  if (container instanceof Map) return { keys: [...container.keys()], values: [...container.values()] };
+  if (container instanceof Set) return { keys: null, values: [...container] };
+  const keys = Object.keys(container);
+  return { keys, values: keys.map((key) => (container as Record<string, unknown>)[key]) };
+}
+
+function copyContents(value: object): Contents {
+  if (Array.isArray(value)) return { keys: null, values: value.slice() };
+  if (!isLeaf(value)) return contentsOf(value);
+  return { keys: null, values: [value instanceof Uint8Array ? value.slice() : new Date(value)] };
 }
 
 /** The error for an object as the key of a `Map` or the element of a `Set`, where no later command could name it. */
@@ -227,12 +287,6 @@ export function isLeaf(value: object): value is Date | Uint8Array {
 
 const pathStepsMax = 20;
 
-function pathOf(parent: Found | null, key: unknown, stepsLeft = pathStepsMax): string {
-  if (parent === null) return String(key);
-  const above = stepsLeft === 0 ? "…" : pathOf(parent.parent, parent.key, stepsLeft - 1);
-  return `${above}${describeKey(key)}`;
-}
-
 /** A key as a step of a path: `.name` or `[3]`. */
 export function describeKey(key: unknown): string {
   const text = String(key).slice(0, 40);
@@ -246,24 +300,47 @@ export function setProperty(target: object, key: string, value: unknown): void {
   else (target as Record<string, unknown>)[key] = value;
 }
 
-class Decoder {
+/** Reads values. After a FormatError for missing input, it can continue when its reader has the input from {@link position} on. */
+export class Decoder {
+  /** The reader's position after the last complete count or element. */
+  position = 0;
   private readonly reader: ByteReader;
   private readonly kept: readonly object[];
   private readonly objects: object[] = [];
+  /** The number of the object whose contents are being read, and how many elements it lacks. */
+  private current = -1;
+  private left = 0;
 
-  constructor(reader: ByteReader, kept: readonly object[]) {
+  constructor(reader: ByteReader, kept: readonly object[] = []) {
     this.reader = reader;
     this.kept = kept;
   }
 
   readAll(count: number): readonly unknown[] {
     const roots = Array.from({ length: count }, () => this.read());
-    // The list grows while it is read.
-    for (const value of this.objects) this.readContents(value);
+    this.readContents();
     return roots;
   }
 
-  private read(): unknown {
+  /** Fills the objects that were read, and those that it finds in them. @throws FormatError */
+  readContents(): void {
+    const { reader, objects } = this;
+    for (;;) {
+      this.position = reader.position;
+      if (this.left > 0) {
+        this.readElement(objects[this.current] as object);
+        this.left--;
+        continue;
+      }
+      const next = objects[this.current + 1];
+      if (next === undefined) return;
+      this.left = isLeaf(next) ? 0 : reader.varint();
+      this.current++;
+    }
+  }
+
+  /** Reads a value, without its contents. @throws FormatError */
+  read(): unknown {
     const tag = this.reader.u8();
     if (tag < Tag.reference) return this.readPrimitive(tag);
     if (tag === Tag.reference || tag === Tag.kept) {
@@ -294,7 +371,7 @@ class Decoder {
       case Tag.nan:
         return Number.NaN;
       case Tag.text:
-        return reader.exactText();
+        return readText(reader);
       case Tag.codeUnits: {
         let text = "";
         for (let left = reader.varint(); left > 0; left--) text += String.fromCharCode(reader.u16());
@@ -332,13 +409,10 @@ class Decoder {
     }
   }
 
-  private readContents(value: object): void {
-    if (isLeaf(value)) return;
-    for (let left = this.reader.varint(); left > 0; left--) {
-      if (Array.isArray(value)) value.push(this.read());
-      else if (value instanceof Set) value.add(this.readPrimitive());
-      else if (value instanceof Map) value.set(this.readPrimitive(), this.read());
-      else setProperty(value, String(this.readPrimitive()), this.read());
-    }
+  private readElement(container: object): void {
+    if (Array.isArray(container)) container.push(this.read());
+    else if (container instanceof Set) container.add(this.readPrimitive());
+    else if (container instanceof Map) container.set(this.readPrimitive(), this.read());
+    else setProperty(container, String(this.readPrimitive()), this.read());
   }
 }

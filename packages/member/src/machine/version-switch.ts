@@ -10,13 +10,15 @@
  */
 
 import { ByteWriter } from "@quorate/bytes";
+import type { CancelTimer } from "@quorate/foundation";
 import type { MemberClock } from "../clock.ts";
 import { ByteReader, FormatError } from "../format.ts";
 import type { Member } from "../member.ts";
 import { definiteError, MemberError } from "../member-error.ts";
 import { describeMember, type MemberInfo } from "../replica/roster.ts";
 import type { CommandGate } from "./command-gate.ts";
-import { type MachineOutcome, type MachineRunner, type MigrationTrial, messageOf } from "./machine-runner.ts";
+import { type MachineOutcome, type MachineRunner, messageOf } from "./machine-runner.ts";
+import { MigrationQueue } from "./migration-queue.ts";
 
 const pollEveryMs = 250;
 const responseTimeoutMs = 1000;
@@ -27,9 +29,14 @@ const retrySwitchMs = 1000;
 /** A pause times out, in case the member that requested it has failed. */
 const pauseMs = 2500;
 const trialTimeoutMs = 20_000;
+/** A trial may also take this many times as long as the requesting member's own migration. */
+const trialSlowness = 5;
 
 /** A request is one of these numbers and a version. */
 const requestKind = { version: 0, pause: 1, trial: 2, resume: 3 } as const;
+
+/** The state on which a migration was tried, and a digest of its result. It is the same on all members that may switch. */
+type MigrationTrial = { readonly changeCount: number; readonly digest: string };
 
 /** Why a switch did not happen, and how long to wait before the next attempt. */
 type Obstacle = { readonly reason: string; readonly retryMs: number };
@@ -41,6 +48,8 @@ const changedMeanwhile: Obstacle = {
 
 /** Responds to the other members' polls and, while its code is newer than the active version, tries to switch. */
 export class VersionSwitch {
+  /** Reads share their migrations with the trials. */
+  readonly migrations: MigrationQueue;
   private readonly member: Member<MachineOutcome>;
   private readonly runner: MachineRunner;
   private readonly clock: MemberClock;
@@ -60,6 +69,7 @@ export class VersionSwitch {
     this.member = member;
     this.runner = runner;
     this.clock = clock;
+    this.migrations = new MigrationQueue(member, runner, clock);
   }
 
   /** Takes the member's handler for application requests, and polls until the member stops or nothing is left to do. */
@@ -131,13 +141,17 @@ export class VersionSwitch {
   }
 
   private async switchTo(version: number, members: readonly MemberInfo[]): Promise<Obstacle | null> {
-    const { member, runner } = this;
+    const { member, runner, clock } = this;
+    const startedMs = clock.now();
     try {
       // Most faulty migrations fail here, before any command is paused.
-      runner.stateFor(runner.codeOf(version));
+      await this.migrations.migrate(runner.codeOf(version));
     } catch (error) {
       return { reason: describeFailure(version, error), retryMs: retryMigrationMs };
     }
+    // Another member may have switched meanwhile.
+    if (runner.activeVersion >= version) return null;
+    const timeoutMs = Math.max(trialTimeoutMs, trialSlowness * (clock.now() - startedMs));
     if (this.gate === null) {
       await member.propose(runner.encode({ kind: "switch", version }));
       return null;
@@ -148,7 +162,7 @@ export class VersionSwitch {
       await requestAll(requestKind.pause);
       const agreed = agreementOf(
         version,
-        await Promise.all(members.map((peer) => this.askForTrial(peer, version))),
+        await Promise.all(members.map((peer) => this.askForTrial(peer, version, timeoutMs))),
       );
       if ("reason" in agreed) return agreed;
       await member.propose(runner.encode({ kind: "switch", version, changeCount: agreed.changeCount }));
@@ -168,9 +182,13 @@ export class VersionSwitch {
     }
   }
 
-  private async askForTrial(peer: MemberInfo, version: number): Promise<MigrationTrial | Obstacle> {
+  private async askForTrial(
+    peer: MemberInfo,
+    version: number,
+    timeoutMs: number,
+  ): Promise<MigrationTrial | Obstacle> {
     try {
-      const response = await this.request(peer, requestKind.trial, version, trialTimeoutMs);
+      const response = await this.request(peer, requestKind.trial, version, timeoutMs);
       return { changeCount: response.varint(), digest: response.exactText() };
     } catch (error) {
       if (!(error instanceof MemberError || error instanceof FormatError)) throw error;
@@ -196,7 +214,7 @@ export class VersionSwitch {
     const reader = new ByteReader(request);
     const [kind, version] = [reader.varint(), reader.varint()];
     if (kind === requestKind.trial) {
-      const { changeCount, digest } = await this.member.read(() => this.runTrial(version));
+      const { changeCount, digest } = await this.runTrial(version);
       return new ByteWriter().varint(changeCount).text(digest).copy();
     }
     if (kind === requestKind.pause) {
@@ -206,16 +224,30 @@ export class VersionSwitch {
     return new ByteWriter().varint(this.runner.machine.version).copy();
   }
 
-  /** @throws MemberError `version-inactive` */
-  private runTrial(version: number): MigrationTrial {
-    const startedMs = this.clock.now();
+  /** @throws MemberError `version-inactive`, and the errors of a read */
+  private async runTrial(version: number): Promise<MigrationTrial> {
+    const { clock, gate } = this;
+    await this.member.read(() => undefined);
+    const startedMs = clock.now();
+    const prolong = (): void => {
+      gate?.prolong(pauseMs);
+      cancel = clock.setTimer(prolong, pauseMs / 2);
+    };
+    let cancel: CancelTimer = () => undefined;
+    prolong();
     try {
-      const trial = this.runner.tryMigration(version);
+      const migration = await this.migrations.migrate(this.runner.codeOf(version));
       // A large state takes long, and perhaps longer on the other members.
-      this.gate?.prolong(pauseMs + this.clock.now() - startedMs);
-      return trial;
+      gate?.prolong(pauseMs + clock.now() - startedMs);
+      const { changeCount } = migration;
+      // Until the first entry, the members may have different initial states.
+      return { changeCount, digest: changeCount === 0 ? "" : migration.finish().digest };
     } catch (error) {
-      throw definiteError("version-inactive", describeFailure(version, error));
+      throw this.member.isRunning
+        ? definiteError("version-inactive", describeFailure(version, error))
+        : error;
+    } finally {
+      cancel();
     }
   }
 }

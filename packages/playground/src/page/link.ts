@@ -40,7 +40,7 @@ export async function readLink(fields: URLSearchParams): Promise<Shared> {
 /** @throws Error */
 export function firstScenario(text: string): Scenario {
   const [first] = parseScenarios(text);
-  if (first === undefined || first.plan.workload.kind === "machine")
+  if (first === undefined || ["machine", "typed"].includes(first.plan.workload.kind))
     throw new Error("This scenario does not use Quorate's key-value store. Run it with quorate sim.");
   return first;
 }

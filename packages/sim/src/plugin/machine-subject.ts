@@ -29,13 +29,17 @@ import { operationBurst, operationClient } from "./operation-clients.ts";
 import { type OperationCall, OperationLedger } from "./operation-ledger.ts";
 import type { SimulatedMachine, SimulatedWorkload } from "./simulated-machine.ts";
 import { TestedMachine } from "./tested-machine.ts";
-import { RollingDeploy } from "./typed-machine.ts";
+import { createRunner, RollingDeploy } from "./typed-machine.ts";
 
 /** The workload kind of plans for a custom state machine. */
 const machineWorkloadKind = "machine";
 
-/** Makes what one run is about. */
-export function makeMachineSubject(definition: SimulatedMachine, workload: SimulatedWorkload): RunSubject {
+/** Makes what one run is about, for plans with a workload of this kind. */
+export function makeMachineSubject(
+  definition: SimulatedMachine,
+  workload: SimulatedWorkload,
+  kind = machineWorkloadKind,
+): RunSubject {
   const tested = new WeakMap<object, TestedMachine>();
   const testedOf = (member: object): TestedMachine => {
     const machine = tested.get(member);
@@ -48,8 +52,7 @@ export function makeMachineSubject(definition: SimulatedMachine, workload: Simul
       const { wallNow, random } = seams;
       const next32 = (): number => random.below(0x1_0000_0000);
       const code = deploy?.codeOf(settings.name);
-      const deployed =
-        code === undefined ? definition : { ...definition, create: () => new MachineRunner(code) };
+      const deployed = code === undefined ? definition : { ...definition, create: () => createRunner(code) };
       const machine = new TestedMachine(deployed, see, { wallNowMs: wallNow, monotonicNowMs, next32 });
       const onEvent = (sourced: SourcedEvent): void => {
         settings.onEvent?.(sourced);
@@ -64,7 +67,7 @@ export function makeMachineSubject(definition: SimulatedMachine, workload: Simul
       return { member, storeMember: null };
     },
     makeWorkload(world, plan) {
-      if (plan.kind !== machineWorkloadKind)
+      if (plan.kind !== kind)
         throw new RangeError(`a custom state machine has no workload of kind ${plan.kind}`);
       const operations = new OperationWorkload(world, plan, {
         definition,
@@ -191,11 +194,11 @@ export function scenarioOfMachine(scenario: Scenario): Scenario {
 /** A scenario for the store. @throws ScenarioError if it is one of a machine that is not there */
 export function scenarioOfStore(scenario: Scenario): Scenario {
   const { kind } = scenario.plan.workload;
-  if (kind === "stack")
+  if (kind === "stack" || kind === "typed")
     throw new ScenarioError(
       "workload.kind",
       kind,
-      "a whole-stack scenario runs only with quorate sim --scenario, without plugins",
+      `a ${kind === "stack" ? "whole-stack" : "typed-machine"} scenario runs only with quorate sim --scenario, without plugins`,
     );
   if (kind !== machineWorkloadKind) return scenario;
   throw new ScenarioError(

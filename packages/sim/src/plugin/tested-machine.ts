@@ -47,6 +47,7 @@ export class TestedMachine {
     const { results } = machine;
     this.stateMachine = {
       apply: (commands) => this.apply(commands),
+      ...(definition.typed === undefined ? {} : { applySome: (commands) => this.apply(commands, true) }),
       snapshot: () => this.snapshot(),
       restore: () => this.restore(),
       digest: () => this.digest(),
@@ -67,13 +68,20 @@ export class TestedMachine {
     this.see({ kind: "restored", index, digest, by: "snapshot" });
   }
 
-  private apply(commands: readonly Command[]): readonly unknown[] {
-    const first = commands[0];
-    const last = commands.at(-1);
-    if (first === undefined || last === undefined) return [];
+  private apply(given: readonly Command[], mayStop = false): readonly unknown[] {
+    const { machine } = this;
+    const first = given[0];
+    if (first === undefined) return [];
     this.stray.asked.clear();
-    const results = this.guard("apply", () => this.machine.apply(commands), first.index);
+    const results = this.guard(
+      "apply",
+      () => (mayStop ? machine.applySome?.(given) : null) ?? machine.apply(given),
+      first.index,
+    );
     for (const what of this.stray.asked) this.see({ kind: "machine-strayed", index: first.index, what });
+    const commands = mayStop ? given.slice(0, results.length) : given;
+    const last = commands.at(-1);
+    if (last === undefined) return results;
     this.lastIndex = last.index;
     // The member will say what is wrong with it.
     if (results.length !== commands.length) return results;
@@ -95,16 +103,35 @@ export class TestedMachine {
   private snapshot(): Uint8Array | SnapshotReader {
     const digest = this.digest();
     const copy = this.guard("snapshot", () => snapshotBytes(this.machine.snapshot()));
+    const index = this.lastIndex;
+    this.checkSnapshot(copy, index, digest);
+    // Another one than was looked at: it is read bit by bit while the machine goes on.
+    const snapshot = this.guard("snapshot", () => this.machine.snapshot());
+    if (this.definition.typed === undefined || snapshot instanceof Uint8Array) return snapshot;
+    const written: Uint8Array[] = [];
+    let isPaused = false;
+    return {
+      next: () => {
+        // An empty chunk ends the event-loop iteration.
+        isPaused = !isPaused;
+        const chunk = isPaused ? new Uint8Array(0) : this.guard("snapshot", () => snapshot.next());
+        if (chunk === null) this.checkSnapshot(joinChunks(written), index, digest);
+        else written.push(chunk.slice());
+        return chunk;
+      },
+      close: () => snapshot.close(),
+    };
+  }
+
+  private checkSnapshot(bytes: Uint8Array, index: number, digest: string): void {
     const fresh = this.guard("create", () => this.definition.create());
     const restored = this.guard("restore", () => {
       const writer = fresh.restore();
-      writeInPieces(writer, copy);
+      writeInPieces(writer, bytes);
       writer.finish();
       return fingerprint(contentOf(fresh));
     });
-    this.see({ kind: "machine-snapshot", index: this.lastIndex, digest, restored });
-    // Another one than was looked at: it is read bit by bit while the machine goes on.
-    return this.guard("snapshot", () => this.machine.snapshot());
+    this.see({ kind: "machine-snapshot", index, digest, restored });
   }
 
   private restore(): SnapshotWriter {
@@ -149,6 +176,10 @@ function snapshotBytes(snapshot: Uint8Array | SnapshotReader): Uint8Array {
   const chunks: Uint8Array[] = [];
   for (let chunk = snapshot.next(); chunk !== null; chunk = snapshot.next()) chunks.push(chunk.slice());
   snapshot.close();
+  return joinChunks(chunks);
+}
+
+function joinChunks(chunks: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const chunk of chunks) {

@@ -49,6 +49,11 @@ export function defineMachineWorkload<State, Commands>(
   };
 }
 
+/** A runner whose snapshots and migrations take many steps, however small the state is. */
+export function createRunner(machine: MachineVersion): MachineRunner {
+  return new MachineRunner(machine, 1);
+}
+
 /** A typed machine as the subject of runs. */
 export function simulateTyped(
   machine: MachineVersion,
@@ -57,7 +62,7 @@ export function simulateTyped(
 ): SimulatedMachine {
   return {
     name,
-    create: () => new MachineRunner(machine),
+    create: () => createRunner(machine),
     typed: machine,
     ...(workload === undefined ? {} : { workload }),
   };

@@ -86,7 +86,7 @@ function latency({ minUs, meanUs }: Plan["latency"]) {
 }
 
 const workloadSchema = object({
-  kind: v.nullish(choice(["kv", "machine", "registry", "stack"]), "kv"),
+  kind: v.nullish(choice(["kv", "machine", "registry", "stack", "typed"]), "kv"),
   clients: v.nullish(whole(0, 1000), 3),
   thinkMs: v.nullish(time, 50),
   keys: v.nullish(whole(1, 1000), 4),
