@@ -20,7 +20,7 @@ function leader(voters = [1, 2, 3], learners: number[] = []) {
   const time = new TestClock();
   const sent: Message[] = [];
   const config = { voters, votersOutgoing: [] as number[], learners, learnersNext: [], autoLeave: false };
-  const batcher = new AppendBatcher(time, { config }, (due) => {
+  const batcher = new AppendBatcher(time, { config }, 1000, (due) => {
     sent.push(...due);
     for (const { to, index, entries } of due)
       if (live.has(to)) batcher.noteMessage(acknowledgement(to, index + entries.length));
@@ -148,6 +148,18 @@ test("large entries, membership changes and the entries of a joint configuration
   batcher.noteChange(200);
   await write(50);
   assert.equal(holders(propose()).length, 2);
+});
+
+test("joined appends stay within the size of a message", async () => {
+  const { time, sent, write, propose } = leader([1], [2]);
+  await write(40);
+  await time.advance(5);
+  sent.length = 0;
+  for (const bytes of [400, 400, 400, 5000]) propose(bytes);
+  assert.deepEqual(
+    sent.map(({ entries }) => entries.length),
+    [2, 1, 1],
+  );
 });
 
 test("appends that do not continue each other are not joined", async () => {

@@ -14,6 +14,7 @@ import type { Clock } from "@quorate/foundation";
 import {
   type ConfState,
   type Entry,
+  entriesBytes,
   type Message,
   MessageType,
   makeMessage,
@@ -67,6 +68,7 @@ type Core = { readonly config: ConfState };
 export class AppendBatcher {
   private readonly clock: Clock;
   private readonly core: Core;
+  private readonly bytesMax: number;
   private readonly transmit: (messages: readonly Message[]) => void;
   private readonly followers = new Map<NodeId, Follower>();
   /** The last entry in any append, and when it first appeared. */
@@ -79,9 +81,15 @@ export class AppendBatcher {
   private acknowledgement: Message | null = null;
   private acknowledgedAtMs = 0;
 
-  constructor(clock: Clock, core: Core, transmit: (messages: readonly Message[]) => void) {
+  constructor(
+    clock: Clock,
+    core: Core,
+    messageBytesMax: number,
+    transmit: (messages: readonly Message[]) => void,
+  ) {
     this.clock = clock;
     this.core = core;
+    this.bytesMax = Math.min(heldBytesMax, messageBytesMax);
     this.transmit = transmit;
   }
 
@@ -169,17 +177,18 @@ export class AppendBatcher {
       this.appendedAtMs = nowMs;
     }
     const follower = this.followerOf(to);
-    if (follower.held !== null && (follower.held.first.term !== term || endOf(follower.held) !== index))
-      flush(follower, due);
+    const bytes = entriesBytes(entries);
+    const before = follower.held;
+    const fits =
+      before?.first.term === term && endOf(before) === index && before.bytes + bytes <= this.bytesMax;
+    if (!fits) flush(follower, due);
     follower.held ??= { first: message, sinceMs: nowMs, entries: [], commit, appends: 0, bytes: 0 };
     const { held } = follower;
     held.commit = commit;
     if (entries.length > 0) held.appends++;
-    for (const entry of entries) {
-      held.entries.push(entry);
-      held.bytes += entry.data.length;
-    }
-    if (held.bytes >= heldBytesMax || held.appends >= heldAppendsMax) flush(follower, due);
+    held.bytes += bytes;
+    for (const entry of entries) held.entries.push(entry);
+    if (held.bytes >= this.bytesMax || held.appends >= heldAppendsMax) flush(follower, due);
   }
 
   /** Sends what a caller or the quorum needs, and sets the timer for the rest. */

@@ -137,7 +137,9 @@ export class Engine implements LoopContext {
     this.heartbeats = new HeartbeatWatch(deps.timing.heartbeatTicks * tickMs, (peers, lateMs) =>
       this.emit({ kind: "heartbeat-late", peers, lateMs }),
     );
-    this.batcher = new AppendBatcher(clock, this.node, (messages) => this.transport.send(messages));
+    this.batcher = new AppendBatcher(clock, this.node, deps.limits.messageBytesMax, (messages) =>
+      this.transport.send(messages),
+    );
     this.conditions = new Conditions(this, {
       refuse: (error) => this.refuseWaiting(error),
       noteActive: (id) => this.proposals.submit({ kind: "member-active", id }, deps.limits.requestTimeoutMs),
