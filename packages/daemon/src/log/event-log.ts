@@ -102,6 +102,7 @@ export class EventLog {
   take(logged: LoggedEvent): void {
     const sourced = logged as SourcedEvent;
     this.follow(sourced);
+    if (routineKinds.has(sourced.event.kind) && this.log?.isEnabled("debug") !== true) return;
     this.lost = this.loss.take(sourced) ?? this.lost;
     const isOldRole = this.isOldRole(sourced);
     if (sourced.source === "member" && statusKinds.has(sourced.event.kind)) {
@@ -287,6 +288,9 @@ export class EventLog {
     );
   };
 }
+
+/** The events of every write and read. They have only debug lines. */
+const routineKinds = new Set(["entries-appended", "commit-advanced", "batch-durable", "read-released"]);
 
 /**
  * Without a quorum, elections repeat several times a second. Returns the key by which their lines are deduplicated:
