@@ -2,8 +2,7 @@
  * The workspace's packages as plain JavaScript in a few files: one for each entry, and the parts that several of them
  * share. Dependencies from npm stay dependencies, except for the inlined libraries.
  *
- * `quorate serve` and the member of `join()` are bundled separately. Shared parts contain whatever any entry uses, and a server that loaded them would start
- * more slowly.
+ * `quorate serve` and the member of `join()` are bundled separately, by `server-script.ts`.
  */
 
 import { execFileSync } from "node:child_process";
@@ -12,7 +11,7 @@ import { basename, dirname, join, relative, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { type BuildOptions, build, type OnLoadArgs, type OnLoadResult, type Plugin } from "esbuild";
 import { fileOf, inlinedLibraries, linkLibraries, writeLibraries } from "./inlined-libraries.ts";
-import { lazyImports } from "./lazy-imports.ts";
+import { serverEntries, writeServerScript } from "./server-script.ts";
 import { tracedFiles, tracedImport, writeTracedFiles } from "./traced-files.ts";
 import { readDependencies, readPeers } from "./workspace.ts";
 
@@ -47,12 +46,6 @@ const linkPages: Plugin = {
 
 /** Every entry that needs the traced files reaches this module. */
 const lmdbModule = join(root, "packages/store/src/backend/lmdb-file.ts");
-
-/** The entry of `quorate serve`. */
-const serveModule = join(root, "packages/cli/src/serve/run-serve.ts");
-
-/** The member of `join()`. */
-const memberModule = join(root, "packages/quorate/src/join/run-member.ts");
 
 /** Makes the command and the thread of `join()` import the separate bundle of the server. */
 const linkServe: Plugin = {
@@ -157,7 +150,8 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
     chunkNames: "shared-[hash]",
     logLevel: "warning",
   };
-  const sources = [...Object.values(entries), ...programs.values(), serveModule, memberModule];
+  const servers = Object.values(serverEntries).map(({ source }) => join(root, source));
+  const sources = [...Object.values(entries), ...programs.values(), ...servers];
   await build({
     ...options,
     stdin: { contents: sources.map((path) => `import(${JSON.stringify(path)});`).join(""), resolveDir: root },
@@ -173,13 +167,9 @@ export async function bundle(outputDir: string, entries: Readonly<Record<string,
       entryPoints: { ...entries, ...Object.fromEntries(programs) },
       plugins: [...links, urls, linkServe],
     }),
-    build({
-      ...options,
-      entryPoints: { serve: serveModule, "serve-member": memberModule },
-      chunkNames: "serve-[hash]",
-      plugins: [...links, urls, lazyImports(["bcryptjs", "lmdb"])],
-    }),
-    writeLibraries(root, outputDir, external),
+    writeServerScript(root, outputDir, { ...options, plugins: [...links, urls] }).then((script) =>
+      writeLibraries(root, outputDir, external, script),
+    ),
   ]);
   writeTracedFiles(root, outputDir);
   for (const [module, file] of pageModules) writeFileSync(join(outputDir, file), await builtPage(module));

@@ -8,7 +8,7 @@
 import { writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { build, type Plugin } from "esbuild";
+import { build, type Metafile, type Plugin } from "esbuild";
 import { bundledGrpc, bundledPackages, grpcPackage, licenceNotices } from "./bundled-grpc.ts";
 
 export const inlinedLibraries: readonly string[] = [
@@ -62,11 +62,15 @@ export const linkLibraries: Plugin = {
   },
 };
 
-/** Writes the libraries, their licences and their list into `folder`. `external` names the packages that stay dependencies. */
+/**
+ * Writes the libraries, their licences and their list into `folder`. `external` names the packages that stay dependencies. The
+ * licences and the list also cover the packages in `script`.
+ */
 export async function writeLibraries(
   root: string,
   folder: string,
   external: readonly string[],
+  script: Metafile,
 ): Promise<void> {
   const require = createRequire(join(root, "package.json"));
   const results = await Promise.all(
@@ -94,7 +98,8 @@ export async function writeLibraries(
       });
     }),
   );
-  const inputs = Object.fromEntries(results.flatMap(({ metafile }) => Object.entries(metafile.inputs)));
+  const metafiles = [script, ...results.map(({ metafile }) => metafile)];
+  const inputs = Object.fromEntries(metafiles.flatMap((metafile) => Object.entries(metafile.inputs)));
   const packages = bundledPackages(root, { inputs, outputs: {} });
   const list = packages.map(({ name, version }) => ({ name, version }));
   writeFileSync(join(folder, applicationGrpc.file), applicationGrpc.text);

@@ -20,8 +20,6 @@ export function lazyImports(dependencies: readonly string[]): Plugin {
   return {
     name: "lazy-imports",
     setup(setup) {
-      const js = 'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);';
-      setup.initialOptions.banner = { js };
       setup.onResolve({ filter }, ({ path, kind }) =>
         kind === "import-statement" ? { path, namespace } : null,
       );
@@ -32,9 +30,12 @@ export function lazyImports(dependencies: readonly string[]): Plugin {
 
 function standIn(specifier: string): string {
   const names = Object.keys(createRequire(import.meta.url)(specifier) as object);
+  // esbuild copies an object's own properties for each importer, but keeps its prototype.
   return `let loaded;
+const getters = {};
+module.exports = Object.create(getters);
 for (const name of ${JSON.stringify(names)})
-  Object.defineProperty(exports, name, {
+  Object.defineProperty(getters, name, {
     enumerable: true,
     get: () => (loaded ??= require(${JSON.stringify(specifier)}))[name],
   });`;

@@ -27,6 +27,7 @@ export function writeTracedFiles(root: string, folder: string): void {
   const files = [
     "./member-thread.js",
     "./password-worker.js",
+    "./serve.cjs",
     ...["bcryptjs", "lmdb", "prom-client", "./library-re2js.cjs", "ws"],
     ...binaries,
   ];

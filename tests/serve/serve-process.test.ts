@@ -74,11 +74,29 @@ test("a member runs with tuned memory settings, unless the user has set others",
   }
 });
 
-test("a member saves its compile cache without having to exit", async (context) => {
+test("a member that is killed leaves its compiled code to the next start, which replaces it only if it is damaged", async (context) => {
   const dir = scratch(context);
-  const { flags } = await onlyMember(dir);
-  await quorate(context, ["serve", ...flags], { NODE_COMPILE_CACHE: join(dir, "cache") }).line(/"starting"/);
-  assert.ok(readdirSync(join(dir, "cache"), { recursive: true }).length > 10);
+  const cache = join(dir, "cache");
+  const { flags, client } = await onlyMember(dir);
+  /** Returns the file of the server's code. */
+  const runOnce = async (): Promise<string> => {
+    const member = quorate(context, ["serve", ...flags], { NODE_COMPILE_CACHE: cache });
+    await member.line(ready);
+    // The cache is written in the event-loop iteration of that line.
+    assert.equal((await fetch(`${client}/version`)).status, 200);
+    await member.stop("SIGKILL");
+    const names = readdirSync(cache, { recursive: true, encoding: "utf8" });
+    assert.ok(names.length > 10);
+    return join(cache, names.find((name) => name.includes("quorate-")) ?? "missing");
+  };
+  const file = await runOnce();
+  const writtenAtMs = lstatSync(file).mtimeMs;
+  await runOnce();
+  assert.equal(lstatSync(file).mtimeMs, writtenAtMs);
+  const damaged = readFileSync(file).fill(0xff, 1000, 100_000);
+  writeFileSync(file, damaged);
+  await runOnce();
+  assert.ok(!readFileSync(file).equals(damaged));
 });
 
 test("a member that is waiting for its peers exits immediately on a stop signal", async (context) => {

@@ -2,9 +2,12 @@
 // Starts the command: the bundle in the published package, or the sources in a checkout, where an older Node is
 // replaced by the one that npm installed. Before the version check, this file uses only features of every Node that has
 // ES modules.
-import { existsSync } from "node:fs";
-import module from "node:module";
-import { fileURLToPath } from "node:url";
+
+// An import would also load what these modules defer, which takes 8 ms.
+const builtin = (name) => process.getBuiltinModule?.(name) ?? import(name);
+const { existsSync } = await builtin("node:fs");
+const module = await builtin("node:module");
+const { fileURLToPath } = await builtin("node:url");
 
 const source = new URL("../src/main.ts", import.meta.url);
 const isCheckout = existsSync(source);

@@ -2,6 +2,7 @@
  * Runs a member as a long-lived service. `./config` and `./embedded` are separate entries because they load faster.
  */
 
+export { isCodeCacheMissing, saveCodeCache } from "./code-cache.ts";
 export { EventLog } from "./log/event-log.ts";
 export { type Log, type LogFields, makeLogger, writerFor } from "./log/log.ts";
 export { RecentLines } from "./log/recent-lines.ts";

@@ -45,6 +45,8 @@ export type DaemonHost = {
   readonly printError: (line: string) => void;
   /** Called once, when the member has opened its data and before it replays its log. By then a start has loaded all its code. */
   readonly onLoaded?: () => void;
+  /** Called whenever the member has become ready. */
+  readonly onReady?: () => void;
   /** Registers a listener for requests to reopen files and reload keys. */
   readonly onReload: (listener: () => void) => void;
   /** Called once, as soon as the log is open. Resolves when the member should shut down. */
@@ -245,6 +247,7 @@ async function runServer(
       });
     manager.ready();
     isReady = true;
+    deps.host.onReady?.();
     end = await ending;
   }
   over.abort();

@@ -6,8 +6,9 @@
  * free memory other threads cannot use; a member uses two heaps.
  */
 
-import { getCompileCacheDir } from "node:module";
-import { dirname } from "node:path";
+// Import statements would also load what these modules defer, in a process that is about to be replaced.
+const modules = process.getBuiltinModule("node:module");
+const path = process.getBuiltinModule("node:path");
 
 /** Flags of Node for a process that runs a member. */
 export const memberNodeFlags: readonly string[] = [
@@ -19,9 +20,12 @@ export const memberEnvironment: Readonly<Record<string, string>> = { MALLOC_AREN
 
 /** The variables for a member that this process starts. It shares this process's compile cache. */
 export function childMemberEnvironment(): Readonly<Record<string, string>> {
-  const folder = getCompileCacheDir();
+  const folder = modules.getCompileCacheDir();
   // Node appends a folder for its version to the path.
-  return { ...memberEnvironment, ...(folder === undefined ? {} : { NODE_COMPILE_CACHE: dirname(folder) }) };
+  return {
+    ...memberEnvironment,
+    ...(folder === undefined ? {} : { NODE_COMPILE_CACHE: path.dirname(folder) }),
+  };
 }
 
 /**
@@ -30,6 +34,7 @@ export function childMemberEnvironment(): Readonly<Record<string, string>> {
  */
 export function applyNodeSettings(): void {
   const { execArgv, execPath, argv, env, channel } = process;
+  if (memberNodeFlags.every((flag) => execArgv.includes(flag))) return resetNodeFlags();
   const isChosen = /semi[-_]space[-_]size/.test([...execArgv, env["NODE_OPTIONS"]].join(" "));
   // A channel to the parent would be lost, and so would bytes of arguments that Node could not read.
   if (isChosen || channel !== undefined || argv.some((argument) => argument.includes("\ufffd"))) return;
@@ -41,4 +46,10 @@ export function applyNodeSettings(): void {
   } catch {
     // Not allowed here.
   }
+}
+
+/** V8 has sized its heap by now. While a flag differs from its default, it rejects the precompiled code of Node's own modules. */
+function resetNodeFlags(): void {
+  const { setFlagsFromString } = process.getBuiltinModule("node:v8");
+  for (const flag of memberNodeFlags) setFlagsFromString(flag.replace(/=.*/, "=0"));
 }

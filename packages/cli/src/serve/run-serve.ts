@@ -12,13 +12,18 @@ import {
   serveHelp,
   withExitReason,
 } from "@quorate/daemon/config";
+import { endWithReader } from "../broken-pipe.ts";
 import { CommandError, invalidTextError } from "../command-error.ts";
-import { isText } from "../raw-arguments.ts";
+import { followLauncher } from "../follow-launcher.ts";
+import { isText, rawArguments } from "../raw-arguments.ts";
 import { reportFailure } from "../report-failure.ts";
 import { exitCodeOf } from "./daemon-exit-code.ts";
 
-/** Runs the command with the arguments after `serve`, and sets the exit code; does not throw. */
-export async function runServeAndReport(args: readonly string[]): Promise<void> {
+/** Runs the command with the arguments of this process, whose first is `serve`, and sets the exit code; does not throw. */
+export async function runServeCommand(): Promise<void> {
+  const args = rawArguments().slice(1);
+  followLauncher();
+  endWithReader();
   try {
     await runServe(args);
   } catch (error) {

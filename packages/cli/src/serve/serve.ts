@@ -3,7 +3,7 @@
  */
 
 import { flushCompileCache } from "node:module";
-import { type Log, runDaemon } from "@quorate/daemon";
+import { isCodeCacheMissing, type Log, runDaemon, saveCodeCache } from "@quorate/daemon";
 import { type EarlyPorts, failureReasonOf, type Given } from "@quorate/daemon/config";
 import { ExitCode } from "../exit-code.ts";
 import { isUnderInitShell } from "../follow-launcher.ts";
@@ -21,16 +21,20 @@ const shellWarning =
  * @throws DaemonError if the start fails before the log is open
  */
 export async function serve(given: Given, earlyPorts: EarlyPorts): Promise<void> {
-  // Node writes its cache on exit, so a member that is only ever killed would compile everything at every start.
-  flushCompileCache();
   const outcome = await runDaemon(given, {
     versions: readVersions(),
     warnings: isUnderInitShell() ? [shellWarning] : [],
     environment: process.env,
     earlyPorts,
     onLoaded: () => {
+      // Node writes its cache on exit, so a member that is only ever killed would compile everything at every start.
       flushCompileCache();
-      applyV8Settings();
+      // The next start would reject code that was saved after the flags had changed.
+      if (!isCodeCacheMissing) applyV8Settings();
+    },
+    onReady: () => {
+      saveCodeCache();
+      if (isCodeCacheMissing) applyV8Settings();
     },
     isColoured: (stream) => (process.env["NO_COLOR"] ?? "") === "" && process[stream].isTTY,
     printError: (line) => writeError(`quorate: ${line}\n`),

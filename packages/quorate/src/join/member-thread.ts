@@ -6,4 +6,5 @@ import module from "node:module";
 
 // It applies only to this thread, and to what is loaded afterwards. Node's own environment variables relocate or disable it.
 module.enableCompileCache?.();
-await import("./run-member.ts");
+const { runMember } = await import("./run-member.ts");
+await runMember();

@@ -49,16 +49,23 @@ parentPort.on("message", (requests: readonly ToThread[]) => {
   }
 });
 
-try {
-  if (!directory.exists) await (await loadOwner()).prepare(context);
-  if (await untilOwner()) await (await loadOwner()).runOwner(context);
-} catch (error) {
-  outbox.send({ kind: "failed", reason: (await loadOwner()).reasonOf(error), message: errorMessage(error) });
+/** Runs until the application stops the member, and then ends the thread. */
+export async function runMember(): Promise<void> {
+  try {
+    if (!directory.exists) await (await loadOwner()).prepare(context);
+    if (await untilOwner()) await (await loadOwner()).runOwner(context);
+  } catch (error) {
+    outbox.send({
+      kind: "failed",
+      reason: (await loadOwner()).reasonOf(error),
+      message: errorMessage(error),
+    });
+  }
+  await directory.release();
+  outbox.flush();
+  // This ends only the thread.
+  process.exit();
 }
-await directory.release();
-outbox.flush();
-// This ends only the thread.
-process.exit();
 
 /** Resolves to false if the application has stopped the thread first. */
 async function untilOwner(): Promise<boolean> {

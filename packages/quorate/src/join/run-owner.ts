@@ -8,6 +8,7 @@ import {
   failureReasonOf,
   prepareDirectories,
   RecentLines,
+  saveCodeCache,
   startEmbeddedServer,
 } from "@quorate/daemon/embedded";
 import type { FailureReason } from "@quorate/foundation/log-events";
@@ -68,6 +69,8 @@ export async function runOwner(context: OwnerContext): Promise<void> {
     onReady(urls) {
       isReady = true;
       outbox.send({ kind: "ready", urls });
+      // After the message has left, so that the application does not wait for this.
+      setImmediate(saveCodeCache);
     },
     onStatus(status) {
       const message = status.state === "unavailable" && status.members.some(isDown) ? status.message : "";

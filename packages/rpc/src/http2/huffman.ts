@@ -77,9 +77,13 @@ function makeEnds(children: Int32Array): Uint8Array {
   return ends;
 }
 
-const tree = makeTree();
-const steps = makeSteps(tree);
-const ends = makeEnds(tree);
+let tables: { readonly steps: Uint32Array; readonly ends: Uint8Array } | undefined;
+
+/** The first use pays for the tables, not a member's start. */
+function makeTables(): NonNullable<typeof tables> {
+  const tree = makeTree();
+  return { steps: makeSteps(tree), ends: makeEnds(tree) };
+}
 
 /** The maximum decoded size of an input: the shortest code has five bits. */
 export function huffmanBytesMax(bytes: number): number {
@@ -91,6 +95,8 @@ export function huffmanBytesMax(bytes: number): number {
  * for an invalid code.
  */
 export function decodeHuffman(source: Uint8Array, start: number, end: number, target: Uint8Array): number {
+  tables ??= makeTables();
+  const { steps, ends } = tables;
   let node = 0;
   let length = 0;
   for (let at = start; at < end; at++) {

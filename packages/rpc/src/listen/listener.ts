@@ -153,7 +153,7 @@ export class Listener {
       const onError = (error: Error): void => listener.reportRejection("a connection", error.message);
       await listenAt(listener.acceptor, address, onError, early?.server);
     } else host.share(listener);
-    if (listener.server instanceof TlsServer) credentials?.serve(listener.server);
+    if (credentials && listener.server instanceof TlsServer) credentials.serve(listener.server);
     // Deferred, so that a listener that shares the port is attached first.
     if (early !== null) listener.clock.defer(() => listener.adopt(early.connections));
     return listener;
@@ -274,7 +274,7 @@ export class Listener {
     const peer = peerOf(socket);
     let alpn: string | false | null = false;
     let certificateName: string | null = null;
-    if (socket instanceof TLSSocket && this.credentials !== null) {
+    if (this.credentials !== null && socket instanceof TLSSocket) {
       const refusal = this.credentials.refusalOf(socket);
       if (refusal !== null) {
         this.rejectCertificate(peer, refusal);

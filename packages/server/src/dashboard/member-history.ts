@@ -2,7 +2,8 @@
  * A member's last hour for the dashboard: periodic samples and events, in a fixed amount of memory.
  */
 
-import { statfs } from "node:fs/promises";
+import { statfs } from "node:fs";
+import { promisify } from "node:util";
 import type { EventView, HistoryView, LostLeaderView } from "@quorate/dashboard";
 import { LeaderLoss, type SourcedEvent } from "@quorate/member";
 import type { StoreMember } from "@quorate/store-member";
@@ -219,7 +220,7 @@ export class MemberHistory {
     if (this.isPollingDisk) return;
     this.isPollingDisk = true;
     try {
-      const { bsize, blocks, bavail } = await statfs(dataDir);
+      const { bsize, blocks, bavail } = await promisify(statfs)(dataDir);
       this.disk = { used: (blocks - bavail) * bsize, max: blocks * bsize };
     } catch {
       this.disk = null;

@@ -14,7 +14,14 @@ import { effectiveQuotaBytes } from "../settings.ts";
 import { idText, type MemberHistory } from "./member-history.ts";
 
 /** Sorts `m10` after `m9`. */
-export const byName: Intl.Collator = new Intl.Collator("en", { numeric: true });
+export const byName = {
+  compare(one: string, other: string): number {
+    collator ??= new Intl.Collator("en", { numeric: true });
+    return collator.compare(one, other);
+  },
+};
+/** Made on first use, which takes 10 ms. */
+let collator: Intl.Collator | undefined;
 
 /** Returns this member's current state for the dashboard. */
 export function ownView(core: ServerCore, history: MemberHistory): MemberView {

@@ -1,0 +1,67 @@
+/**
+ * Loads a CommonJS script with a code cache that includes its functions. Node's compile cache holds only a file's top level, so
+ * every function would be compiled at every start.
+ *
+ * The cache is one file in the directory of Node's compile cache, and is disabled with it. V8 checks only its own version, its flags
+ * and the script's length, so the file ends with a CRC-32 of the script and the code.
+ */
+
+// An import statement would also load what these modules defer.
+const fs = process.getBuiltinModule("node:fs");
+const modules = process.getBuiltinModule("node:module");
+const { fileURLToPath } = process.getBuiltinModule("node:url");
+
+const checksumBytes = 4;
+
+/**
+ * Runs an ASCII script and returns its exports. If it has no valid cache, it gets a function `saveScriptCache`, whose first call writes one.
+ * @param {URL} url
+ */
+export function loadScript(url) {
+  const path = fileURLToPath(url);
+  const require = modules.createRequire(path);
+  const folder = modules.getCompileCacheDir?.();
+  if (typeof folder !== "string") return require(path);
+  const { crc32 } = require("node:zlib");
+  const { Script } = require("node:vm");
+  const source = fs.readFileSync(path);
+  const seed = crc32(source);
+  const file = `${folder}/quorate-${crc32(path).toString(16)}`;
+  const cachedData = readCache(file, (code) => crc32(code, seed));
+  const text = `(function (exports, require, __filename, saveScriptCache) {${source.toString("latin1")}\n})`;
+  const script = new Script(text, { filename: path, cachedData });
+  const isCached = cachedData !== undefined && !script.cachedDataRejected;
+  const exports = {};
+  script.runInThisContext()(exports, require, path, isCached ? undefined : saver(script, file, seed, crc32));
+  return exports;
+}
+
+/** This is not a closure of `loadScript`, which would keep the file's contents alive. */
+function saver(script, file, seed, crc32) {
+  return () => {
+    const code = script?.createCachedData();
+    script = null;
+    if (code !== undefined) writeCache(file, crc32(code, seed), code);
+  };
+}
+
+function readCache(file, checksumOf) {
+  try {
+    const bytes = fs.readFileSync(file);
+    const code = bytes.subarray(0, -checksumBytes);
+    return bytes.readUInt32LE(code.length) === checksumOf(code) ? code : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function writeCache(file, checksum, code) {
+  const trailer = Buffer.alloc(checksumBytes);
+  trailer.writeUInt32LE(checksum);
+  try {
+    // Members that start together may mix their writes. The checksum then fails, and the next start writes the file again.
+    fs.writeFileSync(file, Buffer.concat([code, trailer]), { mode: 0o600 });
+  } catch {
+    // The directory is full or read-only.
+  }
+}
