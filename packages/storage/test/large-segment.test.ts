@@ -77,3 +77,19 @@ test("stray bits far past the end of the log are cleared with a warning", async 
     assert.equal(disk.contents(path)[position], 0);
   }
 });
+
+test("recovery, which reuses its buffers, writes the last batch again intact wherever that ends", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk, { segmentBytes });
+  // Four batches fill one read exactly.
+  const dataOf = (index: number): Uint8Array => new Uint8Array(256 * 1024 - 200).fill(index);
+  for (let index = 1; index <= 17; index++) {
+    await store.append({ hardState: null, entries: [makeEntry(EntryType.normal, 1, index, dataOf(index))] });
+    const killed = disk.fork();
+    await (await openStore(killed, { segmentBytes })).close();
+    const again = await openStore(killed, { segmentBytes });
+    assert.deepEqual(again.storage.entries(index, index + 1, 0), store.storage.entries(index, index + 1, 0));
+    await again.close();
+  }
+  await store.close();
+});

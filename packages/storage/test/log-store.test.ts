@@ -160,6 +160,21 @@ test("small entries do not pile up in memory: only the newest are there, and the
   await store.close();
 });
 
+/** Damages every record on the disk, so that only the entries in memory can be read, and returns their indexes. */
+function cachedIndexes(disk: MemoryDisk, store: LogStore, segmentBytes: number, stepBytes: number): number[] {
+  for (let at = 0; at < segmentBytes; at += stepBytes) disk.flip(`${directory}/log-0000000000000001`, at, 1);
+  const indexes = Array.from({ length: store.storage.lastIndex() }, (_, at) => at + 1);
+  return indexes.filter((index) => store.storage.entries(index, index + 1, 0) !== "corrupt");
+}
+
+test("recovery leaves all entries on disk", async () => {
+  const disk = new MemoryDisk();
+  const store = await createStore(disk);
+  await store.append({ hardState: null, entries: entries(1, 4, 1) });
+  await store.close();
+  await withStore(disk, (again) => assert.deepEqual(cachedIndexes(disk, again, smallSegments, 16), []));
+});
+
 test("an entry in memory does not hold on to the buffer in which it came", async () => {
   const store = await createStore(new MemoryDisk());
   const received = new Uint8Array(16 * 1024 * 1024).fill(7);

@@ -48,7 +48,8 @@ async function checkPages(disk: HostDisk, path: string, use: LmdbUse): Promise<v
   try {
     const check = checkLmdbPages(await file.size(), use);
     for (let step = check.next(); step.done !== true; ) {
-      const bytes = new Uint8Array(step.value.length);
+      const { length, room } = step.value;
+      const bytes = room?.subarray(0, length) ?? new Uint8Array(length);
       // Through the map, an unreadable sector would be a SIGBUS.
       await file.read(bytes, step.value.position).catch((error: unknown) => {
         throw new StoreError("corrupt", `the state on disk is damaged: ${String(error)}`, error);

@@ -3,7 +3,7 @@
  * of the last segment is preallocated zeros. They are all read, because nothing else proves that they contain no data.
  */
 
-import { noBytes } from "@quorate/bytes";
+import { equalBytes, noBytes } from "@quorate/bytes";
 import type { DiskFile } from "../disk/disk.ts";
 import { alignToSector, viewOf } from "../layout.ts";
 import { corrupt } from "../storage-error.ts";
@@ -31,6 +31,9 @@ export class SegmentReader {
   private readonly fill: Fill;
   private window: Uint8Array = noBytes;
   private start = 0;
+  /** The memory of the window before this one, and whether it may be overwritten. */
+  private previous: Uint8Array = noBytes;
+  private isPreviousFree = false;
 
   private constructor(file: DiskFile, size: number, fill: Fill) {
     this.file = file;
@@ -52,17 +55,26 @@ export class SegmentReader {
     return reader;
   }
 
-  /** So many bytes, or fewer at the end of the file. They stay valid. */
+  /** So many bytes, or fewer at the end of the file. They stay valid until {@link release}. */
   async read(position: number, length: number): Promise<Uint8Array> {
     const end = Math.min(this.size, position + length);
     if (position >= end) return noBytes;
     if (position < this.start || end > this.start + this.window.length) {
-      const window = new Uint8Array(Math.min(this.size - position, Math.max(length, readBytes)));
+      const size = Math.min(this.size - position, Math.max(length, readBytes));
+      const window =
+        this.isPreviousFree && this.previous.length === size ? this.previous : new Uint8Array(size);
+      this.isPreviousFree = false;
       await this.fill(this.file, window, position);
+      this.previous = this.window;
       this.window = window;
       this.start = position;
     }
     return this.window.subarray(position - this.start, end - this.start);
+  }
+
+  /** Lets later reads overwrite the results of all reads so far but the last. */
+  release(): void {
+    this.isPreviousFree = true;
   }
 
   /** A valid header of this segment, whatever offset it claims; otherwise null. */
@@ -85,28 +97,18 @@ async function fillExactly(file: DiskFile, bytes: Uint8Array, position: number):
   if (read < bytes.length) throw corrupt(file.path, position + read, "the segment is truncated");
 }
 
-/** Up to the last byte that is not zero. Many words at once: this goes over all that was written ahead. */
+/** Up to the last byte that is not zero. Compares many bytes at once: this goes over all that was written ahead. */
 function lengthWithoutZeros(bytes: Uint8Array): number {
   let length = bytes.length;
-  // Only a truncated segment ends inside of a sector.
-  for (; length % 32 !== 0; length--) if (bytes[length - 1] !== 0) return length;
-  const words = new Int32Array(bytes.buffer, bytes.byteOffset, length / 4);
-  while (length > 0 && isZero(words, length / 4 - 8)) length -= 32;
+  while (length >= zeros.length && isZeros(bytes.subarray(length - zeros.length, length)))
+    length -= zeros.length;
   while (length > 0 && bytes[length - 1] === 0) length--;
   return length;
 }
 
-/** Whether the eight words from `at` on are zero. The casts cost nothing: `at + 7` is below the length. */
-function isZero(words: Int32Array, at: number): boolean {
-  return (
-    ((words[at] as number) |
-      (words[at + 1] as number) |
-      (words[at + 2] as number) |
-      (words[at + 3] as number) |
-      (words[at + 4] as number) |
-      (words[at + 5] as number) |
-      (words[at + 6] as number) |
-      (words[at + 7] as number)) ===
-    0
-  );
+const zeros = new Uint8Array(16 * 1024);
+
+/** Browsers have no `Buffer`. */
+function isZeros(bytes: Uint8Array): boolean {
+  return typeof Buffer === "undefined" ? equalBytes(bytes, zeros) : Buffer.compare(bytes, zeros) === 0;
 }

@@ -221,6 +221,7 @@ async function scanSegment({ path, reader, header, next, logSeed, replay }: Scan
     if (batch.sequence !== replay.sequence + 1 || batch.offset !== position) break;
     if (findBadRecord(view, bytes, 0, batch) !== null) break;
     replay.take(path, found);
+    reader.release();
     records += batch.records;
     position += batchBytes(batch.bodyBytes);
   }

@@ -2,7 +2,7 @@
  * Replay: rebuilds the log from its batches, in order, and checks that they are consistent.
  */
 
-import { emptyHardState, type HardState, makeEntry, noData } from "@quorate/raft";
+import { emptyHardState, type HardState } from "@quorate/raft";
 import { batchBytes, type LogStart, type RecordVisitor, visitRecords } from "../log/batch-format.ts";
 import type { LogIndex } from "../log/log-index.ts";
 import { type SegmentHeader, segmentHeaderBytes } from "../log/segment-header.ts";
@@ -55,15 +55,15 @@ export class Replay {
     const position = batch.offset;
     const visitor: RecordVisitor = {
       reset: (start) => this.index.reset(start),
-      entry: (type, term, index, data, at) => {
+      entry: (_type, term, index, data, at) => {
         const location = { segmentId: segmentIdOf(view), offset: position + at, seed: batch.crc };
         this.place(path, location.offset, term, index);
         // A truncation to before the start leaves no preceding entry: this entry becomes the start.
         if (index <= this.index.last.index && index < this.index.firstIndex) {
           this.index.reset({ index, term });
         } else {
-          const entry = makeEntry(type, term, index, data.length === 0 ? noData : data.slice());
-          this.index.push(term, data.length, location, entry);
+          // Most of these entries are never read again, so none is cached.
+          this.index.push(term, data.length, location, null);
         }
       },
     };

@@ -14,9 +14,9 @@
 import { compareBytes } from "@quorate/bytes";
 import { damagedState } from "./checked-records.ts";
 
-/** Work that yields the part of the file that it needs, and is resumed with those bytes. @internal */
+/** Work that yields the part of the file that it needs, and is resumed with those bytes, in `room` if it gives that. @internal */
 export type PageCheck<Result = void> = Generator<
-  { readonly position: number; readonly length: number },
+  { readonly position: number; readonly length: number; readonly room?: Uint8Array },
   Result,
   Uint8Array
 >;
@@ -201,7 +201,7 @@ class PageWalk {
     const isValid =
       numberAt(page, 0) === number &&
       numberAt(page, 8) <= this.transaction &&
-      fieldsOf(page).getUint16(18, true) === flags;
+      wordAt(page, 16) >>> 16 === flags;
     if (!isValid) throw damagedPage(number, "has an invalid header");
   }
 
@@ -229,16 +229,16 @@ class PageWalk {
   /** In the order of the file, which is many times faster than one read per value. */
   private *checkOverflowHeaders(): PageCheck {
     const { owners, pageBytes } = this;
+    const room = new Uint8Array(Math.min(scannedBytes, owners.length * pageBytes));
     for (let first = 0; first < owners.length; first += scannedBytes / pageBytes) {
       const part = owners.subarray(first, first + scannedBytes / pageBytes);
       if (part.every((pages) => pages === 0 || pages === inUse)) continue;
-      const bytes = yield { position: first * pageBytes, length: part.length * pageBytes };
+      const bytes = yield { position: first * pageBytes, length: part.length * pageBytes, room };
       for (const [at, pages] of part.entries()) {
         if (pages === 0 || pages === inUse) continue;
         const page = bytes.subarray(at * pageBytes, at * pageBytes + headerBytes);
         this.checkHeader(page, first + at, PageFlag.overflow);
-        if (fieldsOf(page).getUint32(20, true) !== pages)
-          throw damagedPage(first + at, "has an invalid header");
+        if (wordAt(page, 20) !== pages) throw damagedPage(first + at, "has an invalid header");
       }
     }
   }
@@ -298,7 +298,15 @@ function compareIntegers(one: Uint8Array, other: Uint8Array): number {
 
 /** Rounded if it exceeds 2^53, which no valid number does. */
 function numberAt(bytes: Uint8Array, at: number): number {
-  return Number(fieldsOf(bytes).getBigUint64(at, true));
+  return wordAt(bytes, at + 4) * 2 ** 32 + wordAt(bytes, at);
+}
+
+/** Four bytes, without the cost of a `DataView`. */
+function wordAt(bytes: Uint8Array, at: number): number {
+  if (at + 4 > bytes.length) throw damagedState("a field of the database is truncated");
+  let word = 0;
+  for (let byte = 3; byte >= 0; byte--) word = word * 256 + (bytes[at + byte] as number);
+  return word;
 }
 
 function damagedPage(number: number, what: string): Error {

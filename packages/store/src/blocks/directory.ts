@@ -71,18 +71,12 @@ export class Directory {
 
   /** Reads the stored pages. Throws `corrupt`. */
   load(expectedPages: number): void {
-    const { records, shape } = this;
+    const { records } = this;
     for (const { id, contents } of records.all()) {
-      const reader = new ByteReader(contents);
-      const rows: Row[] = [];
-      for (let left = reader.varint(); left > 0; left--) {
-        const fence = reader.keptBlock();
-        const values: number[] = [];
-        for (let column = 0; column < shape.storedColumns; column++) values.push(reader.varint());
-        rows.push({ fence, values });
-      }
-      this.pages.push({ ...this.pageOf(id, rows), isDirty: false });
-      this.rowCount += rows.length;
+      const page = this.readPage(id, contents);
+      page.isDirty = false;
+      this.pages.push(page);
+      this.rowCount += page.rows;
     }
     if (this.pages.length !== expectedPages)
       throw damagedState(
@@ -316,6 +310,23 @@ export class Directory {
       for (let row = from; row < to; row++) offsets.push((page.offsets[row + 1] ?? 0) - start + target);
     }
     return this.makePage(id, values, fences, offsets);
+  }
+
+  private readPage(id: number, contents: Uint8Array): Page {
+    const { columns, storedColumns } = this.shape;
+    const reader = new ByteReader(contents);
+    const rows = reader.varint();
+    if (rows > pageRowsMax) throw damagedState(`a page of table ${this.records.table} has ${rows} rows`);
+    const values = new Float64Array(rows * columns);
+    const offsets = [0];
+    writer.reset();
+    for (let row = 0; row < rows; row++) {
+      const fence = reader.block();
+      if (fence.length > 0) writer.raw(fence);
+      offsets.push((offsets[row] as number) + fence.length);
+      for (let column = 0; column < storedColumns; column++) values[row * columns + column] = reader.varint();
+    }
+    return this.makePage(id, values, writer.view().slice(), offsets);
   }
 
   private pageOf(id: number, rows: readonly Row[]): Page {

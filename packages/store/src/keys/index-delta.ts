@@ -62,6 +62,13 @@ export class IndexDelta {
     return copy;
   }
 
+  /** Sizes an empty delta's table for so many entries. */
+  reserve(entries: number): void {
+    let length = this.newest.length;
+    while (entries > length / 4 + 1) length *= 2;
+    this.newest = new Int32Array(length).fill(this.oldest - 1);
+  }
+
   /** Adds the entry of a new version in front of the list that starts at `head`. */
   add(key: Uint8Array, hash: number, entry: IndexEntry, head: number): void {
     const { sequence } = entry;

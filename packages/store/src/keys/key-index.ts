@@ -140,7 +140,7 @@ export class KeyIndex {
     const { directory, delta, tuning } = this;
     const place = key === this.lastKey ? this.lastPlace : this.look(key);
     this.lastKey = null;
-    this.add(place, key, entry, wasLive);
+    this.add(place, key, this.lastHash, entry, wasLive);
     if (directory.get(place, Column.waiting) >= tuning.blockDeltaEntries) this.merge(place);
     this.sweep();
     // Two at a time shrink a delta that is above its bound without a long pause.
@@ -148,11 +148,16 @@ export class KeyIndex {
     while (delta.bytes > tuning.deltaBytes) this.mergeOldest();
   }
 
+  /** Prepares for a replay of so many versions. */
+  reserve(versions: number): void {
+    this.delta.reserve(Math.min(versions, this.tuning.deltaEntries));
+  }
+
   /** Like {@link set}, for a version that was written before the state was opened. */
   replay(key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
-    const place = this.look(key);
+    const place = this.directory.find(key);
     if (entry.sequence >= this.directory.get(place, Column.mergedBefore))
-      this.add(place, key, entry, wasLive);
+      this.add(place, key, hashOf(key), entry, wasLive);
     this.next = entry.sequence + 1;
   }
 
@@ -302,10 +307,9 @@ export class KeyIndex {
     return this.lastPlace;
   }
 
-  /** Adds an entry for the key of the last lookup. */
-  private add(place: Place, key: Uint8Array, entry: IndexEntry, wasLive: boolean): void {
+  private add(place: Place, key: Uint8Array, hash: number, entry: IndexEntry, wasLive: boolean): void {
     const { directory } = this;
-    this.delta.add(key, this.lastHash, entry, directory.get(place, Column.head));
+    this.delta.add(key, hash, entry, directory.get(place, Column.head));
     this.next = entry.sequence + 1;
     directory.set(place, Column.head, entry.sequence);
     directory.set(place, Column.waiting, directory.get(place, Column.waiting) + 1);

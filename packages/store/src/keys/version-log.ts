@@ -177,6 +177,20 @@ export class VersionLog {
     return record;
   }
 
+  /** Calls `visit` for the versions `[lo, hi)`, which must exist. It must not read this log. Throws `corrupt`. */
+  scan(lo: number, hi: number, visit: (record: VersionRecord) => void): void {
+    const { record } = this;
+    for (let sequence = lo; sequence < hi; ) {
+      this.read(sequence);
+      const block = this.blockAt(this.placeOf(sequence));
+      for (let slot = slotOf(block, sequence); slot < block.count && sequence < hi; slot++, sequence++) {
+        if (record.open(block, slot).sequence !== sequence)
+          throw damagedState(`version ${sequence} is missing`);
+        visit(record);
+      }
+    }
+  }
+
   /** The version that was just read, with its value. `key` is its key. Throws `corrupt`. */
   keyValue(record: VersionRecord, key: Uint8Array, memory?: ValueMemory): KeyValue {
     const { createRevision, modRevision, version, lease } = record;

@@ -148,9 +148,8 @@ export class VersionRecord implements VersionHead {
     return this.keyEnd - this.keyStart;
   }
 
-  /** A copy of the key. */
-  key(): Uint8Array {
-    const key = records.cut(this.keyBytes);
+  /** A copy of the key, in `key` if that is given. */
+  key(key: Uint8Array = records.cut(this.keyBytes)): Uint8Array {
     this.copyKey(key, 0);
     return key;
   }

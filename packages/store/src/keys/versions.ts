@@ -19,7 +19,7 @@ import { KeyIndex } from "./key-index.ts";
 import type { KeyValue } from "./key-value.ts";
 import type { StorageTuning } from "./storage-tuning.ts";
 import { VersionLog } from "./version-log.ts";
-import { levelOf, noSkips, type VersionHead } from "./version-record.ts";
+import { levelOf, noSkips, type VersionHead, type VersionRecord } from "./version-record.ts";
 
 const headerId = 1;
 const writer = new ByteWriter({ capacityBytes: 8192 });
@@ -47,6 +47,13 @@ export function readHeader(tables: BlockTables, view: BackendView): VersionsHead
   };
   const tail = reader.rest();
   return { ...numbers, tail: new Block().open(tail, tail.length + checksumBytes).clone() };
+}
+
+/** Replays versions into an index. It copies their keys into one array for each length, instead of allocating one for each. */
+function replayerFor(index: KeyIndex): (record: VersionRecord) => void {
+  const room = new ArrayBuffer(256);
+  const keys = Array.from({ length: room.byteLength }, (_, length) => new Uint8Array(room, 0, length));
+  return (record) => index.replay(record.key(keys[record.keyBytes]), record, record.previousRevision !== 0);
 }
 
 export class Versions {
@@ -89,11 +96,11 @@ export class Versions {
     for (const [at, table] of numberedTables(tables).entries()) table.nextId = header.nextIds[at] as number;
     log.directory.load(header.logPages);
     index.load(header.indexPages);
-    const firstReplayed = index.mergedBefore;
-    for (let sequence = firstReplayed; sequence < log.nextSequence; sequence++) {
-      const record = log.read(sequence);
-      index.replay(record.key(), record, record.previousRevision !== 0);
-      if ((sequence + 1 - firstReplayed) % tuning.replayedVersions === 0) yield;
+    index.reserve(log.nextSequence - index.mergedBefore);
+    const replay = replayerFor(index);
+    for (let lo = index.mergedBefore; lo < log.nextSequence; lo += tuning.replayedVersions) {
+      log.scan(lo, Math.min(log.nextSequence, lo + tuning.replayedVersions), replay);
+      if (lo + tuning.replayedVersions <= log.nextSequence) yield;
     }
     return versions;
   }
