@@ -62,6 +62,16 @@ function send(
   });
 }
 
+async function measureIdle(trial: Trial, row: Row): Promise<void> {
+  // Both systems finish their start-up, or the last load, in the background.
+  await sleep(3000);
+  await settle(trial.cluster);
+  const [elapsedUs, startMs] = [startCpuTimer(trial.cluster), performance.now()];
+  await sleep(idleMs);
+  const memberUs = 1000 * (performance.now() - startMs) * trial.cluster.machines.length;
+  trial.record(row, (100 * elapsedUs()) / memberUs);
+}
+
 const smallPuts = {
   args: `put --key-size 32 --val-size 256 --key-space-size ${keySpace}`,
   call: puts(256, keySpace),
@@ -69,37 +79,33 @@ const smallPuts = {
 
 const coldPut: Row = { name: "put, 1 client, cold", unit: "µs" };
 const warmPut: Row = { name: "put, 1 client, warm", unit: "µs" };
+const warmIdle: Row = { name: "idle, warm", unit: "%" };
 const warmMemory: Row = { name: "memory after 18,000 puts", unit: "MiB" };
 
 /** A member's code is fully optimized after about 16,000 puts. */
 const singleClient: Scenario = {
-  rows: [coldPut, warmPut, warmMemory],
+  rows: [coldPut, warmPut, warmMemory, warmIdle],
   prepare: () => prepare(smallPuts),
   async run(trial) {
     const { leader } = await findLeader(trial.cluster);
     const single = { connections: 1, clients: 1, ...smallPuts };
     const calls = Math.max(callsMin, trial.sized(2000));
     await trial.measure(coldPut, calls, () => send(leader, single, calls));
-    if (!trial.wants(warmPut, warmMemory)) return;
+    if (!trial.wants(warmPut, warmMemory, warmIdle)) return;
     await send(leader, { ...single, clients: 3 }, trial.sized(14_000));
     await trial.measure(warmPut, calls, () => send(leader, single, calls));
     trial.recordMemory(warmMemory);
+    if (trial.wants(warmIdle)) await measureIdle(trial, warmIdle);
   },
 };
 
-const idleShare: Row = { name: "idle", unit: "%" };
+const idleShare: Row = { name: "idle, cold", unit: "%" };
 const idleMemory: Row = { name: "memory when idle", unit: "MiB" };
 
 const idle: Scenario = {
   rows: [idleShare, idleMemory],
   async run(trial) {
-    // Both systems finish their start-up in the background.
-    await sleep(3000);
-    await settle(trial.cluster);
-    const [elapsedUs, startMs] = [startCpuTimer(trial.cluster), performance.now()];
-    await sleep(idleMs);
-    const memberUs = 1000 * (performance.now() - startMs) * trial.cluster.machines.length;
-    trial.record(idleShare, (100 * elapsedUs()) / memberUs);
+    await measureIdle(trial, idleShare);
     trial.recordMemory(idleMemory);
   },
 };
