@@ -4,7 +4,13 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { type CallOptions, defineMachine, type Machine, type Member } from "@quorate/member";
+import {
+  type CallOptions,
+  createStateMachine,
+  defineMachine,
+  type Machine,
+  type Member,
+} from "@quorate/member";
 import { makeNodeHost, startMember } from "@quorate/member/node";
 import { freePorts, scratch, until } from "@quorate/testkit";
 import { CommandGate } from "../../packages/member/src/machine/command-gate.ts";
@@ -53,20 +59,21 @@ async function makeCluster(context: TestContext, names: readonly string[]) {
     await Promise.all([...running.values()].map((one) => one.stop()));
     rmSync(directory, { recursive: true, force: true });
   });
+  const settingsOf = (name: string) => ({
+    name,
+    peers,
+    dataDir: join(directory, name),
+    exitOnFailure: false,
+  });
   /** Starts or restarts a member, and waits until it has caught up or failed. */
-  return async <State, Commands>(name: string, machine: Machine<State, Commands>) => {
+  const deploy = async <State, Commands>(name: string, machine: Machine<State, Commands>) => {
     await running.get(name)?.stop();
-    const started = await startMember({
-      name,
-      peers,
-      dataDir: join(directory, name),
-      machine,
-      exitOnFailure: false,
-    });
+    const started = await startMember({ ...settingsOf(name), machine });
     running.set(name, started);
     await Promise.race([started.member.ready({ quorumWaitMs: 30_000 }), started.member.failed]);
     return started;
   };
+  return Object.assign(deploy, { settingsOf });
 }
 
 test(
@@ -288,6 +295,34 @@ test(
     await Promise.all([a.stop(), stopped]);
   },
 );
+
+test("a large state is restored over many event-loop iterations", options, async (context) => {
+  const deploy = await makeCluster(context, ["a"]);
+  const machine = defineMachine({
+    initial: { texts: [] as string[] },
+    commands: { fill: ({ texts }) => void texts.push(...Array<string>(10_000).fill("x".repeat(90))) },
+  });
+  const a = await deploy("a", machine);
+  await a.propose("fill");
+  await a.member.snapshot();
+  const stateMachine = createStateMachine(machine);
+  const restore = stateMachine.restore.bind(stateMachine);
+  let bytes = 0;
+  let mostBytes = 0;
+  stateMachine.restore = () => {
+    const writer = restore();
+    const write = (chunk: Uint8Array): void => {
+      bytes += chunk.length;
+      mostBytes = Math.max(mostBytes, bytes);
+      setImmediate(() => (bytes = 0));
+      writer.write(chunk);
+    };
+    return { ...writer, write };
+  };
+  await a.stop();
+  await (await startMember({ ...deploy.settingsOf("a"), stateMachine })).stop();
+  assert.ok(mostBytes > 0 && mostBytes <= 128 * 1024, String(mostBytes));
+});
 
 test(
   "pausing proposals keeps their order, honours their timeouts and signals, and expires",

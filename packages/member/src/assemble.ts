@@ -6,7 +6,7 @@ import type { NodeId, Random } from "@quorate/raft";
 import type { IsolationMark, RecordFile } from "@quorate/storage";
 import { type Transport, TransportError, type TransportHandlers } from "@quorate/transport";
 import { type SelfForming, SelfManagement } from "./autopilot/self-management.ts";
-import type { MemberClock } from "./clock.ts";
+import { type MemberClock, nextIteration } from "./clock.ts";
 import {
   Bootstrap,
   decodeBootstrapRequest,
@@ -242,7 +242,7 @@ async function assemble<Result>(
     }
     const replica = new Replica<Result>(settings.stateMachine, limits.sessionsMax);
     const origin = opened.isNew ? (settings.origin ?? null) : null;
-    const isOld = origin === null && (await loadReplica(replica, log));
+    const isOld = origin === null && (await loadReplica(replica, log, () => nextIteration(seams.clock)));
     if (!isOld && opened.founders !== null) {
       const incarnation = opened.incarnation ?? unnumbered;
       const foundedAtUs = foundingTimeOf(incarnation);

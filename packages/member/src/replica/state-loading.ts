@@ -10,16 +10,24 @@ import type { Replica } from "./replica.ts";
 import { type Head, HeadSplitter } from "./replica-head.ts";
 import type { DurableState, PacedWriter, StateMachine } from "./state-machine.ts";
 
+/** An in-memory machine builds objects from its snapshot, which is far more work per byte than copying it to a disk. */
+const pieceBytes = 64 * 1024;
+
 /**
- * Loads the replica from the stored data. Returns false for a member that never had any.
+ * Loads the replica from the stored data. Returns false for a member that never had any. `pause` is awaited between the
+ * pieces of a large in-memory state.
  * @throws MemberError `refused` if log and state do not fit together, `failed`; StorageError, FormatError
  */
-export async function loadReplica(replica: Replica<unknown>, log: MemberLog): Promise<boolean> {
+export async function loadReplica(
+  replica: Replica<unknown>,
+  log: MemberLog,
+  pause: () => Promise<void> = () => Promise.resolve(),
+): Promise<boolean> {
   const latest = latestSnapshot(log);
   const { durable } = replica;
   if (durable === null) {
     if (latest.metadata.index === 0) return false;
-    await restoreReplica(replica, log, latest);
+    await restoreReplica(replica, log, latest, (bytes) => (bytes === 0 ? pause() : Promise.resolve()));
     return true;
   }
   if (durable.appliedIndex === 0 && latest.metadata.index === 0) return false;
@@ -100,7 +108,7 @@ export async function readHead(log: MemberLog, snapshot: Snapshot): Promise<Head
 
 /**
  * Restores a replica from a snapshot and returns the snapshot's size in bytes. `rest` is called with the length of each
- * chunk, so that a running member can do other work.
+ * chunk, so that a running member can do other work, and with 0 where it must end the event-loop iteration.
  */
 export async function restoreReplica(
   replica: Replica<unknown>,
@@ -113,7 +121,14 @@ export async function restoreReplica(
   try {
     for await (const chunk of log.read(snapshot)) {
       bytes += chunk.length;
-      writer.write(chunk);
+      let left = chunk;
+      while (replica.durable === null && left.length >= pieceBytes) {
+        writer.write(left.subarray(0, pieceBytes));
+        left = left.subarray(pieceBytes);
+        await settled(writer, false);
+        await rest(0);
+      }
+      writer.write(left);
       await settled(writer, false);
       await rest(chunk.length);
     }
